@@ -20,24 +20,29 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
         .to_socket_addrs()
         .map_err(|cause| ResolveError::Lookup { address: address.clone(), cause })?
         .collect();
+
     if endpoint.host.eq_ignore_ascii_case("localhost") {
         found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, endpoint.port)));
     }
+
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for at in found {
         if !addresses.contains(&at) {
             addresses.push(at);
         }
     }
+
     let first =
         *addresses.first().ok_or_else(|| ResolveError::NoAddress { address: address.clone() })?;
     if addresses.len() > 1 {
         addresses.retain(|at| TcpListener::bind((at.ip(), 0)).is_ok());
     }
+
     if addresses.is_empty() {
         // The attempt to bind this address will report the reason.
         return Ok(vec![first]);
     }
+
     if endpoint.port == 0 && addresses.len() > 1 {
         let port = free_port(&addresses).ok_or(ResolveError::NoFreePort { address })?;
         addresses.iter_mut().for_each(|at| at.set_port(port));

@@ -29,19 +29,24 @@ impl Banner<'_> {
             // Writing to a string cannot fail.
             let _ = writeln!(out, "{name:<11} {value}");
         };
+
         line("quipu", env!("CARGO_PKG_VERSION"));
         line("cluster", self.cluster_id);
         line("broker", &self.node_id.to_string());
+
         for (listen, advertised) in self.listeners {
             line("listening", listen);
             line("advertised", advertised);
         }
+
         if let Some(peers) = &self.peers {
             line("peers", peers);
         }
+
         if let Some(http) = &self.http {
             line("http", http);
         }
+
         line("data", &self.data_dir.display().to_string());
         line("durability", durability(self.durability));
         out

@@ -60,6 +60,7 @@ impl DataDir {
             .map_err(|cause| DataDirError::Resolve { path: path.to_path_buf(), cause })?;
         let directory =
             File::open(&path).map_err(|e| denied("open the data directory", &path, e))?;
+
         match directory.try_lock() {
             // Some network file systems cannot lock a directory. There, the lock file must be
             // enough.
@@ -68,9 +69,11 @@ impl DataDir {
                 return Err(in_use_error(&path, File::open(path.join(LOCK_FILE)).ok()));
             }
         }
+
         let path_of_lock = path.join(LOCK_FILE);
         let lock =
             open_lock(&directory).map_err(|e| denied("write to the data directory", &path, e))?;
+
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(in_use_error(&path, Some(lock))),
@@ -78,17 +81,20 @@ impl DataDir {
                 return Err(DataDirError::Lock { path: path_of_lock.to_path_buf(), cause: e });
             }
         }
+
         let mut data_dir = DataDir { owner: owner()?, path, directory, lock };
         let failed = |cause: io::Error| DataDirError::WriteLockFile {
             path: path_of_lock.to_path_buf(),
             cause,
         };
         let may_run_elsewhere = data_dir.was_left_elsewhere();
+
         data_dir.sign().map_err(failed)?;
         if may_run_elsewhere {
             data_dir.lock.sync_all().map_err(failed)?;
             data_dir.take_over()?;
         }
+
         Ok(data_dir)
     }
 
@@ -110,6 +116,7 @@ impl DataDir {
             self.path.display(),
             TAKEOVER.as_secs()
         );
+
         thread::sleep(TAKEOVER);
         self.check()
     }
@@ -130,6 +137,7 @@ impl DataDir {
         let text = fs::read_to_string(path.join(IDENTITY_FILE)).unwrap_or_default();
         let field =
             |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+
         if field("crc32c").is_none() {
             return match foreign::refusal(path) {
                 Some(why) => Err(why),
@@ -137,6 +145,7 @@ impl DataDir {
                 None => Err(DataDirError::OfAnotherProgram { path: path.to_path_buf() }),
             };
         }
+
         let path = path.display();
         match field("node.id") {
             Some(id) if id != node_id.to_string() => Err(DataDirError::OfAnotherBroker {
@@ -190,6 +199,7 @@ impl DataDir {
             }
             _ => return Ok(()),
         }
+
         let Ok(found) = open_lock(&self.directory) else { return Ok(()) };
         let Ok(owner) = read(&found, OWNER_BYTES) else { return Ok(()) };
         if !owner.is_empty() && owner != self.owner {
@@ -199,6 +209,7 @@ impl DataDir {
                 path: path.to_string(),
             });
         }
+
         self.restore(found, owner.is_empty());
         Ok(())
     }
@@ -210,6 +221,7 @@ impl DataDir {
             (Ok(found), Ok(own)) => is_same(&found, &own),
             _ => return,
         };
+
         if !is_own {
             // Another process holds this lock and is about to write itself into the file. The next
             // check finds it.
@@ -218,6 +230,7 @@ impl DataDir {
             }
             self.lock = found;
         }
+
         if is_empty && self.sign().is_ok() {
             warn!(
                 path = %self.path.display(),
@@ -240,11 +253,13 @@ fn make(path: &Path) -> Result<(), DataDirError> {
     if path.is_dir() {
         return Ok(());
     }
+
     let missing: Vec<&Path> = path
         .ancestors()
         .take_while(|part| !part.as_os_str().is_empty() && !part.exists())
         .collect();
     fs::create_dir_all(path).map_err(|e| denied("create the data directory", path, e))?;
+
     // The new directory entries must survive a power failure, just as the records below them.
     missing.iter().try_for_each(|made| {
         let parent = made.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -314,6 +329,7 @@ fn denied(doing: &'static str, path: &Path, e: io::Error) -> DataDirError {
         }
         _ => "",
     };
+
     DataDirError::Denied { doing, path: path.to_path_buf(), cause: e, advice }
 }
 

@@ -79,11 +79,13 @@ fn start(args: &DevArgs) -> Result<(), DevError> {
         let mut supervisor = Supervisor::default();
         let started =
             layout.members.iter().try_for_each(|member| supervisor.start(member, &sender));
+
         drop(sender);
         match started {
             Ok(()) => say(Stream::Output, &layout.summary()),
             Err(why) => supervisor.fail(why),
         }
+
         supervisor.live(receiver, signals).await
     })
 }
@@ -117,6 +119,7 @@ impl Supervisor {
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 biased;
                 request = signals.next() => self.signalled(request),
@@ -124,6 +127,7 @@ impl Supervisor {
                 () = overdue => self.kill(&format!("not stopped within {} s", PATIENCE.as_secs())),
             }
         }
+
         self.failed.map_or(Ok(()), Err)
     }
 
@@ -168,6 +172,7 @@ impl Supervisor {
             Ok(status) => status.to_string(),
             Err(why) => why.to_string(),
         };
+
         if self.until.is_none() {
             say(
                 Stream::Error,

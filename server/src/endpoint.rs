@@ -34,10 +34,12 @@ impl Endpoint {
                 });
             }
         };
+
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         if bare.is_none() && host.contains(':') {
             return Err(EndpointError::MissingBrackets { text: text.to_string() });
         }
+
         let host = bare.unwrap_or(host);
         if host.contains(|c: char| c.is_whitespace() || c == '/' || c == ',') {
             return Err(EndpointError::InvalidHost {
@@ -45,12 +47,14 @@ impl Endpoint {
                 host: host.to_string(),
             });
         }
+
         let port = port.map_or(Ok(PORT), |port| {
             port.parse().map_err(|_| EndpointError::InvalidPort {
                 text: text.to_string(),
                 port: port.to_string(),
             })
         })?;
+
         Ok(Endpoint { name, host: host.to_string(), port })
     }
 

@@ -40,6 +40,7 @@ impl Generate {
                 }
             }
         }
+
         ExitCode::SUCCESS
     }
 }

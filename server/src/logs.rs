@@ -11,6 +11,7 @@ use crate::cli::LogFormat;
 pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), LogError> {
     let filter = filter(level)?;
     let terminal = std::io::stderr().is_terminal();
+
     // A closed standard error must not stop the broker. By default, tracing reports a failed write
     // there too, and panics.
     let logs = tracing_subscriber::fmt().log_internal_errors(false);
@@ -19,6 +20,7 @@ pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), LogErr
         LogFormat::Text => logs.with_ansi(terminal).try_init(),
         LogFormat::Json => logs.json().flatten_event(true).try_init(),
     };
+
     started.map_err(|cause| LogError::Start { cause })
 }
 
@@ -50,6 +52,7 @@ fn filter(level: &str) -> Result<EnvFilter, LogError> {
             .collect::<Result<Vec<String>, FilterError>>()
             .map(|all| all.join(",")),
     };
+
     let filter = parts.and_then(|parts| EnvFilter::try_new(parts).map_err(FilterError::Syntax));
     filter.map_err(|cause| LogError::InvalidFilter { level: level.to_string(), cause })
 }
@@ -61,6 +64,7 @@ fn directive(part: &str) -> Result<String, FilterError> {
     let is_known =
         LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)) || word.parse::<u8>().is_ok();
     let word = if word.eq_ignore_ascii_case("warning") { "warn" } else { word };
+
     match (of, meant(word)) {
         _ if is_known || word.is_empty() => {}
         (_, Some(meant)) => {
@@ -70,6 +74,7 @@ fn directive(part: &str) -> Result<String, FilterError> {
         // A module without a level: everything in it is logged.
         (None, None) => {}
     }
+
     Ok(of.map_or_else(|| word.to_string(), |of| format!("{of}={word}")))
 }
 

@@ -38,6 +38,7 @@ fn main() -> ExitCode {
     if let Some(code) = cli::scripts::run_if_linked() {
         return code;
     }
+
     match Cli::parse().command {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),

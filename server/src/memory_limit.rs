@@ -47,6 +47,7 @@ fn of_cgroups(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
             .filter_map(|group| read(&Path::new(root).join(group).join(file)));
         limits.filter_map(|limit| limit.trim().parse::<u64>().ok()).min()
     };
+
     groups.lines().filter_map(limit_of).min()
 }
 

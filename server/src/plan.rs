@@ -79,9 +79,11 @@ impl Draft {
         let variables: BTreeMap<String, String> = environment.iter().filter_map(text).collect();
         let mut layers = read_layers(args, environment)?;
         let kafkas = KafkaEnvironment::read(&variables, &layers);
+
         layers.insert(0, kafkas.settings.clone());
         let mut warnings = [protection::exposed_secrets(&layers), kafkas.ignored.clone()].concat();
         resolve(&mut layers, &variables).map_err(PlanError::all)?;
+
         let mut settings = merge(&layers).map_err(PlanError::all)?;
         let in_container = variables.contains_key(CONTAINER);
 
@@ -98,15 +100,18 @@ impl Draft {
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
             warnings.push(NO_ZOOKEEPER.to_string());
         }
+
         if is_alone && args.recover_quorum {
             return Err(vec![PlanError::RecoverQuorumAlone]);
         }
+
         let start =
             StartOptions { new_cluster: args.new_cluster, recover_quorum: args.recover_quorum };
         let java = JavaOptions::read(|name| variables.get(name).cloned());
         let http = http_address(&settings, in_container);
         let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
+
         without_effect.retain(|name| !protection.acts_on(name));
         protection.warnings.extend(effect::unused_protections(&without_effect));
         Ok(Draft { settings, search, without_effect, warnings, protection, start, in_container })
@@ -152,6 +157,7 @@ fn protect(
         false => listeners::of_clients(settings).unwrap_or_default(),
     };
     let protection = Protection::load(settings, layers, java, &listeners, http, is_alone)?;
+
     match protection
         .listeners
         .iter()
@@ -172,12 +178,15 @@ fn complete(
     if in_container || kafkas.sets("advertised.listeners") {
         listeners::listen_as_advertised(settings)?;
     }
+
     if in_container {
         container::add_defaults(settings)?;
     }
+
     if let Ok(data_dir) = data_dir(settings) {
         initial_users::adopt(settings, &data_dir)?;
     }
+
     let config = BrokerConfig::new(settings.clone());
     match kraft::quorum(&config, kafkas.sets(kraft::VOTERS) || kafkas.sets(kraft::SERVERS))? {
         Quorum::Unused => Ok(None),
@@ -206,9 +215,11 @@ impl Plan {
             false => listeners::of_clients(config.settings()).map_err(|why| wrong.push(why)),
         };
         let peer_listen = peers::listen(&config).map_err(|why| wrong.push(why));
+
         if let (Ok(listeners), Ok(Some(peer_listen))) = (&listeners, &peer_listen) {
             wrong.extend(peers::apart(peer_listen, listeners).err());
         }
+
         match (data_dir, listeners, peer_listen) {
             (Ok(data_dir), Ok(listeners), Ok(peer_listen)) if wrong.is_empty() => {
                 let config =
@@ -257,6 +268,7 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
         ("--http-listen", "quipu.http.listen", args.http_listen.clone()),
         ("--voters", "quipu.voters", args.voters.clone()),
     ];
+
     let given = all.into_iter().filter_map(|(flag, name, value)| {
         Some(Given { name: name.to_string(), value: value?, origin: Origin::Flag(flag) })
     });

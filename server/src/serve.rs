@@ -58,6 +58,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     logs::start(&args.log_level, args.log_format)?;
     let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
+
     if !draft.without_effect.is_empty() {
         info!(
             count = draft.without_effect.len(),
@@ -65,17 +66,20 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
             draft.without_effect.join(", ")
         );
     }
+
     if let Ok(data_dir) = plan::data_dir(&draft.settings)
         && let Some(warning) = check_lasting(&data_dir)?
     {
         warn!("{warning}");
     }
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("quipu")
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|cause| ServeError::Threads { cause })?;
+
     let monitoring = Monitoring::start(&draft)?;
     let searched = match &draft.search {
         Some(search) => match runtime.block_on(find_voters(search, &draft.protection.peers))? {
@@ -84,6 +88,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         },
         None => None,
     };
+
     let mut plan = draft
         .plan(searched.as_ref().map(|(voters, _)| voters.as_str()))
         .map_err(ServeError::all)?;
@@ -102,6 +107,7 @@ async fn find_voters(
     let discovery = Discovery::bind(search.node, address_of(&search.listen)?, security.clone())
         .await
         .map_err(cannot_start)?;
+
     tokio::select! {
         biased;
         _ = signals.next() => Ok(None),
@@ -120,6 +126,7 @@ fn start(
 ) -> Result<(), ServeError> {
     let descriptors = descriptors::claim();
     let options = node_options(plan, descriptors)?;
+
     // Ports are bound before the data directory is opened: the same command run twice must not
     // recover the logs of a running broker.
     let ports = runtime.block_on(Ports::bind(&options));
@@ -127,6 +134,7 @@ fn start(
         let in_use = DataDir::in_use(&plan.data_dir).map(ServeError::from);
         ServeError::Several(in_use.into_iter().chain([cannot_start(e)]).collect())
     })?;
+
     DataDir::check_broker(&plan.data_dir, plan.config.node_id.0)?;
     let data_dir = DataDir::hold(&plan.data_dir)?;
     if let Err(e) = file_modes::close_metadata_log(data_dir.path()) {
@@ -141,9 +149,11 @@ fn start(
     let (store, found) = open(plan, &data_dir, args, descriptors)?;
     log_recovery(&found);
     let (voters, signals) = searched.unzip();
+
     if let Some(voters) = voters {
         voter_search::store(data_dir.path(), &voters);
     }
+
     runtime.block_on(async {
         // Signals are handled before the first client can connect, so that none is missed.
         let signals = signals.map_or_else(Signals::listen, Ok)?;
@@ -169,12 +179,14 @@ fn open(
         salvage: args.salvage.clone(),
         ..StoreOptions::default()
     };
+
     let fresh = FreshIdentity {
         cluster_id: None,
         new_cluster_id: plan.config.cluster.id.clone().unwrap_or(TopicId(entropy()?).to_string()),
         node_id: plan.config.node_id.0,
         directory_id: entropy()?,
     };
+
     let disk = RealDisk::new(data_dir.path().to_path_buf(), descriptors.files / 4);
     let disk = GuardedDisk::new(disk, Guard::start(data_dir)?);
     Store::open(disk, options, &fresh, wall_clock()).map_err(|e| ServeError::Storage {
@@ -193,6 +205,7 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, Se
         .iter()
         .map(|listener| listener_options(plan, listener))
         .collect::<Result<Vec<_>, ServeError>>()?;
+
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
     let seed = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
@@ -225,6 +238,7 @@ async fn run_until_stopped(
             voters.join(", ")
         );
     }
+
     let mut was_ready = false;
     loop {
         tokio::select! {
@@ -293,6 +307,7 @@ fn print_banner(plan: &Plan, data_dir: &DataDir, node: &Node, http: Option<Socke
         data_dir: data_dir.path(),
         durability: plan.config.durability,
     };
+
     // An error is ignored: a closed standard output is no reason to stop.
     let _ = io::stdout().write_all(banner.text().as_bytes()).and_then(|()| io::stdout().flush());
 }
@@ -333,6 +348,7 @@ fn spread(listeners: &[Listener]) -> Result<Vec<Listener>, ServeError> {
         let all = addresses::of(&listener.listen)?.into_iter();
         Ok(all.map(|address| Listener { listen: at(address), ..listener.clone() }).collect())
     };
+
     listeners.iter().map(spread).collect::<Result<Vec<_>, _>>().map(|all| all.concat())
 }
 
@@ -343,12 +359,14 @@ fn cannot_start(e: io::Error) -> ServeError {
     let Some(at) = e.get_ref().and_then(|inner| inner.downcast_ref::<CannotListen>()) else {
         return ServeError::Start { cause: e };
     };
+
     let address = at.address;
     let (flag, advertise_flag) = if at.is_for_peers {
         ("--peer-listen", "--voters (or --peer-advertise)")
     } else {
         ("--listen", "--advertise")
     };
+
     match e.kind() {
         io::ErrorKind::AddrInUse => ServeError::AddressInUse { address, flag },
         io::ErrorKind::AddrNotAvailable => {

@@ -65,6 +65,7 @@ impl Signals {
                 None => std::future::pending().await,
             }
         };
+
         let hang_up = &mut self.hang_up;
         let hung_up = async {
             match hang_up {
@@ -72,6 +73,7 @@ impl Signals {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             biased;
             _ = self.interrupt.recv() => {

@@ -12,6 +12,7 @@ pub(crate) fn notify(state: &str) {
         socket.set_write_timeout(Some(Duration::from_secs(1)))?;
         socket.send_to_addr(state.as_bytes(), &address(&name)?)
     });
+
     if let Err(e) = sent {
         tracing::warn!(
             socket = %name.display(),

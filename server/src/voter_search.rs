@@ -42,6 +42,7 @@ impl VoterSearch {
         };
         let mut voters: Vec<Option<String>> = self.servers.iter().map(known).collect();
         let mut reminder = Instant::now() + Duration::from_secs(1);
+
         loop {
             let mut missing = Vec::new();
             for ((answer, at), voter) in
@@ -53,9 +54,11 @@ impl VoterSearch {
                     Err(_) => {}
                 }
             }
+
             if missing.is_empty() {
                 return voters.into_iter().flatten().collect::<Vec<_>>().join(",");
             }
+
             if Instant::now() >= reminder {
                 reminder += REMINDER;
                 warn!(
@@ -67,6 +70,7 @@ impl VoterSearch {
                     missing.join(", ")
                 );
             }
+
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -83,6 +87,7 @@ pub(crate) fn store(data_dir: &Path, voters: &str) {
         fs::rename(path.with_extension("new"), &path)?;
         sync_directory(data_dir).map_err(io::Error::other)
     };
+
     if !fs::read_to_string(&path).is_ok_and(|stored| stored == voters)
         && let Err(e) = write()
     {

@@ -27,6 +27,7 @@ pub async fn list(
             operation: f.operation,
             permission_type: f.permission_type,
         };
+
         let response: DescribeAclsResponse = cluster.send(Target::Any, request).await?;
         accepted(response.error_code, &response.error_message)?;
         for (of, acl) in response
@@ -45,6 +46,7 @@ pub async fn list(
             })?);
         }
     }
+
     Ok(found.into_iter().collect())
 }
 

@@ -80,6 +80,7 @@ impl BrokerReport {
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
         let descriptions =
             |name: &str| words(name).split_terminator("; ").map(str::to_string).collect();
+
         // The ids, in `quipu.voters` each with an address: `1@host:port`.
         let voters = |name: &str| -> BTreeSet<i32> {
             words(name)
@@ -87,6 +88,7 @@ impl BrokerReport {
                 .filter_map(|voter| voter.split('@').next()?.trim().parse().ok())
                 .collect()
         };
+
         let partition = |word: &str| {
             let (topic, partition) = word.rsplit_once('-')?;
             Some((topic.to_string(), partition.parse().ok()?))
@@ -122,6 +124,7 @@ pub(crate) async fn request_reports(
         port: broker.port,
         request: request(broker.id).into(),
     };
+
     let calls: Vec<Call> = brokers.iter().map(call).collect();
     let mut reports = BTreeMap::new();
     let mut silent = BTreeMap::new();
@@ -136,8 +139,10 @@ pub(crate) async fn request_reports(
                 continue;
             }
         };
+
         reports.insert(id, report);
     }
+
     (reports, silent)
 }
 

@@ -70,6 +70,7 @@ impl ClusterView {
             Err(error) if error.is_unsupported() => metadata.controller_id,
             Err(_) => -1,
         };
+
         // The metadata still lists a broker for a while after it has died.
         let listed =
             metadata.brokers.iter().filter(|b| brokers.iter().all(|fenced| fenced.id != b.node_id));
@@ -80,9 +81,11 @@ impl ClusterView {
             rack: b.rack.clone(),
             fenced: false,
         });
+
         let alive: Vec<BrokerView> = alive.collect();
         brokers.extend(alive);
         brokers.sort_by_key(|b| b.id);
+
         let active_controller = Some(active).filter(|id| *id >= 0);
         let (reports, silent) = request_reports(cluster, &brokers).await;
         let cluster_id = metadata.cluster_id.clone();
@@ -102,11 +105,13 @@ impl ClusterView {
             let limit = MISSED_AFTER[usize::from(!is_quipu)].min(cluster.timeout);
             let counts =
                 |id: &i32| view.brokers.iter().any(|broker| broker.id == *id && !broker.fenced);
+
             // A broker has sent the metadata, so they are not all dead.
             let may_be_dead = view.silent.keys().any(counts) && !view.reports.is_empty();
             if view.quorum.is_err() || !may_be_dead || begun.elapsed() > limit {
                 return (metadata, view);
             }
+
             tokio::time::sleep(Duration::from_millis(500)).await;
             metadata = cluster.metadata(None).await.unwrap_or(metadata);
         }
@@ -217,6 +222,7 @@ async fn fenced(cluster: &Connection, metadata: &MetadataResponse) -> Vec<Broker
         include_fenced_brokers: true,
         ..Default::default()
     };
+
     let broker = |b: DescribeClusterBroker| BrokerView {
         id: b.broker_id,
         host: b.host,
@@ -224,6 +230,7 @@ async fn fenced(cluster: &Connection, metadata: &MetadataResponse) -> Vec<Broker
         rack: b.rack,
         fenced: true,
     };
+
     match call_any(cluster, metadata, request).await {
         Ok(Response::DescribeCluster(r)) => {
             r.brokers.into_iter().filter(|b| b.is_fenced).map(broker).collect()

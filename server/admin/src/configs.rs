@@ -91,6 +91,7 @@ pub async fn describe(
         resource_name: name.clone(),
         configuration_keys: None,
     };
+
     let resources = names.iter().map(resource).collect();
     let request =
         DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };

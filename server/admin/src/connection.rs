@@ -85,8 +85,10 @@ impl Connection {
                     Ok(response) => BrokerError::new(error_code(&response), None).into(),
                     Err(error) => error,
                 };
+
             responses.failures.push(AdminError::AtBroker { broker, cause: Box::new(cause) });
         }
+
         responses
     }
 

@@ -30,6 +30,7 @@ pub(crate) async fn call_any(
     let request = request.into();
     let limit = cluster.timeout.min(PATIENCE);
     let mut calls = JoinSet::new();
+
     for broker in metadata.brokers.iter().take(MAX_CONCURRENT_REQUESTS) {
         let Ok(port) = u16::try_from(broker.port) else { continue };
         calls.spawn(call_at(
@@ -39,6 +40,7 @@ pub(crate) async fn call_any(
             limit,
         ));
     }
+
     let mut best = Err(CallError::Failed(Failure::local("no broker answered")));
     while let Some(Ok(answer)) = calls.join_next().await {
         match &answer {
@@ -48,6 +50,7 @@ pub(crate) async fn call_any(
             Err(_) => best = answer,
         }
     }
+
     best
 }
 
@@ -103,9 +106,11 @@ pub(crate) async fn call_each(
             let call = call_at(cluster.security.clone(), Address { host, port }, request, limit);
             running.spawn(async move { (broker, call.await) });
         }
+
         while let Some(Ok((broker, outcome))) = running.join_next().await {
             outcomes.insert(broker, outcome);
         }
     }
+
     outcomes
 }

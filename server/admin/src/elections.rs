@@ -35,6 +35,7 @@ pub async fn elect(
         topic_partitions,
         timeout_ms: cluster.timeout_ms(),
     };
+
     let response: ElectLeadersResponse = cluster.send(Target::Controller, request).await?;
     BrokerError::check(response.error_code, None)?;
 
@@ -53,6 +54,7 @@ pub async fn elect(
             }
         }
     }
+
     Ok(elected)
 }
 

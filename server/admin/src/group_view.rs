@@ -51,6 +51,7 @@ impl GroupView {
         if described.group_state == DEAD {
             described = share_groups::describe(cluster, group).await?.unwrap_or(described);
         }
+
         let mut committed = committed(cluster, group).await?;
         let mut lags = BTreeMap::new();
         if described.protocol_type == SHARE {
@@ -62,9 +63,11 @@ impl GroupView {
                 }
             }
         }
+
         if described.group_state == DEAD && committed.is_empty() {
             return Ok(None);
         }
+
         let readers = readers(&described);
         let topics: BTreeSet<String> =
             committed.keys().chain(readers.keys()).map(|of| of.topic.to_string()).collect();
@@ -111,6 +114,7 @@ async fn describe(cluster: &Connection, group: &str) -> Result<DescribedGroup, A
     let request = DescribeGroupsRequest { groups: vec![group.to_string()], ..Default::default() };
     let r: DescribeGroupsResponse = cluster.send(Target::Group(group.to_string()), request).await?;
     let found = r.groups.into_iter().find(|g| g.group_id == group);
+
     match found {
         // Since version 6 an unknown group is an error. Before, it is a group in the state `Dead`.
         Some(g) if g.error_code == ErrorCode::GROUP_ID_NOT_FOUND => {
@@ -135,6 +139,7 @@ async fn committed(
     let request = OffsetFetchRequest { groups: vec![of_group], ..Default::default() };
     let r: OffsetFetchResponse = cluster.send(Target::Group(group.to_string()), request).await?;
     let mut committed = BTreeMap::new();
+
     for found in r.groups {
         if found.error_code.is_err() && found.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
             return Err(AdminError::GroupOffsets {
@@ -142,6 +147,7 @@ async fn committed(
                 cause: BrokerError::new(found.error_code, None),
             });
         }
+
         for topic in found.topics {
             for part in topic.partitions.iter().filter(|p| p.committed_offset >= 0) {
                 committed.insert(
@@ -151,6 +157,7 @@ async fn committed(
             }
         }
     }
+
     Ok(committed)
 }
 
@@ -160,6 +167,7 @@ fn readers(group: &DescribedGroup) -> BTreeMap<TopicPartition, Vec<usize>> {
     if !["consumer", SHARE, STREAMS].contains(&&*group.protocol_type) {
         return readers;
     }
+
     for (i, member) in group.members.iter().enumerate() {
         let Ok((_, assignment)) = decode_assignment(&member.member_assignment) else { continue };
         for topic in assignment.assigned_partitions {
@@ -167,6 +175,7 @@ fn readers(group: &DescribedGroup) -> BTreeMap<TopicPartition, Vec<usize>> {
             topic.partitions.iter().for_each(|p| readers.entry(of(*p)).or_default().push(i));
         }
     }
+
     readers
 }
 

@@ -61,6 +61,7 @@ pub async fn delete(
             None => return Err(AdminError::Incomplete(Missing::Group(group))),
         }
     }
+
     Ok(deleted)
 }
 
@@ -82,10 +83,12 @@ pub async fn history(cluster: &Connection, group: &str) -> Result<Vec<GroupEvent
         resource_name: group.into(),
         configuration_keys: Some(vec![HISTORY.into()]),
     };
+
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
     let response: DescribeConfigsResponse =
         cluster.send(Target::Group(group.into()), request).await?;
     response.results.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))?;
+
     let text =
         response.results.iter().flat_map(|r| &r.configs).find_map(|config| config.value.as_ref());
     let lines = text.ok_or(AdminError::NoHistory)?.lines();
@@ -93,5 +96,6 @@ pub async fn history(cluster: &Connection, group: &str) -> Result<Vec<GroupEvent
         at: Timestamp(ms.parse().unwrap_or(0)),
         text: text.into(),
     };
+
     Ok(lines.filter_map(|line| line.split_once(' ')).map(event).collect())
 }

@@ -51,6 +51,7 @@ async fn required_replicas(
         resource_name: name.to_string(),
         configuration_keys: Some(vec![MIN_INSYNC.into()]),
     };
+
     let mut required = Required::new();
     for some in names.chunks(TOPICS_AT_ONCE) {
         let resources = some.iter().map(resource).collect();
@@ -67,6 +68,7 @@ async fn required_replicas(
                 .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
         }
     }
+
     Ok(required)
 }
 
@@ -106,6 +108,7 @@ impl Health {
             }
             Err(none) => vec![members::of_lost_quorum(view, none)],
         };
+
         // Without a quorum, the metadata does not change any more and still lists dead brokers.
         let is_frozen = view.quorum.as_ref().is_err_and(|none| !none.is_unsupported());
         let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
@@ -116,6 +119,7 @@ impl Health {
             metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)),
         );
         findings.extend(partitions::unled(metadata));
+
         let problems = findings.iter().filter(|f| f.bad).count();
         let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();
         let there =
@@ -126,6 +130,7 @@ impl Health {
             1 => format!("unhealthy: 1 problem; {seen}"),
             _ => format!("unhealthy: {problems} problems; {seen}"),
         };
+
         Health { findings, verdict }
     }
 
@@ -142,6 +147,7 @@ fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
     let others = voters.iter().filter(|v| v.replica_id != leader);
     let mut findings: Vec<Finding> = others.filter_map(|v| of_voter(quorum, v)).collect();
     let well = voters.len() - findings.len();
+
     if well < voters.len() {
         let needed = voters.len() / 2 + 1;
         let text = format!(
@@ -151,6 +157,7 @@ fn of_quorum(quorum: &QuorumView) -> Vec<Finding> {
         );
         findings.push(note("quorum_margin", Vec::new(), text));
     }
+
     findings
 }
 
@@ -165,6 +172,7 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
         );
         return Some(bad("voter_silent", vec![id], text));
     };
+
     let long_ago = |at: i64| quorum.age_ms(at).filter(|ms| *ms > PATIENCE_MS);
     if let Some(ms) = long_ago(voter.last_fetch_timestamp) {
         let text = format!(
@@ -174,6 +182,7 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
         );
         return Some(bad("voter_silent", vec![id], text));
     }
+
     // The oldest version of the protocol has no timestamps.
     let has_timestamps = quorum.age_ms(voter.last_fetch_timestamp).is_some();
     let never = has_timestamps && voter.last_caught_up_timestamp < 0;
@@ -181,6 +190,7 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
     if lag == 0 || (since.is_none() && !never) {
         return None;
     }
+
     let since = since.unwrap_or_else(|| " since it is back".into());
     let text = format!(
         "voter {id} has not caught up with {leader}{since}: it lacks {lag} records of metadata"
@@ -197,6 +207,7 @@ fn without_quorum(text: String) -> Health {
         nodes: Vec::new(),
         text,
     };
+
     Health {
         findings: vec![finding],
         verdict: "unhealthy: 1 problem; no broker serves clients".into(),

@@ -147,11 +147,13 @@ impl OffsetReset {
             committed_offset: m.to,
             ..Default::default()
         };
+
         let topic = OffsetCommitRequestTopic {
             name: topic.into(),
             partitions: changes.iter().map(partition).collect(),
             ..Default::default()
         };
+
         // A commit without a generation is accepted only while the group has no members.
         let request = OffsetCommitRequest {
             group_id: self.group.clone(),
@@ -159,6 +161,7 @@ impl OffsetReset {
             topics: vec![topic],
             ..Default::default()
         };
+
         let r: OffsetCommitResponse =
             cluster.send(Target::Group(self.group.clone()), request).await?;
         let wrong: Vec<AdminError> = r
@@ -171,6 +174,7 @@ impl OffsetReset {
                 cause: BrokerError::new(p.error_code, None),
             })
             .collect();
+
         AdminError::check_all(wrong)
     }
 
@@ -216,8 +220,10 @@ impl OffsetReset {
                     _ => end,
                 },
             };
+
             changes.push(OffsetChange { partition, from, to });
         }
+
         Ok(changes)
     }
 }

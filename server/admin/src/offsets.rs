@@ -33,6 +33,7 @@ pub async fn list_offsets(
     for (of, leader, timestamp) in queries {
         leaders.entry(*leader).or_default().push((of, *timestamp));
     }
+
     let mut found = Offsets::new();
     for (leader, parts) in leaders {
         let request = ListOffsetsRequest {
@@ -41,6 +42,7 @@ pub async fn list_offsets(
             topics: by_topic(&parts),
             ..Default::default()
         };
+
         let r: ListOffsetsResponse = cluster.send(Target::Broker(leader), request).await?;
         for topic in r.topics {
             for part in topic.partitions {
@@ -51,6 +53,7 @@ pub async fn list_offsets(
             }
         }
     }
+
     Ok(found)
 }
 
@@ -63,6 +66,7 @@ fn by_topic(parts: &[(&TopicPartition, i64)]) -> Vec<ListOffsetsTopic> {
             timestamp: *timestamp,
         });
     }
+
     topics
         .into_iter()
         .map(|(name, partitions)| ListOffsetsTopic { name: name.to_string(), partitions })

@@ -28,6 +28,7 @@ pub async fn describe(
     let response: DescribeClientQuotasResponse =
         cluster.send(Target::Any, DescribeClientQuotasRequest::default()).await?;
     accepted(response.error_code, &response.error_message)?;
+
     let entries = response.entries.into_iter().flatten().map(|entry| {
         let parts = entry
             .entity
@@ -35,6 +36,7 @@ pub async fn describe(
             .map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
         Ok((entity(parts)?, entry.values))
     });
+
     entries.collect()
 }
 
@@ -53,6 +55,7 @@ pub async fn alter(
             value.parse().map_err(|_| AdminError::QuotaNotANumber { key: key.to_string() })?;
         ops.push(QuotaOp { key: key.clone(), value, remove: false });
     }
+
     let entity = entity.parts().map(|(kind, name)| EntityData {
         entity_type: kind.into(),
         entity_name: name.map(Into::into),
@@ -62,6 +65,7 @@ pub async fn alter(
         validate_only: false,
     };
     let response: AlterClientQuotasResponse = cluster.send(Target::Any, request).await?;
+
     response.entries.iter().try_for_each(|r| accepted(r.error_code, &r.error_message))
 }
 

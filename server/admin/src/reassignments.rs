@@ -75,6 +75,7 @@ pub async fn plan(cluster: &Connection, goal: &Goal) -> Result<Vec<Move>, AdminE
     open.retain(is_left);
     let cordoned = cordoned(cluster, &metadata, &[&open[..], &goal.to].concat()).await;
     open.retain(|id| !cordoned.contains(id));
+
     for id in &goal.to {
         if !open.contains(id) {
             open.push(*id);
@@ -131,6 +132,7 @@ impl PartitionFilter {
             else {
                 return Err(AdminError::TopicNotListed { topic: topic.clone() });
             };
+
             let partitions = &found.partitions;
             let is_there = |p: &&i32| partitions.iter().any(|there| there.partition_index == **p);
             if let Some(missing) = self.partitions.iter().find(|p| !is_there(p)) {
@@ -140,6 +142,7 @@ impl PartitionFilter {
                 });
             }
         }
+
         let topics = metadata
             .topics
             .iter()
@@ -147,6 +150,7 @@ impl PartitionFilter {
         let all = topics.flat_map(|(name, all)| all.iter().map(move |p| (name.clone(), p.clone())));
         let mut chosen: Vec<_> =
             all.filter(|(name, p)| self.contains(name, p.partition_index)).collect();
+
         chosen.sort_by(|(a, p), (b, q)| (a, p.partition_index).cmp(&(b, q.partition_index)));
         Ok(chosen)
     }
@@ -183,6 +187,7 @@ async fn alter(
     let timeout_ms = cluster.timeout_ms();
     let changes: Vec<_> = changes.into_iter().collect();
     let mut wrong = Vec::new();
+
     for some in changes.chunks(MOVED_AT_ONCE) {
         let mut topics: Vec<ReassignableTopic> = Vec::new();
         for ((topic, partition_index), replicas) in some.iter().cloned() {
@@ -192,11 +197,13 @@ async fn alter(
             let last = topics.last_mut().expect("a topic was begun");
             last.partitions.push(ReassignablePartition { partition_index, replicas });
         }
+
         let request =
             AlterPartitionReassignmentsRequest { timeout_ms, topics, ..Default::default() };
         let r: AlterPartitionReassignmentsResponse =
             cluster.send(Target::Controller, request).await?;
         BrokerError::check(r.error_code, r.error_message.as_deref())?;
+
         for topic in r.responses {
             let failed = topic.partitions.into_iter().filter(|p| p.error_code.is_err());
             // A reassignment to be cancelled may have completed meanwhile.
@@ -207,5 +214,6 @@ async fn alter(
             }));
         }
     }
+
     AdminError::check_all(wrong)
 }

@@ -42,6 +42,7 @@ pub async fn describe(
         .into(),
         streams::StreamsGroupDescribeRequest { group_ids, include_authorized_operations }.into(),
     ];
+
     for request in requests {
         let found =
             match cluster.kafka.call(Target::Group(group.into()), request, cluster.timeout).await {
@@ -56,6 +57,7 @@ pub async fn describe(
             return accepted(found.error_code, &None).map(|()| Some(found));
         }
     }
+
     Ok(None)
 }
 
@@ -70,6 +72,7 @@ fn member(
     let member_assignment =
         encode_assignment(0, &ConsumerProtocolAssignment { assigned_partitions, user_data: None })
             .unwrap_or_default();
+
     DescribedGroupMember {
         member_id,
         client_id,
@@ -89,6 +92,7 @@ fn of_share(group: share::DescribedGroup) -> DescribedGroup {
             m.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions)),
         )
     });
+
     let protocol_type = SHARE.into();
     let members = members.collect();
     DescribedGroup {
@@ -115,8 +119,10 @@ fn of_streams(group: streams::DescribedGroup) -> DescribedGroup {
             });
             inputs.map(|topic| (topic.clone(), tasks.partitions.clone()))
         });
+
         member(m.member_id, m.client_id, m.client_host, reads)
     });
+
     let protocol_type = STREAMS.into();
     let members = members.collect();
     DescribedGroup {
@@ -157,6 +163,7 @@ pub async fn set_share_offsets(
             })
             .collect(),
     });
+
     let request =
         AlterShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() };
     let r: AlterShareGroupOffsetsResponse =
@@ -168,5 +175,6 @@ pub async fn set_share_offsets(
         .map(|p| p.error_code)
         .find(|code| code.is_err())
         .unwrap_or(r.error_code);
+
     accepted(code, &None)
 }

@@ -102,6 +102,7 @@ pub async fn create(cluster: &Connection, new: NewTopic) -> Result<CreatedTopic,
     if !existed {
         check(&new.name, result.error_code, result.error_message.as_deref())?;
     }
+
     Ok(CreatedTopic {
         existed,
         id: result.topic_id,
@@ -146,6 +147,7 @@ pub async fn describe(
             metadata,
         }
     };
+
     Ok(topics.into_iter().map(describe).collect())
 }
 
@@ -158,6 +160,7 @@ pub async fn describe_partitions(
     let topics = names.iter().map(|name| TopicRequest { name: name.clone() }).collect();
     let mut request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
     let mut found: BTreeMap<String, DescribeTopicPartitionsResponseTopic> = BTreeMap::new();
+
     loop {
         let page: DescribeTopicPartitionsResponse =
             cluster.send(Target::Any, request.clone()).await?;
@@ -169,6 +172,7 @@ pub async fn describe_partitions(
                 .partitions
                 .extend(partitions);
         }
+
         let Some(next) = page.next_cursor else { return Ok(found) };
         request.cursor = Some(DescribeTopicPartitionsRequestCursor {
             topic_name: next.topic_name,
@@ -201,10 +205,12 @@ pub async fn alter(
                 other => other?,
             }
         }
+
         if let Some(count) = partitions {
             add_partitions(cluster, name, count, None, pass).await?;
         }
     }
+
     Ok(before)
 }
 
@@ -246,6 +252,7 @@ pub async fn delete(cluster: &Connection, names: &[String]) -> Result<Partial<St
             Err(error) => deleted.failures.push(error),
         }
     }
+
     Ok(deleted)
 }
 

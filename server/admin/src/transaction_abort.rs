@@ -45,6 +45,7 @@ pub async fn check_hanging(
         wrong.push(AdminError::MayStillRun);
         return Err(AdminError::Several(wrong));
     }
+
     for (_, listed) in found {
         let id = &listed.transactional_id;
         let state = transactions::describe(cluster, id).await?;
@@ -58,6 +59,7 @@ pub async fn check_hanging(
             });
         }
     }
+
     Ok(())
 }
 
@@ -81,9 +83,11 @@ pub async fn abort(
         coordinator_epoch: by.coordinator_epoch.max(0),
         ..Default::default()
     };
+
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
     let r: WriteTxnMarkersResponse = cluster.send(Target::Leader(of.clone()), request).await?;
     let partition = r.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).next();
+
     match partition.map(|p| p.error_code) {
         Some(ErrorCode::NONE) => Ok(()),
         Some(code) if code.retriable() => Err(AdminError::AbortInterrupted {
@@ -112,6 +116,7 @@ async fn open(cluster: &Connection, of: &TopicPartition) -> Result<Vec<ProducerS
         let why = BrokerError::new(found.error_code, found.error_message.as_deref());
         return Err(AdminError::Producers { partition: of.clone(), cause: why });
     }
+
     Ok(found.active_producers.into_iter().filter(|p| p.current_txn_start_offset >= 0).collect())
 }
 

@@ -57,9 +57,11 @@ pub async fn list(
         cluster.send_to_each(&metadata.brokers, &filter.into_request().into(), code).await;
     let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     let leaderless = partitions.filter(|partition| partition.leader_id < 0).count();
+
     if leaderless > 0 {
         failures.push(AdminError::TransactionsUnknown { count: leaderless });
     }
+
     let of_broker = |(id, r): (i32, ListTransactionsResponse)| {
         r.transaction_states.into_iter().map(move |t| (id, t))
     };
@@ -73,6 +75,7 @@ pub async fn describe(cluster: &Connection, id: &str) -> Result<TransactionState
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_string()] };
     let r: DescribeTransactionsResponse =
         cluster.send(Target::Transactions(id.to_string()), request).await?;
+
     match r.transaction_states.into_iter().next() {
         Some(state) if state.error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => {
             Err(AdminError::TransactionNotFound { id: id.to_string() })

@@ -35,6 +35,7 @@ pub async fn describe(
     };
     let response: DescribeUserScramCredentialsResponse = cluster.send(Target::Any, request).await?;
     accepted(response.error_code, &response.error_message)?;
+
     let mut all = Vec::new();
     for r in response.results.iter().filter(|r| r.error_code != ErrorCode::RESOURCE_NOT_FOUND) {
         accepted(r.error_code, &r.error_message)?;
@@ -43,6 +44,7 @@ pub async fn describe(
             Some(UserCredential { user: r.user.clone(), scram, iterations: c.iterations })
         }));
     }
+
     Ok(all)
 }
 
@@ -70,6 +72,7 @@ pub async fn set_password(
         salt: salt.to_vec().into(),
         salted_password: scram.salted(password, &salt, iterations).into(),
     };
+
     alter(
         cluster,
         AlterUserScramCredentialsRequest { upsertions: vec![upsertion], ..Default::default() },

@@ -27,6 +27,7 @@ pub async fn add(cluster: &Connection, id: i32) -> Result<(), AdminError> {
         voter_directory_id: directory(&view, id),
         ..Default::default()
     };
+
     let answer = |r: AddRaftVoterResponse| (r.error_code, r.error_message);
     change(cluster, request.into(), answer).await
 }

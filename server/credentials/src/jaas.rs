@@ -48,6 +48,7 @@ pub fn file(text: &str) -> Result<BTreeMap<String, Vec<Entry>>, JaasError> {
             JaasError::Syntax { line }
         });
     }
+
     Ok(sections)
 }
 

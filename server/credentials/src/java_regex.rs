@@ -68,6 +68,7 @@ impl JavaRegex {
                 return Err(RegexError::UnknownGroup { name: name.to_string() });
             }
         }
+
         Ok(())
     }
 
@@ -106,6 +107,7 @@ impl JavaRegex {
                 from += text[from..].chars().next().map_or(1, char::len_utf8);
             }
         }
+
         Ok(out + &text[copied..])
     }
 }
@@ -138,6 +140,7 @@ fn translate(mut rest: &str) -> Result<String, RegexError> {
             out += &literal(letter);
         }
     }
+
     Ok(out + rest)
 }
 

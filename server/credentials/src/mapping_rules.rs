@@ -60,6 +60,7 @@ impl MappingRules {
             all.push(Rule { pattern, replacement, case });
             rest = &rest[found[0].len()..];
         }
+
         Ok(MappingRules(all))
     }
 
@@ -94,6 +95,7 @@ impl MappingRules {
                 (None, None) => {}
             }
         }
+
         Err(unmatched(spelling))
     }
 

@@ -136,6 +136,7 @@ fn escape(value: &str) -> String {
             out.push(character);
         }
     }
+
     out
 }
 

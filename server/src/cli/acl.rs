@@ -47,6 +47,7 @@ impl AclCommand {
                 }
             },
         };
+
         show(&acls, args.remote.format);
         Ok(())
     }
@@ -68,6 +69,7 @@ fn show(acls: &[Acl], format: Format) {
             ]
         },
     );
+
     match format {
         Format::Json => put(json!(
             rows.map(|row| HEAD.map(str::to_lowercase).into_iter().zip(row).collect())

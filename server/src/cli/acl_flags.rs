@@ -149,6 +149,7 @@ impl AclFlags {
             (DelegationToken, &self.delegation_token),
             (User, &self.user_principal),
         ];
+
         let named = named.into_iter().flat_map(|(kind, names)| {
             names.iter().map(move |name| (kind, name.trim(), self.resource_pattern_type))
         });
@@ -157,6 +158,7 @@ impl AclFlags {
             CLUSTER,
             Pattern::Literal,
         ));
+
         named
             .chain(cluster)
             .map(|(kind, name, pattern)| (kind, filter(kind as i8, Some(name), pattern as i8)))
@@ -175,6 +177,7 @@ impl AclFlags {
             (Cluster, ..) if self.idempotent => &[IdempotentWrite],
             _ => &[],
         };
+
         match of_roles.iter().all(|operation| operations_of(resource).contains(operation)) {
             true => Ok(of_roles.to_vec()),
             false => Err(ArgumentError::OperationOfOtherResource {
@@ -210,6 +213,7 @@ impl AclFlags {
                 ..of.clone()
             })
         });
+
         if self.principals().is_empty() { filters.clone() } else { narrowed.collect() }
     }
 
@@ -221,6 +225,7 @@ impl AclFlags {
             let is_all = self.operation.is_empty() && !self.producer && !self.consumer;
             return if is_all { Ok(self.to_list()) } else { Err(ArgumentError::MissingPrincipal) };
         }
+
         let mut filters = Vec::new();
         for (resource, of) in self.resources() {
             for operation in self.operations(resource)? {
@@ -231,6 +236,7 @@ impl AclFlags {
                         permission_type,
                         ..of.clone()
                     };
+
                     filters.extend(hosts.iter().map(|host| DeleteAclsFilter {
                         host_filter: Some(host.clone()),
                         ..entry.clone()
@@ -238,6 +244,7 @@ impl AclFlags {
                 }
             }
         }
+
         Ok(filters)
     }
 
@@ -245,6 +252,7 @@ impl AclFlags {
         if matches!(self.resource_pattern_type, Pattern::Any | Pattern::Match) {
             return Err(ArgumentError::PatternOfFilter);
         }
+
         let creation = |filter: DeleteAclsFilter| {
             Ok(AclCreation {
                 resource_type: filter.resource_type_filter,
@@ -256,6 +264,7 @@ impl AclFlags {
                 permission_type: filter.permission_type,
             })
         };
+
         self.to_remove()?.into_iter().map(creation).collect()
     }
 }

@@ -113,9 +113,11 @@ pub(crate) fn suspicious(from: &Address, addr: &Address, broker: i32) -> Option<
         );
         return Some((Status::Bad, text));
     }
+
     if !is_loopback(&addr.host) {
         return None;
     }
+
     let advice = format!("Set its {SETTING} to the name or address that other machines know it by");
     if is_loopback(&from.host) {
         let text = format!(
@@ -124,6 +126,7 @@ pub(crate) fn suspicious(from: &Address, addr: &Address, broker: i32) -> Option<
         );
         return Some((Status::Warning, text));
     }
+
     let text = format!(
         "you reached the cluster at {from}, and broker {broker} sends you to {addr}: that is your \
          own machine. {advice}"

@@ -67,12 +67,14 @@ impl AlterArgs {
                 "dry_run": self.dry_run,
             }));
         }
+
         let mut done: Vec<String> =
             self.config.iter().map(|(name, value)| format!("{name} is {value}")).collect();
         done.extend(
             self.delete_config.iter().map(|name| format!("{name} follows the broker's default")),
         );
         done.extend(self.partitions.map(|now| format!("{now} partitions instead of {before}")));
+
         let topic = &self.topic;
         let done = done.join(", ");
         match self.dry_run {

@@ -29,6 +29,7 @@ impl Cells {
                 None => Err(LineError::TextBeforeSeparator),
             };
         }
+
         let at = separator
             .and_then(|of| Some((line.windows(of.len()).position(|some| some == of)?, of.len())));
         match at {

@@ -100,6 +100,7 @@ async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
             put(&health.verdict);
         }
     }
+
     Ok(if health.is_well() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) })
 }
 
@@ -113,6 +114,7 @@ fn cluster_text(view: &ClusterView) -> String {
         ),
         Err(none) => format!("not known: {none}"),
     };
+
     let mut out = format!(
         "cluster id         {id}\nactive controller  {active}\nmetadata quorum    {quorum}\n\n"
     );
@@ -126,6 +128,7 @@ fn cluster_text(view: &ClusterView) -> String {
         let rack = b.rack.clone().unwrap_or_else(|| "-".into());
         vec![b.id.to_string(), b.address(), rack, state.into()]
     };
+
     let rows: Vec<Vec<String>> = view.brokers.iter().map(row).collect();
     out += &table(&["BROKER", "ADDRESS", "RACK", "STATE"], &rows);
     if let Ok(quorum) = &view.quorum {
@@ -135,6 +138,7 @@ fn cluster_text(view: &ClusterView) -> String {
         out += "\n";
         out += &table(&head, &rows);
     }
+
     out
 }
 
@@ -144,6 +148,7 @@ fn quorum_row(quorum: &QuorumView, role: &str, replica: &ReplicaState) -> Vec<St
         None if replica.log_end_offset < 0 => "never".into(),
         None => "-".into(),
     };
+
     let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let (fetched, caught_up) = match role {
         "leader" => ("-".to_string(), "-".to_string()),
@@ -152,6 +157,7 @@ fn quorum_row(quorum: &QuorumView, role: &str, replica: &ReplicaState) -> Vec<St
     let end = Some(replica.log_end_offset).filter(|end| *end >= 0);
     let directory = directory(replica).unwrap_or_else(|| "-".into());
     let node = replica.replica_id.to_string();
+
     vec![node, role.into(), number(end), number(quorum.lag(replica)), fetched, caught_up, directory]
 }
 
@@ -172,6 +178,7 @@ fn cluster_json(view: &ClusterView) -> Value {
             "answers": !view.silent.contains_key(&b.id),
         })
     };
+
     let quorum = view.quorum.as_ref().ok().map(quorum_json);
     json!({
         "cluster_id": view.cluster_id,
@@ -196,6 +203,7 @@ fn quorum_json(quorum: &QuorumView) -> Value {
             "listeners": quorum.listeners.get(&r.replica_id).cloned().unwrap_or_default(),
         })
     };
+
     json!({
         "leader": quorum.state.leader_id,
         "leader_epoch": quorum.state.leader_epoch,
@@ -214,6 +222,7 @@ fn health_json(health: &Health) -> Value {
             "text": f.text,
         })
     };
+
     let all = |bad: bool| {
         health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>()
     };

@@ -98,10 +98,12 @@ fn from(text: &str) -> Result<From, ArgumentError> {
         "stored" => return Ok(From::Stored),
         _ => {}
     }
+
     // kcat writes s@TIME.
     if let Some(time) = text.strip_prefix("s@").or(text.strip_prefix('@')) {
         return moment::parse(time).map(|at| From::Start(Start::Time(at)));
     }
+
     match text.parse::<i64>() {
         Ok(offset @ 0..) => Ok(From::Start(Start::Offset(Offset(offset)))),
         Ok(back @ i64::MIN..=-1) if back != i64::MIN => Ok(From::Last(-back)),
@@ -114,6 +116,7 @@ impl ConsumeArgs {
         if let Some(group) = self.share.clone() {
             return self.work(group).await;
         }
+
         let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..self.remote.settings() };
         let (cluster, mut events) = self.remote.connect(settings);
         let kafka = &cluster.kafka;
@@ -124,6 +127,7 @@ impl ConsumeArgs {
         let isolation =
             if self.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let consumer = ConsumerSettings { isolation, reset, ..ConsumerSettings::default() };
+
         kafka.tell(Command::Consumer(consumer)).await;
         let output_format = self.output_format();
         let print: Print = Box::new(move |out, of, fetched, number| {
@@ -136,6 +140,7 @@ impl ConsumeArgs {
         let settings =
             ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
         let mut reading = Reading::new(kafka.clone(), settings);
+
         match &self.group {
             Some(group) => self.join(kafka, group).await?,
             None => {
@@ -144,6 +149,7 @@ impl ConsumeArgs {
                 kafka.tell(Command::Assign(starts)).await;
             }
         }
+
         let ended = reading.run(&mut events, self.remote.timeout).await;
         reading.leave(&mut events).await;
         ended.and(reading.outcome())
@@ -157,6 +163,7 @@ impl ConsumeArgs {
                 return Err(CommandError::StartOfShareGroup { group: group.to_string() });
             }
         };
+
         let cluster = self.remote.open();
         let topic = self.topic.clone();
         let count = self.count.unwrap_or(u64::MAX);
@@ -195,6 +202,7 @@ impl ConsumeArgs {
                 });
             }
         }
+
         let mut settings = MemberSettings::new(group, vec![self.topic.clone()]);
         settings.auto_commit_ms = Some(1_000);
         kafka.tell(Command::Join(settings)).await;
@@ -216,6 +224,7 @@ impl ConsumeArgs {
                 missing: *missing,
             });
         }
+
         let chosen = if self.partition.is_empty() { &all } else { &self.partition };
         let name: std::sync::Arc<str> = self.topic.as_str().into();
         let of = |p: &i32| TopicPartition::new(name.clone(), *p);
@@ -234,6 +243,7 @@ impl ConsumeArgs {
                     .collect();
             }
         };
+
         Ok(chosen.iter().map(|p| (of(p), start)).collect())
     }
 }
@@ -253,6 +263,7 @@ fn before_end(
         }),
         None => Err(CommandError::OffsetsUnknown { partition: of.clone() }),
     };
+
     Ok(Start::Offset(Offset((known(ends)? - back).max(known(starts)?))))
 }
 

@@ -58,6 +58,7 @@ impl DoctorArgs {
             doctor_local::check(self.config, |status, check, text| exam.note(status, check, text));
             return exam.verdict("the settings and the data directory fit together");
         }
+
         let mut seen: Option<(Address, MetadataResponse)> = None;
         for addr in &self.remote.bootstrap {
             exam.headline(&format!("bootstrap server {addr}"));
@@ -66,6 +67,7 @@ impl DoctorArgs {
                 seen.get_or_insert((addr.clone(), metadata));
             }
         }
+
         if let Some((from, metadata)) = seen {
             let cluster = self.remote.open();
             let (metadata, view) = ClusterView::settled(&cluster, metadata).await;
@@ -75,6 +77,7 @@ impl DoctorArgs {
                 exam.broker(&cluster, &from, broker, &metadata).await;
             }
         }
+
         exam.verdict("everything a client needs works from here")
     }
 }
@@ -93,6 +96,7 @@ impl Examination {
             Status::Warning => ("warn", "warning"),
             Status::Bad => ("FAIL", "failed"),
         };
+
         self.bad += usize::from(status == Status::Bad);
         if self.remote.format == Format::Text {
             put(format!("  {mark}  {text}"));
@@ -111,6 +115,7 @@ impl Examination {
                 return None;
             }
         }
+
         match dial(addr, self.remote.timeout.min(Duration::from_secs(5))).await {
             Ok(took) => self.note(
                 Status::Good,
@@ -122,6 +127,7 @@ impl Examination {
                 return None;
             }
         }
+
         self.talk(addr, broker).await
     }
 
@@ -146,12 +152,14 @@ impl Examination {
             self.note(Status::Bad, "protocol", advice::mute(addr, broker, &why));
             return None;
         }
+
         let mut trips = Vec::new();
         for _ in 0..PINGS {
             let begun = Instant::now();
             let pong = ping().await;
             trips.extend(pong.ok().map(|_| begun.elapsed()));
         }
+
         trips.sort_unstable();
         let trip = trips.get(trips.len() / 2).map_or("unknown".to_string(), |t| ms(*t));
         let count = versions.api_keys.len();
@@ -160,6 +168,7 @@ impl Examination {
             "protocol",
             format!("it speaks Kafka's protocol: {count} APIs, round trip {trip}"),
         );
+
         match cluster.send(Target::Any, quipu_client::metadata_of(None)).await {
             Ok(metadata) => Some(metadata),
             Err(why) => {
@@ -204,6 +213,7 @@ impl Examination {
                 "it has no cluster id: some clients and tools need one",
             ),
         }
+
         if metadata.brokers.is_empty() {
             self.note(
                 Status::Bad,
@@ -211,13 +221,16 @@ impl Examination {
                 "its metadata lists no brokers, so clients cannot connect to any",
             );
         }
+
         if let Some(id) = view.active_controller {
             self.note(Status::Good, "controller", format!("the controller is broker {id}"));
         }
+
         if health.findings.iter().all(|finding| finding.kind != "no_leader") {
             let text = format!("all partitions of {} topics have a leader", metadata.topics.len());
             self.note(Status::Good, "leaders", text);
         }
+
         // Skips unreachable brokers: the check of their address below says more.
         for finding in health.findings.into_iter().filter(|finding| finding.kind != UNREACHABLE) {
             self.note(
@@ -226,6 +239,7 @@ impl Examination {
                 finding.text,
             );
         }
+
         if view.silent.keys().any(|id| view.is_down(*id)) {
             self.note(Status::Warning, "start", advice::DOES_NOT_START);
         }
@@ -250,15 +264,18 @@ impl Examination {
                 format!("{} is no port; set advertised.listeners of broker {id}", broker.port);
             return self.note(Status::Bad, "advertised", text);
         };
+
         if let Some((status, text)) = advice::suspicious(from, &addr, id) {
             self.note(status, "advertised", text);
             if status == Status::Bad {
                 return;
             }
         }
+
         let is_twin = |other: &&MetadataResponseBroker| {
             other.node_id != id && (&other.host, other.port) == (&broker.host, broker.port)
         };
+
         if let Some(twin) = cluster.brokers.iter().find(is_twin) {
             return self.note(
                 Status::Bad,
@@ -266,12 +283,14 @@ impl Examination {
                 advice::shared_address(&addr, id, twin.node_id),
             );
         }
+
         if addr == *from {
             self.note(Status::Good, "advertised", "the same address as above");
         } else {
             let Some(metadata) = self.visit(&addr, Some(id)).await else { return };
             self.same_cluster(&addr, &metadata, Some(cluster));
         }
+
         if is_another_broker(connection, &addr, id).await {
             self.note(Status::Bad, "another_broker", advice::another_broker(&addr, id));
         }
@@ -281,6 +300,7 @@ impl Examination {
         if self.remote.format == Format::Json {
             put(json!({"ok": self.bad == 0, "checks": self.findings}));
         }
+
         match self.bad {
             0 => {
                 if self.remote.format == Format::Text {
@@ -301,6 +321,7 @@ async fn resolve(addr: &Address) -> io::Result<String> {
         wanted.to_socket_addrs().map(|all| all.collect::<Vec<_>>())
     })
     .await;
+
     match found {
         Ok(Ok(all)) if !all.is_empty() => {
             let mut shown: Vec<String> = all.iter().map(|a| a.ip().to_string()).collect();

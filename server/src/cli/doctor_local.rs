@@ -24,6 +24,7 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
                     .for_each(|why| note(Status::Bad, "settings", why.to_string()));
             }
         };
+
     draft.warnings.iter().for_each(|warning| note(Status::Warning, "settings", warning.clone()));
     let node = BrokerConfig::new(draft.settings.clone()).node_id;
     if let Ok(path) = plan::data_dir(&draft.settings) {
@@ -38,6 +39,7 @@ pub(super) fn check(config: Option<PathBuf>, mut note: impl FnMut(Status, &str, 
             Err(why) => note(Status::Bad, "volume", why.to_string()),
         }
     }
+
     match draft.http_listen().map_err(|why| vec![why]).and_then(|_| draft.plan(None)) {
         Ok(_) => note(Status::Good, "settings", "the settings are valid".into()),
         Err(wrong) => {

@@ -82,6 +82,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                     "protocol": g.protocol_type,
                 })
             };
+
             put(Value::from(groups.iter().map(one).collect::<Vec<_>>()));
         }
         Format::Text => {
@@ -93,10 +94,12 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                     g.protocol_type.clone(),
                 ]
             };
+
             let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
             put(table(&["GROUP", "STATE", "TYPE", "PROTOCOL"], &rows).trim_end());
         }
     }
+
     CommandError::check_all(failures)
 }
 
@@ -107,6 +110,7 @@ async fn describe(args: OneArgs) -> Result<(), CommandError> {
         print_history(&groups::history(&cluster, &args.group).await?, args.remote.format);
         return Ok(());
     }
+
     match args.remote.format {
         Format::Text => put(group_output::text(&view).trim_end()),
         Format::Json => put(group_output::json(&view)),

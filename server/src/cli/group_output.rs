@@ -18,6 +18,7 @@ pub(crate) fn text(view: &GroupView) -> String {
         group.group_state,
         group.members.len()
     );
+
     let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let row = |of: &TopicPartition| {
         let reader = view.reader(of);
@@ -34,6 +35,7 @@ pub(crate) fn text(view: &GroupView) -> String {
             said(|m| &m.client_host),
         ]
     };
+
     let rows: Vec<Vec<String>> = view.partitions().into_iter().map(row).collect();
     out += &table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], &rows);
     for member in view.idle_members() {
@@ -43,6 +45,7 @@ pub(crate) fn text(view: &GroupView) -> String {
             member.client_host
         ));
     }
+
     out
 }
 
@@ -58,6 +61,7 @@ pub(crate) fn json(view: &GroupView) -> Value {
             "member": view.reader(of).map(|m| &m.member_id),
         })
     };
+
     let member = |m: &DescribedGroupMember| {
         json!({
             "member": m.member_id,
@@ -66,6 +70,7 @@ pub(crate) fn json(view: &GroupView) -> Value {
             "instance": m.group_instance_id,
         })
     };
+
     json!({
         "group": view.group.group_id,
         "state": view.group.group_state,

@@ -27,6 +27,7 @@ impl Lines {
         if let Some(unit) = self.wide {
             return self.next_wide(unit);
         }
+
         let mut line = Vec::new();
         (&mut self.input).take(self.limit).read_until(b'\n', &mut line)?;
         if !std::mem::replace(&mut self.is_begun, true) {
@@ -35,6 +36,7 @@ impl Lines {
                 [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
                 _ => None,
             };
+
             if let Some(unit) = unit {
                 // Line endings have two bytes in UTF-16, so the line is read again.
                 let rest = std::mem::replace(&mut self.input, Box::new(io::empty()));
@@ -42,12 +44,14 @@ impl Lines {
                 self.wide = Some(unit);
                 return self.next_wide(unit);
             }
+
             if line.starts_with(&[0xef, 0xbb, 0xbf]) {
                 line.drain(..3);
                 if line.is_empty() {
                     return Ok(None);
                 }
             }
+
             if line.last() == Some(&b'\r') && (line.len() as u64) < self.limit {
                 // This is the whole input, without any line feed: Excel's "Text (Macintosh)" ends
                 // lines with carriage returns.
@@ -56,6 +60,7 @@ impl Lines {
                 return self.next();
             }
         }
+
         Ok((!line.is_empty()).then(|| without_end(line)))
     }
 
@@ -65,6 +70,7 @@ impl Lines {
             if self.input.fill_buf()?.is_empty() {
                 break;
             }
+
             let mut pair = [0; 2];
             self.input.read_exact(&mut pair).map_err(|error| match error.kind() {
                 ErrorKind::UnexpectedEof => io::Error::new(
@@ -73,11 +79,13 @@ impl Lines {
                 ),
                 _ => error,
             })?;
+
             units.push(unit(pair));
             if units.last() == Some(&u16::from(b'\n')) {
                 break;
             }
         }
+
         let text = String::from_utf16(&units).map_err(|_| {
             io::Error::new(ErrorKind::InvalidData, "it is not UTF-16, as its first bytes say")
         })?;

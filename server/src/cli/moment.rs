@@ -27,6 +27,7 @@ pub(crate) fn parse(text: &str) -> Result<Timestamp, ArgumentError> {
             Err(ArgumentError::BeforeEpoch { text: text.to_string() })
         };
     }
+
     dated(text).map(Timestamp).ok_or_else(|| ArgumentError::NotATime { text: text.to_string() })
 }
 

@@ -52,6 +52,7 @@ pub(crate) fn parse(text: &str) -> Result<OutputFormat, FormatError> {
     let mut pieces = Vec::new();
     let mut plain = Vec::new();
     let mut rest = text.chars();
+
     while let Some(c) = rest.next() {
         match c {
             '%' => {
@@ -60,6 +61,7 @@ pub(crate) fn parse(text: &str) -> Result<OutputFormat, FormatError> {
                     plain.push(b'%');
                     continue;
                 }
+
                 let piece = piece(name).ok_or(FormatError::UnknownField { name })?;
                 if !plain.is_empty() {
                     pieces.push(Piece::Plain(std::mem::take(&mut plain)));
@@ -70,6 +72,7 @@ pub(crate) fn parse(text: &str) -> Result<OutputFormat, FormatError> {
             c => plain.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
+
     if !plain.is_empty() {
         pieces.push(Piece::Plain(plain));
     }
@@ -107,6 +110,7 @@ pub(crate) fn unescaped(text: &str) -> Vec<u8> {
             _ => out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
+
     out
 }
 
@@ -159,6 +163,7 @@ impl Piece {
         let length = |bytes: &Option<bytes::Bytes>| {
             bytes.as_ref().map_or(-1, |b| b.len() as i64).to_string()
         };
+
         match self {
             Piece::Plain(bytes) => out.extend_from_slice(bytes),
             Piece::Topic => out.extend_from_slice(of.topic.as_bytes()),
@@ -194,11 +199,13 @@ fn envelope(of: &TopicPartition, fetched: &Fetched) -> Value {
     object.insert("tstype".into(), json!(if record.timestamp.0 < 0 { "unknown" } else { kind }));
     object.insert("ts".into(), json!(record.timestamp.0));
     object.insert("leader_epoch".into(), json!(fetched.leader_epoch.0));
+
     let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let headers = record
         .headers
         .iter()
         .flat_map(|h| [json!(lossy(&h.key)), json!(h.value.as_deref().map(lossy))]);
+
     object.insert("headers".into(), Value::from(headers.collect::<Vec<_>>()));
     field(&mut object, "key", record.key.as_deref());
     field(&mut object, "payload", record.value.as_deref());

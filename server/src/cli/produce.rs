@@ -165,6 +165,7 @@ impl ProduceArgs {
         let cluster = self.remote.open_with(settings);
         let report =
             send_lines(&cluster, self.settings(), self.input()?, |line| self.record(line)).await?;
+
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
@@ -200,6 +201,7 @@ impl ProduceArgs {
             },
             None => Box::new(BufReader::with_capacity(1 << 16, io::stdin())),
         };
+
         Ok(read_lines(input, self.whole, self.max_bytes))
     }
 
@@ -208,6 +210,7 @@ impl ProduceArgs {
         if line.len() > self.max_bytes {
             return Err(LineError::AboveMaxBytes { max_bytes: self.max_bytes });
         }
+
         let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
         let (key, value) = cells.split(line)?;
         let key = key.or_else(|| self.key.as_ref().map(|k| Bytes::from(k.clone())));
@@ -215,6 +218,7 @@ impl ProduceArgs {
             key: Bytes::from(name.clone()),
             value: Some(Bytes::from(value.clone())),
         };
+
         Ok(NewRecord {
             topic: self.topic.clone(),
             partition: self.partition,
@@ -232,6 +236,7 @@ impl ProduceArgs {
                 report.keyless
             );
         }
+
         if !self.quoted && report.quoted > 0 {
             let quoted = report.quoted;
             eprintln!(
@@ -239,6 +244,7 @@ impl ProduceArgs {
                  --quoted removes them"
             );
         }
+
         match self.remote.format {
             Format::Json => put(report.json(&self.topic)),
             Format::Text => eprintln!("{}", printable(&report.text(&self.topic))),
@@ -266,6 +272,7 @@ pub(crate) fn read_lines(
             }
             return;
         }
+
         let mut lines = Lines::new(input, limit);
         while let Some(item) = lines.next().transpose() {
             let is_last = item.is_err();
@@ -274,6 +281,7 @@ pub(crate) fn read_lines(
             }
         }
     });
+
     lines
 }
 
@@ -288,6 +296,7 @@ pub(crate) async fn send_lines(
     let mut report = Report::default();
     let mut under_way: VecDeque<(u64, Delivery)> = VecDeque::new();
     let mut number = 0;
+
     while let Some(line) = next(&mut lines, &mut under_way, &mut report).await {
         let line = line.map_err(|cause| CommandError::ReadInput { cause })?;
         number += 1;
@@ -301,10 +310,12 @@ pub(crate) async fn send_lines(
                 report.failed += 1;
             }
         }
+
         if report.failed + report.unknown > 0 {
             break;
         }
     }
+
     producer.flush().await;
     while let Some((number, delivery)) = under_way.pop_front() {
         report.note(number, delivery.fate().await);
@@ -405,9 +416,11 @@ impl Report {
             }
             None => format!("partition {partition}: {}", tally.records),
         };
+
         let where_to: Vec<String> = self.partitions.iter().map(range).collect();
         let records = if self.written == 1 { "record" } else { "records" };
         let wrote = format!("wrote {} {records} to {topic}", self.written);
+
         match where_to.len() {
             0 => wrote,
             1..=PARTITIONS_SHOWN => format!("{wrote} ({})", where_to.join("; ")),
@@ -424,6 +437,7 @@ impl Report {
                 "last_offset": tally.offsets.map(|o| o.1),
             })
         };
+
         let partitions: Vec<Value> = self.partitions.iter().map(partition).collect();
         json!({
             "topic": topic,

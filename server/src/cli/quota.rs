@@ -69,6 +69,7 @@ impl EntityFlags {
             (&self.client, self.client_defaults),
             (&self.ip, self.ip_defaults),
         ];
+
         let named = ENTITY_TYPES
             .into_iter()
             .zip(given)
@@ -84,12 +85,14 @@ impl QuotaCommand {
             QuotaCommand::Set { quotas, entity, remote } => (quotas, Vec::new(), entity, remote),
             QuotaCommand::Delete { quotas, entity, remote } => (Vec::new(), quotas, entity, remote),
         };
+
         let entity = quotas::entity(entity.parts())?;
         quotas::alter(&remote.open(), &entity, &set, &deleted).await?;
         match remote.format {
             Format::Json => put(json!({"changed": entity.parts().collect::<Value>()})),
             Format::Text => put(format!("changed the quotas of {entity}")),
         }
+
         Ok(())
     }
 }
@@ -112,5 +115,6 @@ async fn list(remote: &Remote) -> Result<(), CommandError> {
             all.map(|(of, v)| vec![of.to_string(), v.key.clone(), v.value.to_string()]).collect();
         put(table(&["FOR", "QUOTA", "VALUE"], &rows).trim_end());
     }
+
     Ok(())
 }

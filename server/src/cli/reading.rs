@@ -79,6 +79,7 @@ impl Reading {
         let mut heard = Instant::now();
         let mut silent = true;
         self.kafka.tell(Command::Poll).await;
+
         while self.settings.count != Some(0) {
             let left = patience.saturating_sub(heard.elapsed());
             let event = tokio::select! {
@@ -91,13 +92,16 @@ impl Reading {
                 }
             };
             let Some(event) = event else { return Err(CommandError::ClientEnded) };
+
             if !matches!(event, Event::Unreachable { .. } | Event::Astray { .. }) {
                 (silent, heard) = (false, Instant::now());
             }
+
             if self.take(event).await == Then::Stop {
                 return Ok(());
             }
         }
+
         Ok(())
     }
 
@@ -145,6 +149,7 @@ impl Reading {
             }
             other => self.aside(other),
         }
+
         self.at_end()
     }
 
@@ -177,17 +182,21 @@ impl Reading {
             self.wrong.extend(remote::unwritten(error));
             return Then::Stop;
         }
+
         if end.is_some_and(|end| processed >= end)
             && let Some(reached) = self.ends.get_mut(&of)
         {
             *reached = true;
         }
+
         if self.settings.grouped {
             self.kafka.tell(Command::Processed { partition: of, next: processed }).await;
         }
+
         if stopped_at.is_some() || self.settings.count == Some(self.written) {
             return Then::Stop;
         }
+
         if !records.is_empty() {
             self.kafka.tell(Command::Poll).await;
         }
@@ -202,6 +211,7 @@ impl Reading {
             if self.settings.count == Some(self.written) {
                 return Some(offset);
             }
+
             if let Err(why) = (self.settings.print)(&mut self.out, of, fetched, self.written + 1) {
                 self.wrong.push(CommandError::Deserialize {
                     partition: of.clone(),
@@ -210,8 +220,10 @@ impl Reading {
                 });
                 return Some(offset);
             }
+
             self.written += 1;
         }
+
         None
     }
 

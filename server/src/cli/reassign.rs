@@ -93,6 +93,7 @@ impl ReassignArgs {
         if self.cancel {
             return self.cancel(&cluster, &filter).await;
         }
+
         if self.list {
             let ongoing = reassignments::list(&cluster, &filter).await?;
             return match self.wait {
@@ -107,6 +108,7 @@ impl ReassignArgs {
             to: self.to.clone(),
             replication_factor: self.replication_factor,
         };
+
         let moves = reassignments::plan(&cluster, &goal).await?;
         if !self.dry_run {
             reassignments::start(&cluster, &moves).await?;
@@ -154,6 +156,7 @@ impl ReassignArgs {
             Format::Text if names.is_empty() => put("nothing is being reassigned"),
             Format::Text => put(format!("cancelled: {}", named(&names))),
         }
+
         Ok(())
     }
 
@@ -167,6 +170,7 @@ impl ReassignArgs {
         let mut last = String::new();
         let mut moved = Instant::now();
         let mut reported_at = None::<Instant>;
+
         loop {
             let mut ongoing = reassignments::list(cluster, &PartitionFilter::default()).await?;
             ongoing.retain(|of, _| ours.contains(of));
@@ -174,18 +178,22 @@ impl ReassignArgs {
                 eprintln!("all replicas are in place");
                 return Ok(());
             }
+
             measure(cluster, &cluster.metadata(None).await?, &mut ongoing).await;
             let state = format!("{ongoing:?}");
             let summary = progress::summary(&ongoing);
+
             if state != last {
                 (last, moved) = (state, Instant::now());
             }
+
             if moved.elapsed() > cluster.timeout {
                 return Err(CommandError::ReassignmentStalled {
                     summary,
                     seconds: cluster.timeout.as_secs_f64(),
                 });
             }
+
             if reported_at.is_none_or(|at| at.elapsed() > REPORT_INTERVAL) {
                 eprintln!("{summary}");
                 reported_at = Some(Instant::now());
@@ -205,14 +213,17 @@ impl ReassignArgs {
                     "before": m.from,
                 })
             };
+
             let partitions: Vec<Value> = moves.iter().map(one).collect();
             return put(json!({"version": 1, "partitions": partitions}));
         }
+
         if moves.is_empty() {
             return put(
                 "nothing to move: all of these partitions have their replicas there already",
             );
         }
+
         let row =
             |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
         put(table(
@@ -220,6 +231,7 @@ impl ReassignArgs {
             &moves.iter().map(row).collect::<Vec<_>>(),
         )
         .trim_end());
+
         if self.dry_run {
             put("nothing was changed: this was a dry run");
         } else if !self.wait {

@@ -89,6 +89,7 @@ pub(crate) fn run(command: impl Future<Output = Result<ExitCode, CommandError>>)
             return ExitCode::FAILURE;
         }
     };
+
     match runtime.block_on(command) {
         Ok(code) => code,
         Err(error) => {

@@ -73,12 +73,14 @@ fn read_positions(path: &Path) -> Result<Wanted, CommandError> {
         [topic, partition, at] => Some((topic.to_owned(), partition.parse().ok()?, to(at).ok()?)),
         _ => None,
     };
+
     let mut wanted = Wanted::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let wrong = || CommandError::InvalidPosition { line: number, path: path.to_path_buf() };
         let (topic, partition, at) = parse(line).ok_or_else(wrong)?;
         wanted.entry(topic).or_default().push(Position { partitions: vec![partition], to: at });
     }
+
     if wanted.is_empty() {
         Err(CommandError::NoPositions { path: path.to_path_buf() })
     } else {
@@ -97,12 +99,14 @@ impl ResetArgs {
             let moves = preview(&reset, &cluster, &topic, &positions).await?;
             planned.push((topic, moves));
         }
+
         for (topic, moves) in &planned {
             if !self.dry_run {
                 reset.commit(&cluster, topic, moves).await?;
             }
             self.print(topic, moves);
         }
+
         Ok(())
     }
 
@@ -123,6 +127,7 @@ impl ResetArgs {
                         "to": m.to,
                     })
                 };
+
                 let moves: Vec<Value> = moves.iter().map(one).collect();
                 put(json!({
                     "group": *self.group,
@@ -141,6 +146,7 @@ impl ResetArgs {
                     &moves.iter().map(row).collect::<Vec<_>>(),
                 )
                 .trim_end());
+
                 if self.dry_run {
                     put("nothing was changed: this was a dry run");
                 }

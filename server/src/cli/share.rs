@@ -51,6 +51,7 @@ impl Worker {
             let starts = partitions
                 .iter()
                 .map(|part| (TopicPartition::new(self.topic.as_str(), part.partition_index), 0));
+
             match set_share_offsets(&self.cluster, &self.group, starts.collect()).await {
                 Err(AdminError::Refused(BrokerError {
                     code: ErrorCode::NON_EMPTY_GROUP, ..
@@ -68,16 +69,19 @@ impl Worker {
                 other => other?,
             }
         }
+
         let [high, low] =
             [0, 1].map(|half| u128::from(std::hash::RandomState::new().hash_one(half)));
         let id = TopicId((high << 64 | low).to_be_bytes()).to_string();
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
         let ended = self.work(&mut member).await;
+
         while let Some((target, request)) = member.next_farewell() {
             if self.exchange(&mut member, Instant::default(), target, request).await.is_err() {
                 break;
             }
         }
+
         ended
     }
 
@@ -88,6 +92,7 @@ impl Worker {
         });
         let began = std::time::Instant::now();
         let mut written = 0;
+
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
             let Some((target, request)) =
@@ -96,18 +101,22 @@ impl Worker {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             };
+
             let is_fetch = matches!(request, Request::ShareFetch(_));
             let mut out = Vec::new();
             let held = self.exchange(member, now, target, request).await?;
+
             for one in &held {
                 written += 1;
                 self.output_format.write(&mut out, &one.partition, &one.fetched, written);
             }
+
             if let Err(error) =
                 std::io::stdout().write_all(&out).and_then(|()| std::io::stdout().flush())
             {
                 return unwritten(error).map_or(Ok(()), Err);
             }
+
             held.iter().for_each(|one| member.acknowledge(one, Acknowledgement::Accept));
             if self.exit_at_end
                 && is_fetch
@@ -117,6 +126,7 @@ impl Worker {
                 break;
             }
         }
+
         Ok(())
     }
 

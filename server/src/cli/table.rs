@@ -9,6 +9,7 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
         .enumerate()
         .map(|(i, h)| rows.iter().map(|r| cell(r, i)).max().unwrap_or(0).max(h.len()))
         .collect();
+
     let head: Vec<String> = head.iter().map(|h| h.to_string()).collect();
     let mut out = String::new();
     for row in std::iter::once(&head).chain(rows) {
@@ -19,6 +20,7 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
         out.push_str(line.trim_end());
         out.push('\n');
     }
+
     out
 }
 

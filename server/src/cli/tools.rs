@@ -69,6 +69,7 @@ impl Tool {
             // Only this command has exit codes other than success and failure.
             Tool::Cluster(command) => return command.run().await,
         }
+
         Ok(ExitCode::SUCCESS)
     }
 }

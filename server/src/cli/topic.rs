@@ -110,6 +110,7 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
         configs: args.config,
         may_exist: args.if_not_exists,
     };
+
     let made = topics::create(&cluster, topic).await?;
 
     match args.remote.format {
@@ -127,6 +128,7 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
         )),
         Format::Text => put(format!("created topic {}", args.name)),
     }
+
     Ok(())
 }
 
@@ -147,6 +149,7 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
                     "internal": t.is_internal,
                 })
             };
+
             put(Value::from(topics.iter().map(topic).collect::<Vec<_>>()));
         }
         Format::Text => {
@@ -157,6 +160,7 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
                     replicas(t).to_string(),
                 ]
             };
+
             put(table(
                 &["TOPIC", "PARTITIONS", "REPLICAS"],
                 &topics.iter().map(row).collect::<Vec<_>>(),
@@ -164,6 +168,7 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
             .trim_end());
         }
     }
+
     Ok(())
 }
 
@@ -197,6 +202,7 @@ fn described(description: &TopicDescription) -> String {
     let name = topic.name.as_deref().unwrap_or_default();
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|p| p.partition_index);
+
     let row = |p: &&quipu_core::wire::messages::metadata::MetadataResponsePartition| {
         let leader = if p.leader_id < 0 { "none".to_string() } else { p.leader_id.to_string() };
         vec![
@@ -209,9 +215,11 @@ fn described(description: &TopicDescription) -> String {
             offset_text(ends, p.partition_index),
         ]
     };
+
     let rows: Vec<Vec<String>> = partitions.iter().map(row).collect();
     let head = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"];
     let mut out = format!("topic {name}  id {}  {} partitions\n", topic.topic_id, rows.len());
+
     for (name, value) in configs {
         out.push_str(&format!("  {}={}\n", printable(name), printable(shown(value))));
     }
@@ -237,6 +245,7 @@ fn described_json(description: &TopicDescription) -> Value {
             "end_offset": offset(ends, p.partition_index),
         })
     };
+
     let configs: BTreeMap<&String, &str> =
         configs.iter().map(|(name, value)| (name, shown(value))).collect();
     json!({

@@ -96,6 +96,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                     "state": t.transaction_state,
                 })
             };
+
             put(Value::from(found.iter().map(one).collect::<Vec<_>>()));
         }
         Format::Text => {
@@ -107,10 +108,12 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
                     broker.to_string(),
                 ]
             };
+
             let rows: Vec<Vec<String>> = found.iter().map(row).collect();
             put(table(&["TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"], &rows).trim_end());
         }
     }
+
     CommandError::check_all(failures)
 }
 
@@ -137,6 +140,7 @@ fn text(state: &TransactionState) -> String {
         state.producer_epoch,
         f64::from(state.transaction_timeout_ms) / 1000.0,
     );
+
     let began =
         started(state).map_or(String::new(), |at| format!("began at {}\n", moment::text(at)));
     let rows: Vec<Vec<String>> = partitions(state)
@@ -144,6 +148,7 @@ fn text(state: &TransactionState) -> String {
         .collect();
     let partitions =
         if rows.is_empty() { String::new() } else { table(&["TOPIC", "PARTITION"], &rows) };
+
     head + &began + &partitions
 }
 

@@ -37,13 +37,16 @@ impl AbortArgs {
         let cluster = self.remote.open();
         let of = TopicPartition::new(self.topic.as_str(), self.partition);
         let producer = find_open(&cluster, &of, self.start_offset).await?;
+
         if !self.force {
             check_hanging(&cluster, &of, &producer).await?;
         }
+
         abort(&cluster, &of, &producer).await?;
         let offset = producer.current_txn_start_offset;
         let id = producer.producer_id;
         let epoch = producer.producer_epoch;
+
         match self.remote.format {
             Format::Json => put(json!({
                 "topic": &*of.topic,
@@ -59,6 +62,7 @@ impl AbortArgs {
                 ));
             }
         }
+
         Ok(())
     }
 }

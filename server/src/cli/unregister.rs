@@ -46,6 +46,7 @@ pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), CommandError>
         put(json!({"unregistered": broker_id, "replicas_left": left, "note": note}));
         return Ok(());
     }
+
     put(format!("broker {broker_id} is unregistered"));
     if left > 0 {
         eprintln!(
@@ -53,6 +54,7 @@ pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), CommandError>
              cluster reassign --from {broker_id}` gives them to other brokers"
         );
     }
+
     if let Some(note) = note {
         eprintln!("note: {note}");
     }

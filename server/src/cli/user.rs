@@ -50,14 +50,17 @@ impl UserCommand {
             UserCommand::Set { user, iterations } => (user, Some((read_password()?, iterations))),
             UserCommand::Delete(user) => (user, None),
         };
+
         let cluster = remote.open();
         if password.is_none() {
             let known = users::describe(&cluster, Some(&name)).await?;
             mechanism.retain(|scram| known.iter().any(|has| has.scram == *scram));
         }
+
         if mechanism.is_empty() {
             return Err(CommandError::NoSuchPassword { user: printable(&name) });
         }
+
         for scram in mechanism {
             match &password {
                 Some((password, iterations)) => {
@@ -74,6 +77,7 @@ impl UserCommand {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -98,6 +102,7 @@ async fn list(remote: &Remote) -> Result<(), CommandError> {
             .collect();
         put(table(&["USER", "MECHANISM", "ITERATIONS"], &rows).trim_end());
     }
+
     Ok(())
 }
 
@@ -111,13 +116,16 @@ fn read_password() -> Result<String, CommandError> {
         let Ok(usual) = tcgetattr(stdin()) else {
             return stdin().lines().next().unwrap_or(Ok(String::new()));
         };
+
         let mut silent = usual.clone();
         silent.local_modes = (usual.local_modes - LocalModes::ECHO) | LocalModes::ECHONL;
         tcsetattr(stdin(), OptionalActions::Now, &silent)?;
         eprint!("password: ");
+
         let line = stdin().lines().next();
         tcsetattr(stdin(), OptionalActions::Now, &usual)?;
         line.unwrap_or(Ok(String::new()))
     };
+
     read().map_err(|cause| CommandError::ReadPassword { cause })
 }

@@ -21,11 +21,13 @@ pub(super) fn refusal(path: &Path) -> Option<DataDirError> {
         .flatten()
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
+
     let is_marked = entries.iter().any(|name| OF_KAFKA.contains(&name.as_str()));
     let logs = entries.iter().filter(|name| is_log(&path.join(name), name)).count();
     if !is_marked && logs == 0 {
         return None;
     }
+
     Some(DataDirError::OfKafka { path: path.to_path_buf(), logs })
 }
 
@@ -39,6 +41,7 @@ fn is_log(path: &Path, name: &str) -> bool {
     let is_segment = |entry: fs::DirEntry| {
         entry.file_name().to_string_lossy().strip_suffix(".log").is_some_and(is_number)
     };
+
     is_named
         && fs::read_dir(path).is_ok_and(|mut files| files.any(|file| file.is_ok_and(is_segment)))
 }

@@ -48,6 +48,7 @@ impl Guard {
                 }
             }
         };
+
         thread::Builder::new().name("quipu-guard".to_string()).spawn(watch).map_err(failed)?;
         Ok(guard)
     }
@@ -70,6 +71,7 @@ fn end(why: &DataDirError) -> ! {
         let _ = sender.send(());
     });
     let _ = receiver.recv_timeout(LAST_WORDS);
+
     process::exit(1)
 }
 

@@ -42,6 +42,7 @@ impl Layout {
         if first.is_wildcard() || first.port == 0 {
             return Err(DevError::UnspecificListen { listen: args.listen.to_string() });
         }
+
         let most = u16::MAX - PEERS_ABOVE - (args.nodes - 1);
         if first.port > most {
             return Err(DevError::PortTooHigh {
@@ -50,6 +51,7 @@ impl Layout {
                 distance: PEERS_ABOVE,
             });
         }
+
         let data_dir = args.data_dir.to_str().ok_or(DevError::DataDirNotUtf8)?;
         let at = |id: u16, above: u16| {
             Endpoint { port: first.port + above + (id - 1), ..first.clone() }.bind_address()
@@ -66,6 +68,7 @@ impl Layout {
             let arguments = arguments(args, id, &clients, voters.as_deref(), own_dir);
             Member { id, clients, peers, arguments }
         };
+
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
     }
 
@@ -95,6 +98,7 @@ impl Layout {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -121,6 +125,7 @@ impl Member {
                 format!("'{}'", word.replace('\'', r"'\''"))
             }
         };
+
         let words: Vec<String> = self.arguments.iter().map(plain).collect();
         format!("quipu {}", words.join(" "))
     }
@@ -144,8 +149,10 @@ fn arguments(
         ("--voters", voters),
         ("--log-level", Some(args.log_level.as_str())),
     ];
+
     let own = own.iter().filter_map(|(flag, value)| Some([*flag, (*value)?]));
     let replicas = format!("default.replication.factor={}", args.nodes.min(REPLICAS));
+
     // If a config is set twice, the last value counts.
     let sets = std::iter::once(&replicas).chain(&args.set).map(|set| ["--set", set.as_str()]);
     std::iter::once("serve").chain(own.chain(sets).flatten()).map(str::to_string).collect()

@@ -55,18 +55,21 @@ impl Broker {
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
         // Kafka's variables describe one broker, not each of these.
         for (name, _) in
             std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(PREFIX))
         {
             command.env_remove(name);
         }
+
         // Ctrl-C on the terminal reaches only this process, which then stops the brokers.
         command.process_group(0);
         let mut child = command.spawn().map_err(failed)?;
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
         let id = member.id;
+
         listen(id, Stream::Output, stdout.expect("it is piped"), sender.clone());
         listen(id, Stream::Error, stderr.expect("it is piped"), sender.clone());
         Ok(Broker { child, open: 2, command: member.command() })
@@ -102,6 +105,7 @@ fn listen(id: u16, stream: Stream, output: impl Read + Send + 'static, sender: S
                 return;
             }
         }
+
         let _ = sender.blocking_send(Event::Closed { id });
     });
 }

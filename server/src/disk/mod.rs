@@ -212,6 +212,7 @@ fn failed(doing: &str, path: &Path, e: &io::Error) -> DiskError {
         _ if is_too_many_open(e) => DiskErrorKind::TooManyOpen,
         _ => DiskErrorKind::Io,
     };
+
     let what_to_do =
         if kind == DiskErrorKind::TooManyOpen { descriptors::hint(e) } else { String::new() };
     DiskError { kind, message: format!("cannot {doing} {}: {e}{what_to_do}", path.display()) }
@@ -225,6 +226,7 @@ fn write_all(file: &File, mut at: u64, parts: &[Bytes]) -> Result<(), Errno> {
     let mut slices: Vec<IoSlice<'_>> =
         parts.iter().filter(|p| !p.is_empty()).map(|p| IoSlice::new(p)).collect();
     let mut rest: &mut [IoSlice<'_>] = &mut slices;
+
     while !rest.is_empty() {
         match pwritev(file, &rest[..rest.len().min(PARTS_A_WRITE)], at) {
             // If a write of a nonempty buffer writes nothing, this loop would never end.
@@ -237,6 +239,7 @@ fn write_all(file: &File, mut at: u64, parts: &[Bytes]) -> Result<(), Errno> {
             Err(e) => return Err(e),
         }
     }
+
     Ok(())
 }
 
@@ -252,6 +255,7 @@ fn read_up_to(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
             Err(e) => return Err(e),
         }
     }
+
     buffer.truncate(len);
     Ok(Bytes::from(buffer))
 }
@@ -270,6 +274,7 @@ fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
             Err(e) => return Err(e),
         }
     }
+
     out.sort();
     Ok(out)
 }

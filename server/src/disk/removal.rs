@@ -68,11 +68,13 @@ fn remove_entries(directory: &Path, replaced: &ReplacedFiles) -> io::Result<()> 
             true => fs::remove_dir_all(&path),
             false => replaced.after(&path, || fs::remove_file(&path)),
         });
+
         match removed {
             Err(e) if e.kind() == ErrorKind::NotFound || is_out_of_reach(&e) => {}
             other => other?,
         }
     }
+
     Ok(())
 }
 

@@ -25,6 +25,7 @@ impl ReplacedFiles {
             path.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() >= LARGE);
         let file = is_large.then(|| File::open(path).ok()).flatten();
         let result = change();
+
         if let Some(file) = file {
             // If the thread is busy or cannot run, the file is closed here.
             let _ = self.0.get_or_init(start).try_send(file);

@@ -90,6 +90,7 @@ impl SyncPool {
         if targets.peek().is_none() {
             return self.timed(|| first.sync());
         }
+
         let rest: Vec<Target> = targets.collect();
         let left = Left { missing: rest.len() + 1, answer: Ok(()) };
         let round = Arc::new(Round { left: Mutex::new(left), done: Condvar::new() });
@@ -179,6 +180,7 @@ impl Shared {
                 break;
             }
         }
+
         queue.threads -= 1;
     }
 }
@@ -199,6 +201,7 @@ impl Job {
         if left.answer.is_ok() {
             left.answer = answer;
         }
+
         left.missing -= 1;
         if left.missing == 0 {
             self.round.done.notify_all();

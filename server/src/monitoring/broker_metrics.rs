@@ -41,6 +41,7 @@ fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMe
     let mut gauge = |name, help, count: usize| {
         page.gauge(&format!("kafka_server_replicamanager_{name}"), help).one(count)
     };
+
     gauge("leadercount", "Partitions led here.", led().count());
     gauge("partitioncount", "Replicas on this broker.", own().count());
     gauge(
@@ -48,10 +49,12 @@ fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMe
         "Replicas here that are offline.",
         own().filter(|r| r.is_offline).count(),
     );
+
     let count = led().filter(|p| p.is_under_replicated()).count();
     gauge("underreplicatedpartitions", "Partitions led here with a replica out of sync.", count);
     let count = led().filter(|p| p.spare_replicas() < 0).count();
     gauge("underminisrpartitioncount", "Partitions led here that refuse acks=all.", count);
+
     let count = led().filter(|p| p.spare_replicas() == 0).count();
     gauge("atminisrpartitioncount", "Partitions led here that can lose no replica.", count);
     let changes = summary.changes;
@@ -83,6 +86,7 @@ fn controller(page: &mut Page, summary: &Summary, partitions: &[PartitionMetrics
         let value = if summary.is_controller() { value } else { 0 };
         page.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help).one(value);
     }
+
     page.gauge("kafka_brokers", "Brokers that are not fenced.")
         .each(summary.is_controller().then_some(("", summary.active_brokers)));
 }
@@ -108,6 +112,7 @@ fn network(page: &mut Page, node: &Monitor) {
         "Open connections of clients.",
     )
     .one(clients.connections_open);
+
     for (name, help, value) in [
         ("connections_refused", "Connections refused at a limit.", clients.connections_refused),
         (
@@ -143,6 +148,7 @@ fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
         "Time to make a round of writes durable.",
     )
     .durations("", &node.stats().syncs.read());
+
     page.gauge("quipu_disk_free_bytes", "Free space on the volume.").one(summary.disk.0);
     page.gauge("quipu_disk_size_bytes", "Size of the volume.").one(summary.disk.1);
     page.gauge("quipu_disk_stalled", "1 while the disk needs longer than quipu.disk.timeout.ms.")
@@ -154,6 +160,7 @@ fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
         .one(node.queued_bytes());
     page.gauge("process_resident_memory_bytes", "Resident memory.")
         .each(resident_bytes().map(|bytes| ("", bytes)));
+
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     page.counter("process_cpu_seconds_total", "CPU time.")
         .one(cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9);
@@ -199,6 +206,7 @@ impl RecentRequests {
             .filter(|((_, now), _)| now.count() > 0)
             .map(|((key, now), (_, older))| (named(key), now, older))
             .collect();
+
         page.counter("kafka_network_requestmetrics_requests_total", "Requests of clients.")
             .each(used.iter().map(|(labels, now, _)| (labels, now.count())));
         let mut times = page.family(
@@ -206,6 +214,7 @@ impl RecentRequests {
             "summary",
             "Recent request times in ms.",
         );
+
         for (labels, now, older) in &used {
             times.each(QUANTILES.map(|(text, q)| {
                 (format!("{labels},quantile=\"{text}\""), now.quantile_us(older, q).round() / 1e3)
@@ -213,11 +222,13 @@ impl RecentRequests {
             times.series("_sum", labels, now.sum_us as f64 / 1e3);
             times.series("_count", labels, now.count());
         }
+
         let mut times = page.family(
             "quipu_request_duration_seconds",
             "histogram",
             "Time from a request to its response.",
         );
+
         used.iter().for_each(|(labels, now, _)| times.durations(labels, now));
     }
 }

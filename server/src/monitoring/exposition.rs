@@ -82,6 +82,7 @@ impl Family<'_> {
                 count,
             );
         }
+
         self.series("_sum", labels, durations.sum_us as f64 / 1e6);
         self.series("_count", labels, durations.count());
     }
@@ -94,6 +95,7 @@ impl Family<'_> {
             Some(room) => *room -= weight,
             None => {}
         }
+
         text.extend([self.name, suffix]);
         if !labels.is_empty() {
             text.extend(["{", labels, "}"]);

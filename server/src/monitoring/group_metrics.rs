@@ -33,6 +33,7 @@ pub(super) async fn write(
     let ends = ends(groups, partitions, own).await;
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
+
     let lag = |(topic, index, offset): &Committed| {
         Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0))
     };
@@ -43,6 +44,7 @@ pub(super) async fn write(
         "Records after the committed offset.",
         lag,
     );
+
     write_offsets(
         page,
         groups,
@@ -72,10 +74,12 @@ fn write_offsets(
             })
         })
     };
+
     let sums = topics().filter_map(|(labels, all)| {
         Some((labels, all.map(|one| value(one).map(i128::from)).sum::<Option<i128>>()?))
     });
     page.gauge(&format!("{name}_sum"), "The sum over the partitions of a topic.").each(sums);
+
     let mut family = page.gauge(name, help);
     for (labels, all) in topics() {
         family.each(
@@ -96,6 +100,7 @@ async fn ends<'a>(
         .flat_map(|group| &group.offsets)
         .map(|(topic, index, _)| ((topic.as_str(), *index), None))
         .collect();
+
     let mut elsewhere: BTreeMap<BrokerId, Vec<OffsetQuery>> = BTreeMap::new();
     for partition in partitions {
         let topic = partition.topic.name.as_str();
@@ -103,6 +108,7 @@ async fn ends<'a>(
         let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
             continue;
         };
+
         match partition.local.filter(|own| own.is_in_sync) {
             Some(own) => *end = Some(own.high.0),
             None => elsewhere.entry(leader).or_default().push((
@@ -112,12 +118,14 @@ async fn ends<'a>(
             )),
         }
     }
+
     if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
         let found = ask_leaders(own, elsewhere).await;
         for ((topic, index), end) in ends.iter_mut().filter(|(_, end)| end.is_none()) {
             *end = found.get(&TopicPartition::new(*topic, *index)).copied();
         }
     }
+
     ends
 }
 
@@ -131,10 +139,12 @@ async fn ask_leaders(
         ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual };
     let (cluster, _events) = Connection::open(settings, Security::default(), PATIENCE);
     let mut requests = JoinSet::new();
+
     for of_leader in queries.into_values() {
         let cluster = cluster.clone();
         requests.spawn(async move { list_offsets(&cluster, &of_leader).await.unwrap_or_default() });
     }
+
     let answers = requests.join_all().await.into_iter().flatten();
     answers
         .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))

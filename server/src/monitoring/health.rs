@@ -59,15 +59,18 @@ impl Health {
                     .into(),
             );
         }
+
         if summary.is_disk_stalled {
             reasons.push("the disk is stalled: check the volume of the data directory".into());
         }
+
         match behind {
             Some(0) => {}
             Some(count) => reasons
                 .push(format!("{count} replicas are still catching up: stop no other broker yet")),
             None => reasons.push("the broker is starting".into()),
         }
+
         *self.sample() = Some((Instant::now(), reasons));
     }
 

@@ -52,6 +52,7 @@ pub(super) async fn serve(
         Err(e) => return tracing::error!(error = %e, "cannot serve HTTP: {e}"),
     };
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
+
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
@@ -62,6 +63,7 @@ pub(super) async fn serve(
             }
             Err(_) => sleep(PAUSE).await,
         }
+
         open.retain(|task| !task.is_finished());
         open.drain(..open.len().saturating_sub(CONNECTIONS)).for_each(|oldest| oldest.abort());
         tokio::task::yield_now().await;

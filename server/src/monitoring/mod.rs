@@ -53,6 +53,7 @@ impl Monitoring {
             }
             Err(e) => return Err(failed(e)),
         };
+
         let health = Arc::new(Health::new(draft.protection.stores.certificate_status.clone()));
         let address = listener.local_addr().map_err(failed)?;
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
@@ -74,6 +75,7 @@ impl Monitoring {
             .get(at)
             .filter(|_| plan.protection.listeners[&plan.listeners[at].listen.name].is_open());
         let own = own.map(|at| Address { host: at.ip().to_string(), port: at.port() });
+
         self.health.watch(node.monitor());
         let sampler = Sampler::new(node.monitor(), self.health, own, plan.config.metrics_series);
         on_thread("quipu-metrics", sampler.run(self.scrapes))?;

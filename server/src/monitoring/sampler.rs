@@ -54,6 +54,7 @@ impl Sampler {
                 self.sample();
                 next_sample = Instant::now() + INTERVAL;
             }
+
             let scrape = timeout(INTERVAL, scrapes.recv()).await;
             cached.take_if(|(_, made)| made.elapsed() > FRESH);
             match (scrape, &cached) {
@@ -95,6 +96,7 @@ impl Sampler {
                 .iter()
                 .map(|(name, days)| (label("listener", name), days)),
         );
+
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
         page.allow_only(self.max_series);
@@ -106,6 +108,7 @@ impl Sampler {
             self.own.as_ref(),
         )
         .await;
+
         topic_metrics::write_partitions(&mut page, &summary, &partitions);
         page.finish()
     }

@@ -27,6 +27,7 @@ pub(super) fn write_topics(
     let topics = || partitions.chunk_by(|a, b| a.topic.name == b.topic.name);
     let mut fetched = node.stats().by_api.fetched();
     let mut rows = Vec::new();
+
     for topic in topics().map(|partitions| &partitions[0].topic) {
         let keys = [(topic.name.clone(), TopicId::ZERO), (String::new(), topic.id)];
         let out = keys.map(|key| fetched.remove(&key).unwrap_or_default());
@@ -41,15 +42,18 @@ pub(super) fn write_topics(
             sum(|f| f.partitions),
             sum(|f| f.failed),
         ];
+
         if values != [0; TRAFFIC.len()] {
             rows.push((label("topic", &topic.name), values));
         }
     }
+
     fetched.keys().for_each(|deleted| node.stats().by_api.forget(deleted));
     for (at, (name, help)) in TRAFFIC.into_iter().enumerate() {
         let series = rows.iter().map(|(labels, values)| (labels, values[at]));
         page.counter(&format!("kafka_server_brokertopicmetrics_{name}_total"), help).each(series);
     }
+
     let counts = topics()
         .filter(|_| summary.is_controller())
         .map(|all| (label("topic", &all[0].topic.name), all.len()));
@@ -74,14 +78,17 @@ pub(super) fn write_partitions(
         .filter(|p| p.local.is_some() || reports(p))
         .map(|p| (labels(p), p))
         .collect();
+
     let logs = || rows.iter().filter_map(|(labels, p)| Some((labels, p.local?)));
     page.gauge("kafka_log_log_size", "Bytes of a replica.")
         .each(logs().map(|(of, log)| (of, log.bytes)));
+
     let mut gauge = |name: &str, help, value: fn(&PartitionMetrics) -> Option<i64>| {
         let reported = rows.iter().filter(|(_, p)| reports(p));
         page.gauge(&format!("kafka_{name}"), help)
             .each(reported.filter_map(|(labels, p)| Some((labels, value(p)?))));
     };
+
     gauge("topic_partition_current_offset", "The high watermark.", |p| {
         Some(p.leader.and(p.local)?.high.0)
     });

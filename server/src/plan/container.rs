@@ -26,12 +26,14 @@ pub(super) fn add_defaults(settings: &mut Settings) -> Result<(), PlanError> {
         set(settings, "listeners", "PLAINTEXT://:9092")?;
         set(settings, "advertised.listeners", "PLAINTEXT://localhost:9092")?;
     }
+
     if settings.get("log.dirs").or(settings.get("log.dir")).is_none() {
         let mounts = std::fs::read_to_string("/proc/self/mounts")
             .map_err(|cause| PlanError::UnreadableMounts { cause })?;
         let has_data = |dir: &str| Path::new(dir).join("meta.properties").exists();
         set(settings, "log.dirs", data_dir(&mounts, has_data)?)?;
     }
+
     Ok(())
 }
 
@@ -42,6 +44,7 @@ fn data_dir(mounts: &str, has_data: impl Fn(&str) -> bool) -> Result<&'static st
         .filter_map(|line| line.split(' ').nth(1))
         .filter(|at| !["/", "/tmp"].contains(at));
     let is_on_volume = |dir: &&str| volumes.clone().any(|at| Path::new(dir).starts_with(at));
+
     match DIRECTORIES.into_iter().filter(|dir| has_data(dir)).collect::<Vec<_>>()[..] {
         [] => Ok(DIRECTORIES.into_iter().find(is_on_volume).unwrap_or(OWN)),
         [only] => Ok(only),

@@ -55,12 +55,14 @@ pub(super) fn without_effect(
             || name == "quipu.ssl.crl.location"
             || (is_alone || has_own_voters) && [VOTERS, SERVERS].contains(&name)
     };
+
     let ignored = settings.fixed().filter(|(name, value)| {
         let def =
             broker_def(name).filter(|def| def.effect == ConfigEffect::Ignored || is_unused(name));
         let is_set = |def: &ConfigDef| !value.is_empty() && def.default != Some(*value);
         def.is_some_and(is_set) && !READ_AT_START.contains(name)
     });
+
     let obsolete = layers.iter().flatten().filter(|given| is_meaningless(&given.name));
     let mut names: Vec<String> = ignored.map(|(name, _)| name.to_string()).collect();
     names.extend(obsolete.map(|given| given.name.clone()));

@@ -37,6 +37,7 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
     if !config.is_alone() {
         return no_strangers(config, &voters).map(|()| Quorum::Unused);
     }
+
     let is_single = match (&voters[..], &servers[..]) {
         ([], []) => true,
         _ if config.cluster.is_controller_only => false,
@@ -52,6 +53,7 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
     if is_single {
         return Ok(Quorum::Unused);
     }
+
     if voters.is_empty() {
         return listeners::listed(config.settings(), SERVERS).map(Quorum::Servers);
     }
@@ -100,9 +102,11 @@ pub(super) fn peer_listener(settings: &Settings) -> Result<Listener, PlanError> 
             listener
         }
     };
+
     if let Some(given) = listeners::listed(settings, "quipu.peer.listen")?.pop() {
         (listener.listen, listener.advertised.port) = (given, 0);
     }
+
     if listener.advertised.port == 0 {
         listener.advertised.port = listener.listen.port;
     }
@@ -120,13 +124,16 @@ pub(super) fn adopt(settings: &mut Settings, voters: &str) -> Result<(), PlanErr
         let id = config.node_id;
         return Err(PlanError::VoterWithoutRole { id, voters: voters.to_string() });
     }
+
     if config.is_voter() && listeners::of_controller(settings)?.is_none() {
         return Ok(());
     }
+
     let listener = peer_listener(settings)?;
     if settings.get("quipu.peer.listen").is_none() {
         set(settings, "quipu.peer.listen", &listener.listen.to_string())?;
     }
+
     if !config.is_voter() && settings.get("quipu.peer.advertised").is_none() {
         set(settings, "quipu.peer.advertised", &listener.advertised.to_string())?;
     }
@@ -142,12 +149,14 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), PlanError> {
     {
         return Err(PlanError::InvalidRoles { roles: roles.to_string() });
     }
+
     if config.cluster.is_controller_only
         && config.is_alone()
         && config.settings().get(SERVERS).is_none_or(|list| words(list).next().is_none())
     {
         return Err(PlanError::ControllerAlone);
     }
+
     match &config.cluster.id {
         Some(id)
             if id.len() > 128

@@ -23,6 +23,7 @@ pub(super) fn of_clients(settings: &Settings) -> Result<Vec<Listener>, PlanError
     if listen.is_empty() {
         return Err(PlanError::NoClientListener);
     }
+
     let addresses = advertised(settings)?;
     let single = listen.len() == 1;
     listen
@@ -104,17 +105,20 @@ pub(super) fn spelled_out(settings: &Settings, listeners: &[Listener]) -> Settin
         };
         format!("{}://{}", listener.listen.name, Endpoint { port, ..listener.advertised.clone() })
     });
+
     // If the system chooses a port, it is not known yet.
     let is_known = !listeners.is_empty()
         && listeners
             .iter()
             .all(|listener| listener.listen.port != 0 || listener.advertised.port != 0);
     let addresses = is_known.then(|| addresses.collect::<Vec<_>>().join(","));
+
     for (name, value) in [("listeners", bound), ("advertised.listeners", addresses)] {
         if let Some(value) = value {
             settings.set(name, &value).expect("a list of addresses that were read");
         }
     }
+
     settings
 }
 
@@ -125,6 +129,7 @@ fn with_advertised(listen: Endpoint, addresses: &[Endpoint], single: bool) -> Li
         Some(endpoint) => endpoint.clone(),
         None => Endpoint { port: 0, ..listen.clone() },
     };
+
     // If no host is configured, clients are told the host name of this machine, as in Kafka.
     let own =
         Some(&advertised).filter(|advertised| advertised.host.is_empty()).and_then(|_| host_name());
@@ -140,5 +145,6 @@ fn reachable(listener: Listener) -> Result<Listener, PlanError> {
             listen: listen.clone(),
         });
     }
+
     Ok(listener)
 }

@@ -43,6 +43,7 @@ pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, PlanErro
             None => Ok(None),
         };
     }
+
     let Some(own) = &config.peer_address else { return Ok(None) };
     let (name, address) = match given {
         Some(address) => ("quipu.peer.listen (--peer-listen)", address),
@@ -51,11 +52,13 @@ pub(super) fn listen(config: &BrokerConfig) -> Result<Option<Endpoint>, PlanErro
     if is_bare(address) {
         return Err(PlanError::PeerWithoutPort { setting: name, address: address.to_string() });
     }
+
     let listen = Endpoint::parse(address)
         .map_err(|cause| PlanError::InvalidAddress { setting: name.to_string(), cause })?;
     if listen.port == 0 {
         return Err(PlanError::PeerPortZero { setting: name, own: own.to_string() });
     }
+
     Ok(Some(listen))
 }
 

@@ -66,6 +66,7 @@ impl Protection {
                 at: at.clone(),
                 cause: Box::new(why),
             };
+
             let protocol = protocol(settings, &at.name).map_err(named)?;
             let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
             let security = security.map_err(|why| named(why.into()))?;
@@ -87,6 +88,7 @@ impl Protection {
                 ));
             }
         }
+
         if !is_alone {
             let (listener, mode) = between_nodes(settings, listeners)?;
             protection.peers = of_peers(all.of_listener(&listener), mode, &protection.stores)
@@ -105,6 +107,7 @@ impl Protection {
                 );
             }
         }
+
         Ok(protection)
     }
 
@@ -186,17 +189,20 @@ fn between_nodes<'a>(
     let list = |name| words(settings.get(name).unwrap_or_default());
     let mut names: Vec<&str> =
         list("controller.listener.names").chain(list("security.inter.broker.protocol")).collect();
+
     // A dedicated controller has no inter-broker listener, but must choose as the brokers do.
     names.extend(list("inter.broker.listener.name").filter(|_| listeners.is_empty()));
     match listeners::between_brokers(settings, listeners) {
         Some(at) => names.push(&listeners[at].listen.name),
         None => names.extend(listeners.iter().map(|listener| listener.listen.name.as_str())),
     }
+
     let mut used = Vec::new();
     for name in names {
         let unmapped = Protocol::parse(name).unwrap_or_default();
         used.push((name, mapped(settings, name).map_or(Ok(unmapped), Protocol::parse)?));
     }
+
     let encrypted = used.iter().find(|(_, protocol)| protocol.tls);
     let mode =
         match (settings.get("quipu.peer.tls"), used.iter().find(|(_, protocol)| protocol.sasl)) {
@@ -207,5 +213,6 @@ fn between_nodes<'a>(
             (None, None) if encrypted.is_some() => "require",
             (None, None) => "off",
         };
+
     Ok((encrypted.or(used.first()).map(|(name, _)| name.to_string()).unwrap_or_default(), mode))
 }

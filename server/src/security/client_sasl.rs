@@ -43,6 +43,7 @@ impl Credentials {
                 is_token: false,
             });
         }
+
         let mut options = jaas::of_client(settings, mechanism)?;
         let both = options.remove("username").zip(options.remove("password"));
         let (user, secret) = both.ok_or(SecurityError::MissingPassword)?;
@@ -66,6 +67,7 @@ impl Credentials {
                 format!("n,,\x01auth=Bearer {}\x01\x01", token.trim())
             }
         };
+
         let error = send(socket, message).await?;
         if error.is_empty() { Ok(()) } else { Err(LoginError::Refused { message: error }) }
     }
@@ -86,6 +88,7 @@ impl Credentials {
         ) else {
             return Err(LoginError::InvalidChallenge);
         };
+
         let last = format!("c=biws,r={nonce}");
         let (proof, signature) = scram.prove(
             &scram.salted(&self.secret, &salt, iterations),
@@ -94,6 +97,7 @@ impl Credentials {
         let answer = send(socket, format!("{last},p={}", Base64::encode_string(&proof))).await?;
         let knows =
             answer.split(',').next() == Some(&format!("v={}", Base64::encode_string(&signature)));
+
         if knows { Ok(()) } else { Err(LoginError::InvalidSignature) }
     }
 }
@@ -110,15 +114,18 @@ async fn call(socket: &mut Box<dyn Socket>, request: Request) -> Result<String, 
         correlation_id: 0,
         client_id: Some("quipu-cli".into()),
     };
+
     let mut out = Out::new();
     wire::encode_request(&mut out, &header, &request)
         .map_err(|e| LoginError::Encode { reason: e.to_string() })?;
+
     let exchange = async {
         socket.write_all(&out.take_joined()).await?;
         socket.flush().await?;
         let mut frame = vec![0; socket.read_u32().await?.min(FRAME_BYTES as u32) as usize];
         socket.read_exact(&mut frame).await.map(|_| Bytes::from(frame))
     };
+
     let frame = exchange.await.map_err(|cause| LoginError::Connection { cause })?;
 
     let (_, response) = wire::decode_response(header.api_key, 1, &frame)

@@ -135,6 +135,7 @@ impl DynamicStores {
                 check_mutual_trust(&old, &new).map_err(refused)?;
             }
         }
+
         Ok(())
     }
 }
@@ -201,6 +202,7 @@ fn check_successor(
     if old.certificate() == new.certificate() {
         return Ok(());
     }
+
     if !new.validity.is_valid() {
         let validity = &new.validity;
         return Err(SecurityError::SuccessorNotValid {
@@ -208,6 +210,7 @@ fn check_successor(
             not_after: validity.not_after,
         });
     }
+
     if old.suits_role && !new.suits_role {
         return Err(SecurityError::SuccessorUsage);
     }

@@ -28,6 +28,7 @@ pub(crate) fn close_metadata_log(data_dir: &Path) -> io::Result<()> {
             fs::read_dir(log.path())?.try_for_each(|file| close(&file?.path()))?;
         }
     }
+
     Ok(())
 }
 

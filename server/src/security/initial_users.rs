@@ -30,11 +30,13 @@ pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), SecurityE
             .truncate(true)
             .mode(0o600)
             .open(data_dir.join(FILE))?;
+
         file.write_all(
             users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";").as_bytes(),
         )?;
         file.sync_all()
     };
+
     write().map_err(|cause| SecurityError::WriteUsers { path: data_dir.join(FILE), cause })
 }
 
@@ -46,6 +48,7 @@ pub(crate) fn adopt(settings: &mut Settings, data_dir: &Path) -> Result<(), Secu
         None if path.exists() => (fs::read_to_string(&path), path.display().to_string()),
         None => return Ok(()),
     };
+
     let invalid = |reason| SecurityError::InitialUsers { origin: origin.clone(), reason };
     let list = list.map_err(|error| invalid(error.to_string()))?;
     let users = parse(&list, &random()?).map_err(|why| invalid(why.to_string()))?;

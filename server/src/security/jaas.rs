@@ -24,6 +24,7 @@ pub(super) fn of_listener(
     let Some(file) = settings.java.get(FILE) else {
         return settings.get(SETTING).map_or(Ok(Options::new()), of_setting);
     };
+
     if settings.get(SETTING).is_some() {
         tracing::warn!(
             listener = settings.listener(),

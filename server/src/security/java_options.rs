@@ -33,6 +33,7 @@ impl JavaOptions {
                 }
             }
         }
+
         JavaOptions(properties)
     }
 

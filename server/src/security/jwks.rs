@@ -64,6 +64,7 @@ impl KeySet {
                 return Err(SecurityError::InvalidJwksUrl);
             }
         };
+
         let mut unreadable = Vec::new();
         if let Source::File(path) = &source {
             source.load(&mut unreadable).map_err(|why| SecurityError::JwksFile {
@@ -71,6 +72,7 @@ impl KeySet {
                 cause: why.into(),
             })?;
         }
+
         let keys = Arc::default();
         let (tried, first_attempt) = mpsc::channel();
         let used = Arc::downgrade(&keys);
@@ -134,10 +136,12 @@ impl Source {
                         }
                     }
                 }
+
                 last = Some(Instant::now());
                 // Only the start waits for this.
                 let _ = tried.send(());
             }
+
             std::thread::sleep(INTERVAL);
         }
     }
@@ -155,6 +159,7 @@ impl Source {
                 body??
             }
         };
+
         let document: Value =
             serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))?;
         let keys = document["keys"].as_array().ok_or(JwksError::MissingKeys)?;
@@ -226,12 +231,15 @@ async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, JwksError>
     let host = authority.host().trim_matches(['[', ']']);
     let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
     let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect((host, port)).await?);
+
     if is_tls {
         socket = tls::connect(tls::web_client(settings)?.into(), host, socket).await?.0;
     }
+
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(socket)).await?;
     tokio::spawn(connection);
+
     let request = Request::get(uri.path_and_query().map_or("/", |path| path.as_str()));
     let request = request
         .header("host", authority.as_str())

@@ -51,6 +51,7 @@ impl Validator {
         if expires <= now.0 {
             return Err(TokenError::Expired);
         }
+
         if claims
             .get("nbf")
             .is_some_and(|from| time(from).is_none_or(|from| from > now.0 + self.skew_ms))

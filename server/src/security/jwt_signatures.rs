@@ -44,6 +44,7 @@ impl RingVerifier {
             }
             DecodingKeyKind::SecretOrDer(_) => false,
         };
+
         let curve = |algorithm| match &self.key {
             DecodingKeyKind::SecretOrDer(key) => {
                 UnparsedPublicKey::new(algorithm, key).verify(message, signature).is_ok()

@@ -80,6 +80,7 @@ fn load(
                 path: path.into(),
                 cause,
             })?;
+
             keystore::read(&bytes, passwords).map(Some).map_err(|cause| SecurityError::Store {
                 setting: file.into(),
                 path: path.into(),

@@ -43,6 +43,7 @@ pub(crate) fn of_listener(
             settings.number("connection.failed.authentication.delay.ms", 100)?.into(),
         );
     }
+
     if protocol.tls {
         let auth = client_auth(&settings, protocol)?;
         if protocol.sasl
@@ -62,6 +63,7 @@ pub(crate) fn of_listener(
         )?;
         security.acceptor = Some(TlsListener::start(settings, auth, rules, stores)?);
     }
+
     Ok(security)
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn of_peers(
         rules: MappingRules::parse(settings.get("ssl.principal.mapping.rules"))?,
         ends: stores.add(PEER, settings, Box::new(Ends::load))?,
     });
+
     let connector = (mode != "allow").then(|| tls.clone() as Arc<dyn Connector>);
     Ok(Security {
         acceptor: Some(tls),

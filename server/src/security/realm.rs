@@ -42,6 +42,7 @@ impl ListenerRealm {
             validator: None,
             tokens: Mutex::default(),
         };
+
         for name in words(settings.get("sasl.enabled.mechanisms").unwrap_or("GSSAPI")) {
             let mechanism = Mechanism::parse(name)
                 .map_err(|why| SecurityError::EnabledMechanism { reason: why.to_string() })?;
@@ -50,12 +51,14 @@ impl ListenerRealm {
             realm
                 .mechanisms
                 .push((mechanism, settings.number("connections.max.reauth.ms", 0)?.into()));
+
             match mechanism {
                 Mechanism::Plain => realm.read_users(&settings)?,
                 Mechanism::Bearer => realm.validator = Some(Validator::read(&settings)?),
                 Mechanism::Scram(_) => {}
             }
         }
+
         Ok(realm)
     }
 
@@ -73,6 +76,7 @@ impl ListenerRealm {
                 None => {}
             }
         }
+
         if self.hashes.is_empty() {
             return Err(SecurityError::NoPlainUsers);
         }
@@ -106,9 +110,11 @@ impl Realm for ListenerRealm {
         let salt = scram.hmac(password.as_bytes(), b"salt")[..24].to_vec();
         let iterations = *ITERATIONS.start();
         let mut tokens = self.tokens.lock().expect("no panic under this lock");
+
         if tokens.len() > MAX_TOKENS {
             tokens.clear();
         }
+
         let derive =
             || scram.credential(&scram.salted(password, &salt, iterations), &salt, iterations);
         tokens.entry((scram, salt.clone())).or_insert_with(derive).clone()

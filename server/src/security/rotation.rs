@@ -74,6 +74,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             configs: StoreConfigs::new(),
             loaded: Ok(loaded.into()),
         };
+
         let state = watch::Sender::new(state);
         let rotating = Arc::new(Rotating {
             name: name.into(),
@@ -147,6 +148,7 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             state.configs = wanted;
             state.loaded = loaded;
         });
+
         if is_usable {
             tracing::info!(
                 listener = self.name,

@@ -55,6 +55,7 @@ pub(super) fn provider(settings: &SecuritySettings) -> Result<Arc<CryptoProvider
     if provider.cipher_suites.is_empty() {
         return Err(SecurityError::NoCipherSuite);
     }
+
     Ok(Arc::new(provider))
 }
 
@@ -126,6 +127,7 @@ pub(super) async fn sniff(
         .and_then(<[u8]>::first)
         .copied()
         .ok_or(HandshakeError::Closed)?;
+
     Ok((Box::new(socket), first == HANDSHAKE))
 }
 

@@ -44,11 +44,13 @@ pub(crate) fn from_environment(
         if NOT_SETTINGS.contains(&rest) || is_of_a_service(rest, &value) {
             continue;
         }
+
         let value = value
             .into_string()
             .map_err(|_| SettingsError::VariableNotUtf8 { name: name.to_string() })?;
         out.push(Given { name: config(rest), value, origin: Origin::Variable(name.to_string()) });
     }
+
     // The environment has no fixed order, but error messages should have one.
     out.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(out)

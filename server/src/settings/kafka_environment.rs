@@ -66,11 +66,13 @@ impl KafkaEnvironment {
     ) -> KafkaEnvironment {
         let mut all: Vec<Given> =
             variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
+
         // Bitnami's names come last, and win.
         let is_bitnamis = |given: &Given| match &given.origin {
             Origin::Variable(name) => name.starts_with(BITNAMI),
             _ => false,
         };
+
         all.sort_by_key(is_bitnamis);
         if let Some(keystore) =
             all.iter().find(|given| is_bitnamis(given) && given.name.contains("ssl.keystore."))
@@ -81,6 +83,7 @@ impl KafkaEnvironment {
                 Given { name: CLIENT_AUTH.into(), value: "required".into(), ..keystore.clone() },
             );
         }
+
         let is_brokers = all.iter().any(|given| OF_BROKERS.contains(&given.name.as_str()));
         if is_brokers {
             all.extend(cluster_id(variables));
@@ -88,18 +91,22 @@ impl KafkaEnvironment {
             // In scripts, KAFKA_LOG_DIR is where log4j writes.
             all.retain(|given| given.name != "log.dir");
         }
+
         let is_no =
             |value: &String| ["no", "false", "0"].contains(&value.to_ascii_lowercase().as_str());
         let forbids_plaintext =
             is_brokers && variables.get("ALLOW_PLAINTEXT_LISTENER").is_some_and(is_no);
         let mut read = KafkaEnvironment { forbids_plaintext, ..KafkaEnvironment::default() };
+
         for given in all {
             if higher.iter().flatten().any(|other| would_override(&given.name, &other.name)) {
                 continue;
             }
+
             let is_known = broker_def(&given.name).is_some();
             let is_binding =
                 is_obsolete(&given.name) || is_known && (is_brokers || is_of_security(&given.name));
+
             match Settings::new().set(&given.name, &given.value) {
                 Err(why) if !is_binding => {
                     read.ignored.push(format!("{} is ignored: {why}", given.origin))
@@ -107,6 +114,7 @@ impl KafkaEnvironment {
                 _ => read.settings.push(given),
             }
         }
+
         read
     }
 
@@ -127,6 +135,7 @@ fn setting(variable: &str, value: &str) -> Option<Given> {
         || rest.ends_with("_OPTS")
         || rest.ends_with("CLUSTER_ID")
         || endings.any(|ending| is_of_a_service(ending, value.as_ref()));
+
     let name = rest.to_ascii_lowercase().replace("___", "-").replace('_', ".").replace("..", "_");
     // Bitnami has names of its own for this. Ignoring them would let clients in without a
     // certificate.
@@ -135,6 +144,7 @@ fn setting(variable: &str, value: &str) -> Option<Given> {
         Some(listener) => format!("listener.name.{listener}{CLIENT_AUTH}"),
         None => name,
     };
+
     let is_set =
         !value.trim().is_empty() || name.ends_with("ssl.endpoint.identification.algorithm");
     (!is_other && is_set).then(|| Given {

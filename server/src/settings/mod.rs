@@ -35,6 +35,7 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<SettingsError
     if let Some(Given { origin, .. }) = layers.iter().flatten().find(is_cut) {
         return Err(vec![SettingsError::TruncatedKey { origin: origin.clone() }]);
     }
+
     let mut settings = Settings::new();
     let mut wrong = Vec::new();
     for given in layers.iter().flatten().filter(|given| !is_obsolete(&given.name)) {
@@ -46,6 +47,7 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<SettingsError
             } else {
                 ""
             };
+
             wrong.push(SettingsError::InvalidValue {
                 origin: given.origin.clone(),
                 reason: why.to_string(),
@@ -53,6 +55,7 @@ pub(crate) fn merge(layers: &[Vec<Given>]) -> Result<Settings, Vec<SettingsError
             });
         }
     }
+
     wrong.extend(obsolete::set_listeners(&mut settings, layers).err());
     if wrong.is_empty() { Ok(settings) } else { Err(wrong) }
 }
@@ -67,6 +70,7 @@ pub(crate) fn from_file(path: &Path) -> Result<Vec<Given>, SettingsError> {
     let fallback = if ending == Some("toml") { Fallback::None } else { Fallback::Latin1 };
     let text = text::decode(&bytes, fallback)
         .map_err(|cause| SettingsError::Decode { path: path.into(), cause })?;
+
     match ending {
         Some("properties") => properties::read(path, &text),
         Some("toml") => toml_file::read(path, &text),
@@ -84,6 +88,7 @@ pub(crate) fn from_sets(sets: &[String]) -> Result<Vec<Given>, SettingsError> {
         }),
         _ => Err(SettingsError::InvalidSet { text: text.to_string() }),
     };
+
     sets.iter().map(read).collect()
 }
 

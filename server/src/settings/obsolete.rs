@@ -76,6 +76,7 @@ pub(super) fn set_listeners(
             }),
         ),
     ];
+
     for (name, address) in addresses {
         if let Some((host, port)) = address.filter(|_| settings.get(name).is_none()) {
             settings
@@ -83,6 +84,7 @@ pub(super) fn set_listeners(
                 .map_err(|why| SettingsError::InvalidAddress { reason: why.to_string() })?;
         }
     }
+
     Ok(())
 }
 

@@ -18,6 +18,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
         let value = unescape(value).map_err(place)?;
         out.push(Given { name, value, origin: Origin::Line(path.to_path_buf(), number) });
     }
+
     Ok(out)
 }
 
@@ -31,15 +32,18 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         if !open && (line.is_empty() || line.starts_with(['#', '!'])) {
             continue;
         }
+
         let continued = line.len() - line.trim_end_matches('\\').len();
         let goes_on = continued % 2 == 1;
         let kept = if goes_on { &line[..line.len() - 1] } else { line };
+
         match out.last_mut().filter(|_| open) {
             Some((_, begun)) => begun.push_str(kept),
             None => out.push((index + 1, kept.to_string())),
         }
         open = goes_on;
     }
+
     out
 }
 
@@ -54,6 +58,7 @@ fn split(line: &str) -> (&str, &str) {
         }
         escaped = c == '\\' && !escaped;
     }
+
     (line, "")
 }
 
@@ -68,6 +73,7 @@ fn unescape(text: &str) -> Result<String, InvalidCodePoint> {
             out.push(c);
             continue;
         }
+
         match rest.next() {
             Some('t') => out.push('\t'),
             Some('n') => out.push('\n'),
@@ -83,6 +89,7 @@ fn unescape(text: &str) -> Result<String, InvalidCodePoint> {
             None => {}
         }
     }
+
     Ok(out)
 }
 

@@ -63,6 +63,7 @@ pub(crate) fn resolve(
             }),
         }
     }
+
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
 }
 
@@ -118,12 +119,14 @@ fn declared(layers: &[Vec<Given>]) -> BTreeMap<String, Option<Provider>> {
     let value = |name: &str| {
         layers.iter().flatten().rev().find(|given| given.name == name).map(|g| g.value.trim())
     };
+
     for name in words(value("config.providers").unwrap_or_default()) {
         if let Some(class) = value(&format!("config.providers.{name}.class")) {
             let known = CLASSES.iter().find(|(_, known, _)| *known == class);
             providers.insert(name.to_string(), known.map(|(.., provider)| *provider));
         }
     }
+
     providers
 }
 
@@ -144,16 +147,19 @@ fn replaced(
             rest = after;
             continue;
         };
+
         let shown = format!("${{{name}:{what}}}");
         let found = match providers.get(name) {
             Some(Some(provider)) => provider.find(what, environment),
             Some(None) => Err(ProviderError::UnsupportedClass { name: name.to_string() }),
             None => Err(ProviderError::UnknownProvider { name: name.to_string() }),
         };
+
         out += before;
         out += &found.map_err(|cause| VariableError { variable: shown, cause })?;
         rest = after;
     }
+
     Ok(out + rest)
 }
 

@@ -31,6 +31,7 @@ fn utf8(bytes: &[u8], fallback: Fallback) -> Result<Cow<'_, str>, DecodeError> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return Ok(text.into());
     }
+
     let mut out = String::with_capacity(bytes.len());
     for line in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
         let is_comment = line.trim_ascii_start().starts_with(b"#");
@@ -45,6 +46,7 @@ fn utf8(bytes: &[u8], fallback: Fallback) -> Result<Cow<'_, str>, DecodeError> {
             }
         }
     }
+
     Ok(out.into())
 }
 

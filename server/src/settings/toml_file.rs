@@ -25,6 +25,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
             }
             _ => "",
         };
+
         SettingsError::TomlSyntax {
             path: path.to_path_buf(),
             line,
@@ -32,6 +33,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
             hint,
         }
     })?;
+
     let mut out = Vec::new();
     flatten(table.get_ref(), "", &mut |name, value, at| {
         let line = line_of(text, at);
@@ -41,9 +43,11 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
             name: name.to_string(),
             cause,
         })?;
+
         out.push(Given { name, value, origin: Origin::Line(path.to_path_buf(), line) });
         Ok(())
     })?;
+
     Ok(out)
 }
 
@@ -57,11 +61,13 @@ fn flatten(table: &DeTable<'_>, prefix: &str, each: &mut Each<'_>) -> Result<(),
         } else {
             format!("{prefix}.{}", key.get_ref())
         };
+
         match value.get_ref() {
             DeValue::Table(inner) => flatten(inner, &name, each)?,
             other => each(name, other, key.span().start)?,
         }
     }
+
     Ok(())
 }
 

@@ -38,6 +38,7 @@ pub(super) fn of_lost_quorum(view: &ClusterView, none: &QuorumError) -> Finding 
             if silent.len() == 1 { "does not answer" } else { "do not answer" }
         ),
     };
+
     bad("quorum_unknown", silent, text)
 }
 
@@ -58,6 +59,7 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
         let of = (topic.to_string(), partition.partition_index);
         partition.replica_nodes.iter().for_each(|id| kept.entry(*id).or_default().push(of.clone()));
     }
+
     let known: BTreeMap<i32, &BrokerView> = view.brokers.iter().map(|b| (b.id, b)).collect();
     let is_well =
         |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
@@ -77,6 +79,7 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
             }
         }
     };
+
     all.into_iter().filter(|id| !is_well(id)).map(finding).collect()
 }
 
@@ -96,6 +99,7 @@ fn describe_broker(
         );
         return ("broker_missing", text);
     };
+
     let at = broker.address();
     match view.silent.get(&id) {
         Some(why) if broker.fenced => {

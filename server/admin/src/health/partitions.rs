@@ -23,16 +23,19 @@ pub(super) fn of_topic(
         let text = format!("topic {name}: {}", BrokerError::new(topic.error_code, None));
         return vec![bad("topic_error", Vec::new(), text)];
     }
+
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|p| p.partition_index);
     let needed = required.get(name).copied();
     let mut findings: Vec<Finding> = Vec::new();
+
     for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {
         match findings.iter_mut().find(|other| other.text == found.text) {
             Some(other) => other.partitions.extend(found.partitions),
             None => findings.push(found),
         }
     }
+
     findings.iter_mut().for_each(|f| f.text = format!("{}: {}", named(&f.partitions), f.text));
     findings
 }
@@ -51,6 +54,7 @@ fn of_partition(
     };
     let all = sorted(&p.replica_nodes);
     let mut isr = sorted(&p.isr_nodes);
+
     isr.retain(|id| !dead.contains(id));
     let missing: Vec<i32> = all.iter().copied().filter(|id| !isr.contains(id)).collect();
     let in_sync = isr.len() as i32;
@@ -64,6 +68,7 @@ fn of_partition(
     if let Some(text) = without_leader(view, topic, p, dead, &all, &isr) {
         return finding("no_leader", format!("it cannot be read or written: {text}"));
     }
+
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
         let text = match missing.is_empty() {
             // A broker waits only for the replicas that exist.
@@ -78,8 +83,10 @@ fn of_partition(
                  {lacks}"
             ),
         };
+
         return finding("under_min_isr", text);
     }
+
     if !missing.is_empty() {
         return finding("under_replicated", format!("under-replicated; {lacks}"));
     }
@@ -136,6 +143,7 @@ pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
             waiting.entry(*id).or_default().push((topic.to_string(), p.partition_index));
         }
     }
+
     let finding = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
         partitions.sort();
         let names = named(&partitions);
@@ -143,5 +151,6 @@ pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
             format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
         Finding { partitions, ..note("not_preferred_leader", vec![id], text) }
     };
+
     waiting.into_iter().map(finding).collect()
 }

@@ -25,10 +25,12 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
     let named = view.reports.iter().filter(|(_, settings)| !settings.voters.is_empty());
     let mut lists: BTreeMap<&BTreeSet<i32>, Vec<i32>> = BTreeMap::new();
     named.for_each(|(id, settings)| lists.entry(&settings.voters).or_default().push(*id));
+
     let Ok(quorum) = &view.quorum else { return Vec::new() };
     let votes: BTreeSet<i32> =
         quorum.state.current_voters.iter().map(|voter| voter.replica_id).collect();
     let mut findings = Vec::new();
+
     if lists.len() > 1 {
         let each = lists.iter().map(|(voters, at)| format!("{} at {}", shown(voters), list(at)));
         let each: Vec<String> = each.collect();
@@ -38,6 +40,7 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
         );
         findings.push(bad("voter_lists_differ", lists.values().flatten().copied().collect(), text));
     }
+
     let all: BTreeSet<i32> = lists.keys().flat_map(|voters| voters.iter().copied()).collect();
     for id in all.difference(&votes) {
         let text = format!(
@@ -47,6 +50,7 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
         );
         findings.push(bad("voter_without_vote", vec![*id], text));
     }
+
     for id in votes.difference(&all).filter(|_| !all.is_empty()) {
         let text = format!(
             "broker {id} votes in the metadata quorum, but no broker's --voters lists it: brokers \
@@ -55,6 +59,7 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
         );
         findings.push(bad("voter_not_listed", vec![*id], text));
     }
+
     findings
 }
 
@@ -75,6 +80,7 @@ fn of_clock(id: i32, settings: &BrokerReport) -> Option<Finding> {
         ),
         Some(_) => return None,
     };
+
     Some(bad("clock_wrong", vec![id], text))
 }
 
@@ -88,6 +94,7 @@ fn of_disk(id: i32, settings: &BrokerReport) -> Option<Finding> {
         free >> 20,
         reserve >> 20
     );
+
     Some(bad("disk_full", vec![id], text))
 }
 
@@ -141,6 +148,7 @@ fn of_diverged(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding
             format!("the cluster has lost acknowledged records. On broker {id}, {log}"),
         )
     });
+
     let unknown = settings.diverged.iter().map(move |records| {
         note(
             "records_diverged",

@@ -61,12 +61,14 @@ pub(super) fn place(
             true => Some(constraints.open.clone()),
             false => brokers.fit(p, count),
         };
+
         let to = to.ok_or_else(|| AdminError::TooFewBrokers {
             topic: topic.to_string(),
             partition: p.partition_index,
             wanted: count,
             brokers: constraints.open.to_vec(),
         })?;
+
         moves.push(Move {
             topic: topic.clone(),
             partition: p.partition_index,
@@ -74,9 +76,11 @@ pub(super) fn place(
             to,
         });
     }
+
     if constraints.spread {
         brokers.spread(&mut moves);
     }
+
     moves.retain(|m| m.from != m.to);
     Ok(moves)
 }
@@ -86,6 +90,7 @@ impl Brokers {
         let mut load: BTreeMap<i32, usize> = BTreeMap::new();
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.flat_map(|p| &p.replica_nodes).for_each(|id| *load.entry(*id).or_default() += 1);
+
         let rack = |b: &quipu_core::wire::messages::metadata::MetadataResponseBroker| {
             Some((b.node_id, b.rack.clone()?))
         };
@@ -122,6 +127,7 @@ impl Brokers {
                 (0..replicas.len()).max_by_key(worst).expect("there is one more than asked for");
             self.count(Some(replicas.remove(worst)), None);
         }
+
         for i in 0..count {
             match replicas.get(i).copied() {
                 Some(kept) if self.keeping.contains(&kept) => {}
@@ -135,6 +141,7 @@ impl Brokers {
                 }
             }
         }
+
         Some(replicas)
     }
 
@@ -174,12 +181,14 @@ impl Brokers {
                     after[replica] = *to;
                     (self.racks(&after) >= self.racks(&m.to)).then_some(replica)
                 };
+
                 let found = moves.iter().enumerate().find_map(|(at, m)| Some((at, fits(m)?)));
                 if let Some((at, replica)) = found {
                     return Some((at, replica, *to));
                 }
             }
         }
+
         None
     }
 }

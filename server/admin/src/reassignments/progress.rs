@@ -42,6 +42,7 @@ pub(crate) async fn list_all(
     let request = ListPartitionReassignmentsRequest { topics: None, ..Default::default() };
     let r: ListPartitionReassignmentsResponse = cluster.send(Target::Controller, request).await?;
     BrokerError::check(r.error_code, r.error_message.as_deref())?;
+
     let mut found = BTreeMap::new();
     for topic in r.topics {
         for p in topic.partitions {
@@ -54,6 +55,7 @@ pub(crate) async fn list_all(
             found.insert((topic.name.clone(), p.partition_index), ongoing);
         }
     }
+
     Ok(found)
 }
 
@@ -71,6 +73,7 @@ pub async fn measure(
             wanted.entry(*id).or_default().insert(of.clone());
         }
     }
+
     let sizes = sizes(cluster, metadata, wanted).await;
     for (of, state) in ongoing.iter_mut() {
         let size = |id: &i32| sizes.get(&(*id, of.clone())).copied();
@@ -112,6 +115,7 @@ async fn sizes(
             }
         }
     }
+
     found
 }
 

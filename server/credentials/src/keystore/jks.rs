@@ -51,6 +51,7 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, K
         contents.trusted.extend(entry.chain.first().cloned());
         contents.certificates.extend(entry.chain);
     }
+
     Ok(contents)
 }
 

@@ -67,6 +67,7 @@ pub(super) fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Contents, K
             _ => {}
         }
     }
+
     Ok(contents)
 }
 

@@ -29,6 +29,7 @@ pub(super) fn summary(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
             named(&stuck)
         );
     }
+
     summary
 }
 
@@ -60,6 +61,7 @@ pub(super) fn text(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
             Reassignment { lacks_source: true, .. } => "no source".into(),
             Reassignment { copied, .. } => share(*copied),
         };
+
         vec![
             topic.clone(),
             partition.to_string(),
@@ -69,6 +71,7 @@ pub(super) fn text(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
             share,
         ]
     };
+
     let rows: Vec<Vec<String>> = ongoing.iter().map(row).collect();
     table(&["TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING", "COPIED"], &rows)
 }
@@ -87,6 +90,7 @@ pub(super) fn json(ongoing: &BTreeMap<Partition, Reassignment>) -> Value {
             "has_source": !state.lacks_source,
         })
     };
+
     Value::from(ongoing.iter().map(one).collect::<Vec<_>>())
 }
 

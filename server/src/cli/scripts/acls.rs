@@ -45,14 +45,17 @@ impl Acls {
             show("Adding", &acls::add(&cluster, self.flags.to_add()?).await?);
             return Ok(());
         }
+
         let found = acls::list(
             &cluster,
             &if self.list { self.flags.to_list() } else { self.flags.to_remove()? },
         )
         .await?;
+
         if self.principal.is_empty() && (self.list || !self.force) {
             show("Current", &found);
         }
+
         for principal in &self.principal {
             put(format!("ACLs for principal `{}`", printable(principal)));
             show(
@@ -64,6 +67,7 @@ impl Acls {
                     .collect::<Vec<_>>(),
             );
         }
+
         if self.remove && !found.is_empty() && (self.force || is_confirmed()?) {
             acls::remove(&cluster, &found).await?;
         }
@@ -88,6 +92,7 @@ fn show(how: &str, acls: &[Acl]) {
             "{how} ACLs for resource `ResourcePattern(resourceType={kind}, name={name}, \
              patternType={pattern})`:"
         ));
+
         for acl in same {
             let principal = printable(&acl.principal);
             let host = printable(&acl.host);
@@ -98,6 +103,7 @@ fn show(how: &str, acls: &[Acl]) {
                  permissionType={permission})"
             ));
         }
+
         put("");
     }
 }

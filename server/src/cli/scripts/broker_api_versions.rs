@@ -45,6 +45,7 @@ impl BrokerApiVersions {
         if brokers.is_empty() {
             return Err(ScriptError::NoActiveBroker.into());
         }
+
         for broker in brokers {
             let id = broker.node_id;
             let rack = broker.rack.as_deref().unwrap_or("null");
@@ -58,11 +59,13 @@ impl BrokerApiVersions {
                 Ok(response) => listed(&response),
                 Err(error) => format!("ERROR: {error}"),
             };
+
             put(format!(
                 "{}:{} (id: {id} rack: {rack} isFenced: false) -> {answer}",
                 broker.host, broker.port
             ));
         }
+
         Ok(())
     }
 }
@@ -72,6 +75,7 @@ fn listed(response: &ApiVersionsResponse) -> String {
         response.api_keys.iter().map(|api| (api.api_key, "UNKNOWN")).collect();
     names.extend(OTHER_APIS.iter().copied());
     names.extend(ApiKey::ALL.iter().map(|key| (*key as i16, key.name())));
+
     let line = |(key, name)| {
         let api = response.api_keys.iter().find(|api| api.api_key == key);
         format!("\t{name}({key}): {}", api.map_or("UNSUPPORTED".into(), versions))

@@ -26,6 +26,7 @@ pub(super) async fn alter(
         .chain(deleted.iter().map(|key| (key, None)));
     let credentials: Vec<_> =
         changes.filter_map(|(key, value)| Some((Scram::named(key)?, value))).collect();
+
     match &entity.0 {
         _ if credentials.is_empty() => quotas::alter(cluster, &entity, set, deleted).await?,
         [Name::Exact(name), Name::Absent, _] if credentials.len() == set.len() + deleted.len() => {
@@ -42,6 +43,7 @@ pub(super) async fn alter(
             return Err(ScriptError::CredentialsWithQuotas.into());
         }
     }
+
     match (parts[0].0.trim_end_matches("-id"), parts[0].1) {
         (kind, Some(name)) => {
             put(format!("Completed updating config for {kind} {}.", printable(name)))
@@ -50,6 +52,7 @@ pub(super) async fn alter(
             put(format!("Completed updating default config for {kind}s in the cluster."))
         }
     }
+
     Ok(())
 }
 
@@ -72,6 +75,7 @@ pub(super) async fn describe(
         let parts: Vec<Part<'_>> = entity.parts().collect();
         let has_types =
             parts.len() == types.len() && parts.iter().all(|(kind, _)| types.contains(kind));
+
         if has_types && named.iter().all(|part| parts.contains(part)) {
             let values: Vec<String> =
                 values.iter().map(|v| format!("{}={}", v.key, double(v.value))).collect();
@@ -82,6 +86,7 @@ pub(super) async fn describe(
             ));
         }
     }
+
     if types == ["user"] && named != [("user", None)] {
         for own in users::describe(cluster, named.first().and_then(|part| part.1))
             .await?
@@ -98,6 +103,7 @@ pub(super) async fn describe(
             ));
         }
     }
+
     Ok(())
 }
 

@@ -89,6 +89,7 @@ impl Configs {
         {
             return Err(ScriptError::UnpairedEntity.into());
         }
+
         match self.entity_type[..] {
             [EntityType::Topics] => self.of_resource(ResourceKind::Topic).await,
             [EntityType::Brokers] => self.of_resource(ResourceKind::Broker).await,
@@ -121,10 +122,12 @@ impl Configs {
                 _ => return Err(ScriptError::MixedEntities.into()),
             });
         }
+
         named.extend(types.iter().copied().zip(names));
         if types.is_empty() {
             return Err(ScriptError::MissingEntityType.into());
         }
+
         let cluster = self.connection.open()?;
         match self.alter {
             true => {
@@ -150,15 +153,18 @@ impl Configs {
         if kind == ResourceKind::Broker && name.is_some_and(|id| id.parse::<i32>().is_err()) {
             return Err(ScriptError::BrokerNotAnId.into());
         }
+
         let name =
             name.or((self.entity_default > 0 || self.broker_defaults).then_some(ALL_BROKERS));
         if kind == ResourceKind::Topic && name == Some(ALL_BROKERS) {
             return Err(ScriptError::MissingTopic.into());
         }
+
         let cluster = self.connection.open()?;
         if let Some(name) = name.filter(|_| self.alter) {
             return self.alter(&cluster, kind, name).await;
         }
+
         let mut names = entities(kind, &cluster).await?;
         names.retain(|known| name.is_none_or(|name| name == known));
         if let Some(name) = name.filter(|_| names.is_empty()) {
@@ -167,6 +173,7 @@ impl Configs {
                 word(kind)
             ));
         }
+
         for name in names {
             self.describe(&cluster, kind, &name).await?;
         }
@@ -202,11 +209,13 @@ impl Configs {
             ALL_BROKERS => put("Default configs for brokers in the cluster are:"),
             _ => put(format!("{which} configs for {} {} are:", word(kind), printable(name))),
         }
+
         let own = match (kind, name) {
             (ResourceKind::Topic, _) => "DYNAMIC_TOPIC_CONFIG",
             (ResourceKind::Broker, ALL_BROKERS) => "DYNAMIC_DEFAULT_BROKER_CONFIG",
             (ResourceKind::Broker, _) => "DYNAMIC_BROKER_CONFIG",
         };
+
         for mut result in configs::describe(cluster, kind, &[name.into()]).await? {
             BrokerError::check(result.error_code, result.error_message.as_deref())?;
             result.configs.sort_by(|a, b| a.name.cmp(&b.name));
@@ -217,6 +226,7 @@ impl Configs {
                 .map(line)
                 .for_each(put);
         }
+
         Ok(())
     }
 }
@@ -233,6 +243,7 @@ async fn entities(kind: ResourceKind, cluster: &Connection) -> Result<Vec<String
             .filter_map(|t| t.name)
             .collect());
     }
+
     let brokers = cluster.metadata(Some(&[])).await?.brokers;
     Ok(brokers.iter().map(|b| b.node_id.to_string()).chain([ALL_BROKERS.into()]).collect())
 }
@@ -243,6 +254,7 @@ fn line(config: &DescribeConfigsResourceResult) -> String {
     };
     let synonyms = config.synonyms.iter().map(synonym).collect::<Vec<_>>().join(", ");
     let value = config.value.as_deref().unwrap_or("null");
+
     printable(&format!(
         "  {}={value} sensitive={} synonyms={{{synonyms}}}",
         config.name, config.is_sensitive
@@ -273,5 +285,6 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, ScriptError> {
             pair(text).map_err(|_| ScriptError::InvalidConfigPair { part: index + 1 })?;
         Ok((name.trim().into(), value.replace(['[', ']'], "").trim().into()))
     };
+
     text.split_terminator(ends_pair).enumerate().map(read).collect()
 }

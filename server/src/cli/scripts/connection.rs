@@ -77,12 +77,14 @@ impl ConnectionFlags {
             timeout,
             command_config: Some(security),
         };
+
         let usual = remote.settings();
         let client_id = match role {
             Role::Admin => &usual.client_id,
             Role::Producer => "console-producer",
             Role::Consumer => "console-consumer",
         };
+
         let settings = ClientSettings {
             client_id: properties.text_or("client.id", client_id),
             request_timeout_ms: properties
@@ -93,6 +95,7 @@ impl ConnectionFlags {
             auto_create_topics: role == Role::Producer,
             ..usual
         };
+
         properties.discard(|name| WITHOUT_EFFECT.contains(&name));
         properties.finish()?;
         Ok((remote, settings))

@@ -114,16 +114,19 @@ impl ConsoleConsumer {
         let output = self.reading_settings(member.is_some())?;
         let (remote, settings) = self.connection.settings(properties, Role::Consumer)?;
         let (cluster, mut events) = remote.connect(settings);
+
         // With --partition, Kafka takes the position from the flags alone.
         let earliest =
             self.from_beginning || consumer.reset == Reset::Earliest && self.partition.is_none();
         let start = self.offset.unwrap_or(if earliest { Start::Beginning } else { Start::End });
         cluster.kafka.tell(Command::Consumer(consumer)).await;
+
         let mut reading = Reading::new(cluster.kafka.clone(), output);
         let subscription = Subscription::open(cluster, wanted, member, start);
         let ended = self.read(subscription, &mut reading, &mut events).await;
         reading.leave(&mut events).await;
         eprintln!("Processed a total of {} messages", reading.written);
+
         match ended? {
             Some(code) => std::process::exit(code),
             None => reading.outcome(),
@@ -145,6 +148,7 @@ impl ConsoleConsumer {
             self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
         let mut written = 0;
         let mut written_at = Instant::now();
+
         while self.max_messages != Some(0) {
             tokio::select! {
                 biased;
@@ -165,10 +169,12 @@ impl ConsoleConsumer {
                     break;
                 }
             }
+
             if reading.written > written {
                 (written, written_at) = (reading.written, Instant::now());
             }
         }
+
         Ok(None)
     }
 
@@ -191,9 +197,11 @@ impl ConsoleConsumer {
             ("value.deserializer", &self.value_deserializer),
         ];
         let mut pairs = self.formatter_property.clone();
+
         pairs.extend(
             flags.into_iter().filter_map(|(name, class)| Some((name.into(), class.clone()?))),
         );
+
         let formatter =
             Formatter::new(Properties::read(self.formatter_config.as_deref(), &pairs)?)?;
         Ok(ReadingSettings {
@@ -216,6 +224,7 @@ impl ConsoleConsumer {
             "latest" => Ok(Reset::Latest),
             _ => Err(ArgumentError::InvalidAutoReset),
         })?;
+
         Ok(ConsumerSettings {
             reset: reset.unwrap_or(if self.from_beginning {
                 Reset::Earliest
@@ -251,6 +260,7 @@ impl ConsoleConsumer {
         if group.is_some() && self.partition.is_some() {
             return Err(ScriptError::PartitionInGroup);
         }
+
         let usual = MemberSettings::new(group.as_deref().unwrap_or_default(), Vec::new());
         let interval_ms = properties.number("auto.commit.interval.ms", 5_000)?;
         let settings = MemberSettings {
@@ -263,6 +273,7 @@ impl ConsoleConsumer {
             auto_commit_ms: properties.flag("enable.auto.commit", true)?.then_some(interval_ms),
             ..usual
         };
+
         Ok(group.map(|_| settings))
     }
 }

@@ -65,6 +65,7 @@ impl ConsoleProducer {
             ("batch.size", self.batch_size),
             ("linger.ms", self.timeout),
         ];
+
         let mut pairs = self.command_property;
         pairs.extend(flags.into_iter().filter_map(|(name, value)| Some((name.into(), value?))));
         let mut properties = self.connection.properties(&pairs)?;
@@ -73,6 +74,7 @@ impl ConsoleProducer {
         let max_bytes = settings.request_max_bytes;
         let cluster = self.connection.open_with(properties, Role::Producer)?;
         let on_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+
         prompt(on_terminal);
         let to_record = |line: &[u8]| {
             if line.len() > max_bytes {
@@ -80,11 +82,13 @@ impl ConsoleProducer {
             }
             reader.record(&self.topic, line).inspect(|_| prompt(on_terminal))
         };
+
         let lines = read_lines(Box::new(BufReader::new(io::stdin())), false, max_bytes);
         let report = send_lines(&cluster, settings, lines, to_record).await?;
         if acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
+
         report.outcome()
     }
 }
@@ -104,6 +108,7 @@ fn producer_settings(properties: &mut Properties) -> Result<ProducerSettings, Sc
         "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(Partitioner::RoundRobin),
         _ => Err(ArgumentError::UnsupportedPartitioner),
     };
+
     Ok(ProducerSettings {
         acks: properties.parsed("acks", acks)?.unwrap_or(usual.acks),
         codec: properties.parsed("compression.type", codec)?.map_or(usual.codec, CodecName::codec),
@@ -149,6 +154,7 @@ impl LineReader {
             null_marker: properties.text("null.marker"),
             ignore_error: properties.flag("ignore.error", false)?,
         };
+
         properties.finish().map(|()| reader)
     }
 
@@ -160,6 +166,7 @@ impl LineReader {
             Some(all) => self.headers(&String::from_utf8_lossy(&all))?,
             None => Vec::new(),
         };
+
         Ok(NewRecord {
             topic: topic.into(),
             key,
@@ -201,6 +208,7 @@ impl LineReader {
             let key = self.nullable(key.as_bytes()).ok_or(LineError::NullHeaderName)?;
             Ok(RecordHeader { key, value })
         };
+
         self.headers_separator.split(all).map(header).collect()
     }
 

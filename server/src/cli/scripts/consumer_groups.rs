@@ -92,16 +92,19 @@ impl ConsumerGroups {
         if self.describe && self.state.as_ref().is_some_and(|states| !states.is_empty()) {
             return Err(ScriptError::StateWithoutList.into());
         }
+
         let mut cluster = self.connection.open()?;
         cluster.timeout =
             self.timeout.map_or(cluster.timeout, |ms| Duration::from_millis(ms.into()));
         if self.list {
             return self.list(&cluster).await;
         }
+
         let mut groups = self.group.clone();
         if self.all_groups {
             groups.extend(consumer_groups(&cluster).await?.into_iter().map(|g| g.group_id));
         }
+
         groups.sort();
         groups.dedup();
         if self.describe {
@@ -119,9 +122,11 @@ impl ConsumerGroups {
             groups.iter().for_each(|g| put(printable(&g.group_id)));
             return Ok(());
         };
+
         groups.retain(|g| {
             states.is_empty() || states.iter().any(|s| s.eq_ignore_ascii_case(&g.group_state))
         });
+
         let rows: Vec<_> =
             groups.into_iter().map(|g| vec![g.group_id + &" ".repeat(10), g.group_state]).collect();
         put(padded(&[("GROUP", AtLeast(25)), ("STATE", Fixed(20))], &rows, " ").join("\n"));
@@ -138,6 +143,7 @@ impl ConsumerGroups {
                 ));
                 continue;
             };
+
             match view.group.group_state.as_str() {
                 "Stable" => {}
                 "Empty" | "Dead" => {
@@ -145,12 +151,14 @@ impl ConsumerGroups {
                 }
                 _ => eprintln!("\nWarning: Consumer group '{}' is rebalancing.", printable(group)),
             }
+
             match self.state {
                 Some(_) => describe::state(cluster, &view).await?,
                 None if self.members => describe::members(&view),
                 None => describe::offsets(&view),
             }
         }
+
         Ok(())
     }
 }
@@ -173,6 +181,7 @@ async fn delete(cluster: &Connection, groups: &[String]) -> Result<(), CommandEr
             AdminError::Group { group, cause } => (group, cause.code),
             other => return Err(other.into()),
         };
+
         refused.push(format!(
             "* Group '{}' could not be deleted due to: {}",
             printable(&group),
@@ -186,6 +195,7 @@ async fn delete(cluster: &Connection, groups: &[String]) -> Result<(), CommandEr
         put(format!("Deletion of requested consumer groups ('{gone}') was successful."));
         return Ok(());
     }
+
     put(format!("\nError: Deletion of some consumer groups failed:\n{}", refused.join("\n")));
     if !gone.is_empty() {
         put(format!("\nThese consumer groups were deleted successfully: '{gone}'"));

@@ -64,6 +64,7 @@ impl Cub {
                 tokio::time::sleep(PAUSE).await;
             }
         };
+
         let ready = tokio::time::timeout(timeout, waiting).await;
         ready.map_err(|_| ScriptError::TooFewBrokers { expected: expected_brokers, found }.into())
     }

@@ -44,6 +44,7 @@ impl GetOffsets {
         let cluster = self.connection.open()?;
         let mut wanted = Vec::new();
         let mut skipped = Vec::new();
+
         for topic in matching(&cluster, self.topic.as_ref(), self.exclude_internal_topics).await? {
             let (led, leaderless) = queries(&topic, self.time);
             wanted.extend(led.into_iter().filter(|(of, ..)| self.wants(of)));
@@ -51,11 +52,14 @@ impl GetOffsets {
                 leaderless.into_iter().map(|p| TopicPartition::new(name_of(&topic), p));
             skipped.extend(leaderless.filter(|of| self.wants(of)));
         }
+
         if wanted.is_empty() && skipped.is_empty() {
             return Err(ScriptError::NoMatchingPartition.into());
         }
+
         skipped.iter().for_each(|of| eprintln!("warning: {of} is skipped: it has no leader now"));
         let mut found: Vec<_> = list_offsets(&cluster, &wanted).await?.into_iter().collect();
+
         // Kafka sorts the names as text: partition 10 comes before partition 2.
         found.sort_by_cached_key(|(of, _)| of.to_string());
         for (of, offset) in found {
@@ -67,6 +71,7 @@ impl GetOffsets {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -89,6 +94,7 @@ fn choice(text: &str) -> Result<(Pattern, Range<i32>), ArgumentError> {
         Some((from, below)) => number(from, 0)?..number(below, i32::MAX)?,
         None => number(partitions, 0)?..number(partitions, i32::MAX)?.saturating_add(1),
     };
+
     Ok((if topic.is_empty() { ".*" } else { topic }.parse()?, range))
 }
 

@@ -24,12 +24,14 @@ pub(super) fn padded(
             rows.iter().map(|row| row[i].chars().count()).fold(least.max(head.len()), usize::max)
         }
     };
+
     let widths: Vec<usize> = columns.iter().enumerate().map(width).collect();
     let line = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
         cells.collect::<Vec<_>>().join(separator)
     };
     let head = columns.iter().map(|(head, _)| head.to_string()).collect();
+
     std::iter::once(&head).chain(rows).map(line).collect()
 }
 

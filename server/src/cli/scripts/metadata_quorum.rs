@@ -44,6 +44,7 @@ impl MetadataQuorum {
         let leader =
             quorum.state.current_voters.iter().find(|v| v.replica_id == quorum.state.leader_id);
         let leader = leader.ok_or(ScriptError::NoQuorumLeader)?;
+
         match self.action {
             Action::Describe { status: true, .. } => {
                 show_status(view.cluster_id.unwrap_or_default(), &quorum, leader)
@@ -52,6 +53,7 @@ impl MetadataQuorum {
                 show_replication(&quorum, leader, human_readable)
             }
         }
+
         Ok(())
     }
 }
@@ -64,6 +66,7 @@ fn show_status(cluster_id: String, quorum: &QuorumView, leader: &ReplicaState) {
         (now @ 0.., then @ 0..) => now - then,
         _ => -1,
     };
+
     for (name, value) in [
         ("ClusterId:", cluster_id),
         ("LeaderId:", state.leader_id.to_string()),
@@ -87,13 +90,16 @@ fn nodes(quorum: &QuorumView, replicas: &[ReplicaState]) -> String {
                 base64::encode16(&replica.replica_directory_id)
             );
         }
+
         if let Some(listeners) =
             quorum.listeners.get(&replica.replica_id).filter(|all| !all.is_empty())
         {
             fields += &format!(", \"endpoints\": [\"{}\"]", listeners.join("\", \""));
         }
+
         format!("{{{fields}}}")
     };
+
     format!("[{}]", replicas.iter().map(node).collect::<Vec<_>>().join(", "))
 }
 
@@ -113,6 +119,7 @@ fn show_replication(quorum: &QuorumView, leader: &ReplicaState, human_readable: 
             role[..1].to_uppercase() + &role[1..],
         ]
     };
+
     let mut replicas: Vec<_> = quorum.replicas().collect();
     replicas.sort_by_key(|(_, replica)| replica.replica_id != leader.replica_id);
     let rows: Vec<_> = replicas.into_iter().map(row).collect();
@@ -125,6 +132,7 @@ fn show_replication(quorum: &QuorumView, leader: &ReplicaState, human_readable: 
         "LastCaughtUpTimestamp",
         "Status",
     ];
+
     for line in padded(&head.map(|name| (name, Width::AtLeast(0))), &rows, "\t") {
         put(line + "\t");
     }

@@ -75,6 +75,7 @@ impl KafkaArgs {
             Script::command().get_subcommands().for_each(|script| put(script.get_name()));
             return ExitCode::SUCCESS;
         }
+
         run(&self.line).unwrap_or_else(|| {
             eprintln!(
                 "error: Quipu has no script {}; `quipu kafka --list` lists all",
@@ -94,6 +95,7 @@ fn run(line: &[OsString]) -> Option<ExitCode> {
     let all = Script::command().mut_subcommands(|script| script.version(version));
     let script = all.find_subcommand(name)?;
     let mut line = vec![OsString::from(name)];
+
     line.extend(args.iter().map(|arg| with_two_dashes(script, arg)));
     Some(
         match all.try_get_matches_from(line).and_then(|matches| Script::from_arg_matches(&matches))
@@ -119,6 +121,7 @@ fn explain(script: &str, error: &clap::Error) -> ExitCode {
         ErrorKind::InvalidSubcommand => error.get(ContextKind::InvalidSubcommand),
         _ => None,
     };
+
     match unknown.map(ToString::to_string).as_deref() {
         Some(flag @ ("--zookeeper" | "-z" | "zk-ready")) => {
             eprintln!(
@@ -133,6 +136,7 @@ fn explain(script: &str, error: &clap::Error) -> ExitCode {
         // If the message cannot be written, the exit code is all that is left.
         None => drop(error.print()),
     }
+
     ExitCode::from(u8::from(error.use_stderr()))
 }
 

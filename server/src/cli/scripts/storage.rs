@@ -54,9 +54,11 @@ impl Storage {
                         &add_scram,
                     )?;
                 }
+
                 put(
                     "Quipu needs no formatting: it prepares its data directory at the first start.",
                 );
+
                 if let Some(id) = cluster_id {
                     eprintln!(
                         "note: the cluster id {id} is not stored; the cluster gets its id at its \
@@ -65,6 +67,7 @@ impl Storage {
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -99,9 +99,11 @@ impl Topics {
         if self.create {
             return self.create(cluster).await;
         }
+
         let pattern: Option<Pattern> = self.topic.as_deref().map(str::parse).transpose()?;
         let topics = matching(cluster, pattern.as_ref(), self.exclude_internal).await?;
         let names: Vec<String> = topics.iter().map(|topic| name_of(topic).into()).collect();
+
         match &self.topic {
             _ if self.list => put(names.join("\n")),
             Some(name) if topics.is_empty() && !self.if_exists => {
@@ -117,6 +119,7 @@ impl Topics {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -127,6 +130,7 @@ impl Topics {
                  underscore ('_') could collide. To avoid issues it is best to use either, but \
                  not both.");
         }
+
         let trimmed = |(name, value): &(String, String)| (name.trim().into(), value.trim().into());
         let topic = NewTopic {
             name: name.clone(),
@@ -165,6 +169,7 @@ impl Topics {
                 other => other?,
             }
         }
+
         first_refusal.map_or(Ok(()), |refusal| Err(as_in_kafka(refusal)))
     }
 }

@@ -57,6 +57,7 @@ impl Revocations {
                 serials.insert(entry.serial().clone());
             }
         }
+
         Ok(revocations)
     }
 }

@@ -56,6 +56,7 @@ impl Formatter {
         for (name, field) in FIELDS {
             fields.extend(properties.flag(name, field == Field::Value)?.then_some(field));
         }
+
         let formatter = Formatter {
             fields,
             field_separator: properties.text_or("key.separator", "\t"),
@@ -66,6 +67,7 @@ impl Formatter {
             value: properties.parsed("value.deserializer", deserializer)?.unwrap_or_default(),
             headers: properties.parsed("headers.deserializer", deserializer)?.unwrap_or_default(),
         };
+
         // Tutorials copy this one from the producer's command line. It means nothing to Kafka's
         // formatter either.
         properties.discard(|name| name == "parse.key");

@@ -63,6 +63,7 @@ impl Subscription {
         if partitions.is_empty() {
             eprintln!("warning: there is no such topic or partition yet; waiting for it");
         }
+
         if let Some(member) = &mut self.member {
             reading.leave(events).await;
             member.topics = partitions.iter().map(|of| of.topic.to_string()).collect();
@@ -76,12 +77,14 @@ impl Subscription {
             self.positions = partitions.iter().map(position).collect();
             reading.assign(partitions.into_iter());
             self.kafka.tell(Command::Assign(self.positions.clone().into_iter().collect())).await;
+
             // All records of a partition that appears later were written after the consumer's
             // start.
             if self.start == Start::End {
                 self.start = Start::Beginning;
             }
         }
+
         self.kafka.tell(Command::Poll).await;
     }
 
@@ -116,6 +119,7 @@ impl Subscription {
             }
             _ => {}
         }
+
         event
     }
 }
@@ -138,6 +142,7 @@ impl Wanted {
                     }
                 }
             }
+
             let is_waiting = known.as_ref().is_none_or(BTreeSet::is_empty);
             tokio::time::sleep(if is_waiting { WAITING_PAUSE } else { READING_PAUSE }).await;
         }
@@ -161,6 +166,7 @@ impl Wanted {
                     allow_auto_topic_creation: *create,
                     ..Default::default()
                 };
+
                 Ok(cluster.send::<MetadataResponse>(Target::Any, request).await?.topics)
             }
         }
@@ -176,6 +182,7 @@ impl Wanted {
                 }
                 .into());
             }
+
             all.extend(
                 topic
                     .partitions
@@ -183,6 +190,7 @@ impl Wanted {
                     .map(|p| TopicPartition::new(name_of(topic), p.partition_index)),
             );
         }
+
         if let Wanted::Topic { partition: Some(only), .. } = self {
             all.retain(|of| of.partition == *only);
         }

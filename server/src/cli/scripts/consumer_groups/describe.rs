@@ -52,6 +52,7 @@ pub(super) fn offsets(view: &GroupView) {
             or_dash(reader.map(|m| &m.client_id)),
         ]
     };
+
     let rows: Vec<_> = view.partitions().into_iter().map(row).collect();
     if !rows.is_empty() {
         show(&OFFSET_COLUMNS, &rows);
@@ -71,6 +72,7 @@ pub(super) fn members(view: &GroupView) {
             readers.filter(|reader| reader.member_id == member.member_id).count().to_string(),
         ]
     };
+
     let mut columns = MEMBER_COLUMNS.to_vec();
     let mut rows = members.iter().map(row).collect::<Vec<_>>();
     if members.iter().any(|member| member.group_instance_id.is_some()) {
@@ -79,6 +81,7 @@ pub(super) fn members(view: &GroupView) {
             row.insert(2, member.group_instance_id.clone().unwrap_or_default());
         }
     }
+
     show(&columns, &rows);
 }
 
@@ -92,6 +95,7 @@ pub(super) async fn state(cluster: &Connection, view: &GroupView) -> Result<(), 
         group.group_state.clone(),
         group.members.len().to_string(),
     ];
+
     show(&STATE_COLUMNS, &[row]);
     Ok(())
 }

@@ -74,6 +74,7 @@ impl ResetFlags {
         if !self.execute && !self.dry_run {
             eprintln!("warning: this is a dry run; --execute commits the new offsets");
         }
+
         let mut rows = Vec::new();
         for group in groups {
             match OffsetReset::prepare(cluster, group).await {
@@ -85,6 +86,7 @@ impl ResetFlags {
                 reset => rows.extend(self.reset(cluster, group, &reset?).await?),
             }
         }
+
         put(format!("\n{}", padded(&COLUMNS, &rows, " ").join("\n")));
         Ok(())
     }
@@ -107,11 +109,13 @@ impl ResetFlags {
                 }),
             );
         }
+
         let mut plans = Vec::new();
         for (topic, partitions) in &scopes {
             let position = Position { partitions: partitions.clone(), to: self.position() };
             plans.push((topic, preview(reset, cluster, topic, &[position]).await?));
         }
+
         let mut rows = Vec::new();
         for (topic, moves) in plans {
             if self.execute {
@@ -121,6 +125,7 @@ impl ResetFlags {
                 vec![group.into(), topic.clone(), m.partition.to_string(), m.to.to_string()]
             }));
         }
+
         Ok(rows)
     }
 
@@ -134,6 +139,7 @@ impl ResetFlags {
             // Negative times have special meanings in ListOffsets.
             self.to_datetime.or(self.by_duration).map(|ms| ResetTarget::Time(ms.max(0))),
         ];
+
         given.into_iter().flatten().next().expect("--reset-offsets requires a position")
     }
 }

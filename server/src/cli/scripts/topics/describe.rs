@@ -67,9 +67,11 @@ impl Filters {
                 }
                 .into());
             }
+
             sort_as_hash_map(&mut result.configs, |config| &config.name);
             self.show(topic, &result.configs, &moving);
         }
+
         Ok(())
     }
 
@@ -84,6 +86,7 @@ impl Filters {
         let changed: Vec<_> = changed
             .map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("null")))
             .collect();
+
         if !(self.chooses_partitions() || self.topics_with_overrides && changed.is_empty()) {
             put(format!(
                 "Topic: {name}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: \
@@ -94,6 +97,7 @@ impl Filters {
                 changed.join(",")
             ));
         }
+
         let min_isr = configs.iter().find(|c| c.name == "min.insync.replicas");
         let min_isr = min_isr.and_then(|c| c.value.as_ref()?.parse().ok()).unwrap_or(1);
         for partition in topic.partitions.iter().filter(|p| self.shows(p, factor(p), min_isr)) {
@@ -125,6 +129,7 @@ fn partition_line(topic: &str, partition: &Partition, moving: Option<&Reassignme
     let moving = moving.map_or(String::new(), |m| {
         format!("\tAdding Replicas: {}\tRemoving Replicas: {}", list(&m.adding), list(&m.removing))
     });
+
     format!(
         "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: \
          {}\tLastKnownElr: {}",
