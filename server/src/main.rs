@@ -3,18 +3,18 @@
 mod addresses;
 mod banner;
 mod cli;
+mod data_dir;
 mod descriptors;
 mod dev;
 mod disk;
+mod endpoint;
+mod entropy;
 mod generate;
-mod home;
-mod listeners;
 mod logs;
 mod memory_limit;
 mod monitoring;
 mod plan;
-#[cfg(test)]
-mod scratch;
+
 mod security;
 mod serve;
 mod settings;
@@ -38,6 +38,7 @@ fn main() -> ExitCode {
     if let Some(code) = cli::scripts::run_if_linked() {
         return code;
     }
+
     match Cli::parse().command {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),

@@ -18,18 +18,23 @@ pub(crate) struct Signals {
 
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum StopRequest {
     /// A clean stop, requested by the signal of that name. It has no effect if the process is
     /// already stopping.
-    Stop(&'static str),
+    Graceful(&'static str),
     /// An immediate end: Ctrl-C was pressed a second time.
-    End,
+    Immediate,
 }
+
+/// The error of a process that cannot install its signal handlers.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen for signals: {0}")]
+pub(crate) struct SignalError(pub(crate) io::Error);
 
 impl Signals {
     /// Starts to handle signals. From now on they do not end the process by themselves.
-    pub(crate) fn listen() -> Result<Signals, String> {
-        let on = |kind| signal(kind).map_err(|e| format!("cannot listen for signals: {e}"));
+    pub(crate) fn listen() -> Result<Signals, SignalError> {
+        let on = |kind| signal(kind).map_err(SignalError);
         Ok(Signals {
             terminate: on(SignalKind::terminate())?,
             interrupt: on(SignalKind::interrupt())?,
@@ -41,25 +46,26 @@ impl Signals {
 
     /// Also treats the end of standard input as a request to stop, once.
     pub(crate) fn with_input(self) -> Signals {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The end of the process does not wait for this thread. It would wait for a read in the
         // runtime.
         std::thread::spawn(move || {
             let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            let _ = tell.send(());
+            let _ = sender.send(());
         });
-        Signals { input_ended: Some(told), ..self }
+        Signals { input_ended: Some(receiver), ..self }
     }
 
     /// Waits for the next signal. Returns what it requests.
-    pub(crate) async fn next(&mut self) -> Asked {
+    pub(crate) async fn next(&mut self) -> StopRequest {
         let input_ended = &mut self.input_ended;
         let ended = async {
             match input_ended {
-                Some(told) => drop(told.await),
+                Some(receiver) => drop(receiver.await),
                 None => std::future::pending().await,
             }
         };
+
         let hang_up = &mut self.hang_up;
         let hung_up = async {
             match hang_up {
@@ -67,16 +73,18 @@ impl Signals {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             biased;
             _ = self.interrupt.recv() => {
-                if std::mem::replace(&mut self.was_interrupted, true) { Asked::End } else { Asked::Stop("SIGINT") }
+                let is_second = std::mem::replace(&mut self.was_interrupted, true);
+                if is_second { StopRequest::Immediate } else { StopRequest::Graceful("SIGINT") }
             }
-            _ = self.terminate.recv() => Asked::Stop("SIGTERM"),
-            () = hung_up => Asked::Stop("SIGHUP"),
+            _ = self.terminate.recv() => StopRequest::Graceful("SIGTERM"),
+            () = hung_up => StopRequest::Graceful("SIGHUP"),
             () = ended => {
                 self.input_ended = None;
-                Asked::Stop("end of standard input")
+                StopRequest::Graceful("end of standard input")
             }
         }
     }
@@ -84,7 +92,7 @@ impl Signals {
     /// Waits until Ctrl-C has been pressed twice in all. Other signals do not interrupt a clean
     /// stop.
     pub(crate) async fn end(&mut self) {
-        while self.next().await != Asked::End {}
+        while self.next().await != StopRequest::Immediate {}
     }
 }
 
@@ -104,23 +112,24 @@ fn is_first_signal_in(set: Option<&str>) -> bool {
 mod tests {
     use rustix::process::{Signal, getpid, kill_process};
 
-    use super::{Asked, Signals, is_first_signal_in};
+    use super::{Signals, StopRequest, is_first_signal_in};
 
     #[test]
     fn second_interrupt_ends_the_process_at_once() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let mut signals = Signals::listen().unwrap();
-            let hang_up = signals.hang_up.is_some().then_some((Signal::HUP, Asked::Stop("SIGHUP")));
-            let told = [
-                (Signal::TERM, Asked::Stop("SIGTERM")),
-                (Signal::INT, Asked::Stop("SIGINT")),
-                (Signal::TERM, Asked::Stop("SIGTERM")),
-                (Signal::INT, Asked::End),
+            let hang_up =
+                signals.hang_up.is_some().then_some((Signal::HUP, StopRequest::Graceful("SIGHUP")));
+            let cases = [
+                (Signal::TERM, StopRequest::Graceful("SIGTERM")),
+                (Signal::INT, StopRequest::Graceful("SIGINT")),
+                (Signal::TERM, StopRequest::Graceful("SIGTERM")),
+                (Signal::INT, StopRequest::Immediate),
             ];
-            for (signal, asked) in hang_up.into_iter().chain(told) {
+            for (signal, request) in hang_up.into_iter().chain(cases) {
                 kill_process(getpid(), signal).unwrap();
-                assert_eq!(signals.next().await, asked);
+                assert_eq!(signals.next().await, request);
             }
         });
     }

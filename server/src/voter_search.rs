@@ -12,7 +12,7 @@ use quipu_net::peer::discovery::Discovery;
 use tracing::warn;
 
 use crate::disk::sync_directory;
-use crate::listeners::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// The file with the result of the last search, as a list of `id@host:port`.
 const FILE: &str = "voter-addresses";
@@ -42,6 +42,7 @@ impl VoterSearch {
         };
         let mut voters: Vec<Option<String>> = self.servers.iter().map(known).collect();
         let mut reminder = Instant::now() + Duration::from_secs(1);
+
         loop {
             let mut missing = Vec::new();
             for ((answer, at), voter) in
@@ -53,18 +54,23 @@ impl VoterSearch {
                     Err(_) => {}
                 }
             }
+
             if missing.is_empty() {
                 return voters.into_iter().flatten().collect::<Vec<_>>().join(",");
             }
+
             if Instant::now() >= reminder {
                 reminder += REMINDER;
                 warn!(
+                    broker = self.node.0,
+                    missing = missing.len(),
                     "waiting for {}: a first start asks each of \
                      controller.quorum.bootstrap.servers for its id. Start them, or name the ids \
                      in controller.quorum.voters",
                     missing.join(", ")
                 );
             }
+
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -81,9 +87,15 @@ pub(crate) fn store(data_dir: &Path, voters: &str) {
         fs::rename(path.with_extension("new"), &path)?;
         sync_directory(data_dir).map_err(io::Error::other)
     };
+
     if !fs::read_to_string(&path).is_ok_and(|stored| stored == voters)
         && let Err(e) = write()
     {
-        warn!("cannot write {}: {e}; the next start needs all voters to run", path.display());
+        warn!(
+            path = %path.display(),
+            error = %e,
+            "cannot write {}: {e}; the next start needs all voters to run",
+            path.display()
+        );
     }
 }

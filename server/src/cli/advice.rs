@@ -1,9 +1,11 @@
 //! The advice of `quipu doctor`: what is wrong, how a client notices it, and which setting to
 //! change.
 
+use std::fmt;
+
 use quipu_client::Address;
 
-use super::doctor::Status;
+use super::check_status::Status;
 
 /// The setting for the address that clients connect to.
 const SETTING: &str = "advertised.listeners (quipu serve --advertise)";
@@ -21,7 +23,7 @@ fn whose(addr: &Address, broker: Option<i32>) -> String {
 }
 
 /// Describes a host name that this machine cannot resolve.
-pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!("{} {} cannot be resolved here ({why}).", whose(addr, broker), addr.host);
     match broker {
         Some(_) => format!(
@@ -33,7 +35,7 @@ pub(crate) fn unresolved(addr: &Address, broker: Option<i32>, why: &str) -> Stri
 }
 
 /// Describes an address that does not accept connections.
-pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!("{} {why}.", whose(addr, broker));
     match broker {
         Some(_) => format!(
@@ -49,7 +51,7 @@ pub(crate) fn unreachable(addr: &Address, broker: Option<i32>, why: &str) -> Str
 }
 
 /// Describes an address that accepts connections but does not speak Kafka's protocol.
-pub(crate) fn mute(addr: &Address, broker: Option<i32>, why: &str) -> String {
+pub(crate) fn mute(addr: &Address, broker: Option<i32>, why: impl fmt::Display) -> String {
     let head = format!(
         "{} it accepts connections and does not answer as Kafka ({why}).",
         whose(addr, broker)
@@ -111,9 +113,11 @@ pub(crate) fn suspicious(from: &Address, addr: &Address, broker: i32) -> Option<
         );
         return Some((Status::Bad, text));
     }
+
     if !is_loopback(&addr.host) {
         return None;
     }
+
     let advice = format!("Set its {SETTING} to the name or address that other machines know it by");
     if is_loopback(&from.host) {
         let text = format!(
@@ -122,6 +126,7 @@ pub(crate) fn suspicious(from: &Address, addr: &Address, broker: i32) -> Option<
         );
         return Some((Status::Warning, text));
     }
+
     let text = format!(
         "you reached the cluster at {from}, and broker {broker} sends you to {addr}: that is your \
          own machine. {advice}"

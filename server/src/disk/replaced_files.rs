@@ -25,6 +25,7 @@ impl ReplacedFiles {
             path.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() >= LARGE);
         let file = is_large.then(|| File::open(path).ok()).flatten();
         let result = change();
+
         if let Some(file) = file {
             // If the thread is busy or cannot run, the file is closed here.
             let _ = self.0.get_or_init(start).try_send(file);
@@ -46,7 +47,6 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::scratch::Scratch;
 
     fn is_open(path: &Path) -> bool {
         let gone = format!("{} (deleted)", path.display());
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn removed_file_is_closed_soon() {
-        let scratch = Scratch::new("replaced-files");
+        let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("segment");
         fs::write(&path, vec![1; LARGE as usize]).expect("there is room");
         let files = ReplacedFiles::default();

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quipu_admin::connection::Connection;
+use quipu_admin::offsets::{END, OffsetQuery, list_offsets};
 use quipu_client::{Address, ClientSettings, TopicPartition};
 use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::group::GroupOffsets;
 use quipu_core::ids::{BrokerId, Offset};
-use quipu_net::client::Kafka;
+use quipu_net::security::Security;
 use tokio::task::JoinSet;
 
 use super::exposition::{Page, label};
-use crate::cli::offsets::{END, Question, offsets};
-use crate::cli::remote::Cluster;
 
 /// The longest wait for the leaders of partitions that are not on this broker.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -33,19 +33,23 @@ pub(super) async fn write(
     let ends = ends(groups, partitions, own).await;
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
+
     let lag = |(topic, index, offset): &Committed| {
         Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0))
     };
     write_offsets(
         page,
         groups,
-        ("kafka_consumergroup_lag", "Records after the committed offset."),
+        "kafka_consumergroup_lag",
+        "Records after the committed offset.",
         lag,
     );
+
     write_offsets(
         page,
         groups,
-        ("kafka_consumergroup_current_offset", "The committed offset."),
+        "kafka_consumergroup_current_offset",
+        "The committed offset.",
         |(.., at)| Some(at.0),
     );
 }
@@ -54,7 +58,8 @@ pub(super) async fn write(
 fn write_offsets(
     page: &mut Page,
     groups: &[GroupOffsets],
-    (name, help): (&str, &str),
+    name: &str,
+    help: &str,
     value: impl Fn(&Committed) -> Option<i64>,
 ) {
     let topics = || {
@@ -69,10 +74,12 @@ fn write_offsets(
             })
         })
     };
+
     let sums = topics().filter_map(|(labels, all)| {
         Some((labels, all.map(|one| value(one).map(i128::from)).sum::<Option<i128>>()?))
     });
     page.gauge(&format!("{name}_sum"), "The sum over the partitions of a topic.").each(sums);
+
     let mut family = page.gauge(name, help);
     for (labels, all) in topics() {
         family.each(
@@ -93,13 +100,15 @@ async fn ends<'a>(
         .flat_map(|group| &group.offsets)
         .map(|(topic, index, _)| ((topic.as_str(), *index), None))
         .collect();
-    let mut elsewhere: BTreeMap<BrokerId, Vec<Question>> = BTreeMap::new();
+
+    let mut elsewhere: BTreeMap<BrokerId, Vec<OffsetQuery>> = BTreeMap::new();
     for partition in partitions {
         let topic = partition.topic.name.as_str();
         let index = partition.index;
         let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
             continue;
         };
+
         match partition.local.filter(|own| own.is_in_sync) {
             Some(own) => *end = Some(own.high.0),
             None => elsewhere.entry(leader).or_default().push((
@@ -109,32 +118,34 @@ async fn ends<'a>(
             )),
         }
     }
+
     if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
         let found = ask_leaders(own, elsewhere).await;
         for ((topic, index), end) in ends.iter_mut().filter(|(_, end)| end.is_none()) {
             *end = found.get(&TopicPartition::new(*topic, *index)).copied();
         }
     }
+
     ends
 }
 
 /// Asks all leaders at once, so that one that is down hides only its own partitions.
 async fn ask_leaders(
     own: &Address,
-    questions: BTreeMap<BrokerId, Vec<Question>>,
+    queries: BTreeMap<BrokerId, Vec<OffsetQuery>>,
 ) -> BTreeMap<TopicPartition, i64> {
     let usual = ClientSettings::new(vec![own.clone()]);
-    let (kafka, _events) = Kafka::open(ClientSettings {
-        client_id: "quipu-metrics".into(),
-        auto_create_topics: false,
-        ..usual
-    });
-    let mut asked = JoinSet::new();
-    for of_leader in questions.into_values() {
-        let cluster = Cluster { kafka: kafka.clone(), timeout: PATIENCE };
-        asked.spawn(async move { offsets(&cluster, &of_leader).await.unwrap_or_default() });
+    let settings =
+        ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual };
+    let (cluster, _events) = Connection::open(settings, Security::default(), PATIENCE);
+    let mut requests = JoinSet::new();
+
+    for of_leader in queries.into_values() {
+        let cluster = cluster.clone();
+        requests.spawn(async move { list_offsets(&cluster, &of_leader).await.unwrap_or_default() });
     }
-    let answers = asked.join_all().await.into_iter().flatten();
+
+    let answers = requests.join_all().await.into_iter().flatten();
     answers
         .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))
         .collect()

@@ -49,9 +49,10 @@ pub(super) async fn serve(
 ) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
-        Err(e) => return tracing::error!("cannot serve HTTP: {e}"),
+        Err(e) => return tracing::error!(error = %e, "cannot serve HTTP: {e}"),
     };
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
+
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
@@ -62,6 +63,7 @@ pub(super) async fn serve(
             }
             Err(_) => sleep(PAUSE).await,
         }
+
         open.retain(|task| !task.is_finished());
         open.drain(..open.len().saturating_sub(CONNECTIONS)).for_each(|oldest| oldest.abort());
         tokio::task::yield_now().await;
@@ -74,7 +76,10 @@ impl Routes {
             match tls.accept(socket).await {
                 Ok((secured, _)) => socket = secured,
                 Err(why) => {
-                    return tracing::debug!("refused a connection to the HTTP endpoint: {why}");
+                    return tracing::debug!(
+                        error = %why,
+                        "refused a connection to the HTTP endpoint: {why}"
+                    );
                 }
             }
         }
@@ -95,7 +100,7 @@ impl Routes {
             }
             "/health/live" => verdict(&self.health.why_not_live(), &[]),
             "/health/ready" => {
-                verdict(&self.health.why_not_ready(), &self.health.expiries.warnings())
+                verdict(&self.health.why_not_ready(), &self.health.certificate_status.warnings())
             }
             "/metrics" => match self.metrics().await {
                 Some(page) => response(StatusCode::OK, TEXT, page),

@@ -7,12 +7,13 @@ use quipu_core::config::value::words;
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_net::security::Security;
 
-use super::doors::{self, Door};
+use super::error::PlanError;
 use super::kraft::is_loopback;
+use super::listeners::{self, Listener};
 use crate::security::dynamic_stores::DynamicStores;
 use crate::security::java_options::JavaOptions;
 use crate::security::settings::{Protocol, SecuritySettings};
-use crate::security::used_settings::{Port, Purpose};
+use crate::security::used_settings::{Purpose, SecuredPort};
 use crate::security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
 use crate::settings::{Given, Origin, is_secret};
 
@@ -24,20 +25,22 @@ pub(crate) struct Protection {
     pub(crate) peers: Security,
     pub(crate) http: Security,
     pub(crate) stores: Arc<DynamicStores>,
-    ports: Vec<Port>,
+    ports: Vec<SecuredPort>,
     /// What is left open, one line each.
     pub(crate) warnings: Vec<String>,
 }
 
 impl Protection {
     /// `layers` are the sources of `settings`. They also have the settings of single listeners.
+    /// `http` is the address of the HTTP endpoint, if the node has one.
     pub(super) fn load(
         settings: &Settings,
         layers: &[Vec<Given>],
         java: JavaOptions,
-        doors: &[Door],
+        listeners: &[Listener],
+        http: Option<&str>,
         is_alone: bool,
-    ) -> Result<Protection, String> {
+    ) -> Result<Protection, PlanError> {
         let all =
             SecuritySettings::new(layers.iter().flatten().map(|given| (&given.name, &given.value)));
         let all = all.with_java_options(java);
@@ -46,46 +49,56 @@ impl Protection {
             Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
 
         if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
-            protection.http = of_http(&all, &protection.stores)
-                .map_err(|why| format!("quipu.http.tls: {why}"))?;
-            protection.ports.push(Port { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
-        } else if let Some(name) = asks_for_https(settings, layers) {
-            return Err(format!(
-                "{name} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true"
-            ));
-        }
-
-        for at in doors.iter().map(|door| &door.listen) {
-            let named = |why| format!("listener {}://{at}: {why}", at.name);
-            let protocol = protocol(settings, &at.name).map_err(named)?;
-            let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
-            protection.listeners.insert(at.name.clone(), security.map_err(named)?);
+            protection.http =
+                of_http(&all, &protection.stores).map_err(|cause| PlanError::HttpTls { cause })?;
             protection
                 .ports
-                .push(Port { listener: at.name.clone(), purpose: Purpose::Clients(protocol) });
+                .push(SecuredPort { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
+        } else if http.is_some()
+            && let Some(name) = asks_for_https(settings, layers)
+        {
+            return Err(PlanError::HttpWithoutTls { setting: name.to_string() });
+        }
+
+        for at in listeners.iter().map(|listener| &listener.listen) {
+            let named = |why| PlanError::Listener {
+                name: at.name.to_string(),
+                at: at.clone(),
+                cause: Box::new(why),
+            };
+
+            let protocol = protocol(settings, &at.name).map_err(named)?;
+            let security = of_listener(all.of_listener(&at.name), protocol, &protection.stores);
+            let security = security.map_err(|why| named(why.into()))?;
+            protection.listeners.insert(at.name.clone(), security);
+            protection.ports.push(SecuredPort {
+                listener: at.name.clone(),
+                purpose: Purpose::Clients(protocol),
+            });
 
             let is_guarded = acls.restricts("ANONYMOUS") && !acls.allows_without_acl;
             if !is_guarded
                 && admits_anyone(&all.of_listener(&at.name), protocol)
                 && !is_loopback(&at.to_string())
             {
-                protection.warnings.push(named(
-                    "whoever reaches it can read, write and delete everything; see \
-                     docs/security.md"
-                        .into(),
+                protection.warnings.push(format!(
+                    "listener {}://{at}: whoever reaches it can read, write and delete \
+                     everything; see docs/security.md",
+                    at.name
                 ));
             }
         }
+
         if !is_alone {
-            let (listener, mode) = between_nodes(settings, doors)?;
+            let (listener, mode) = between_nodes(settings, listeners)?;
             protection.peers = of_peers(all.of_listener(&listener), mode, &protection.stores)
-                .map_err(|why| format!("TLS between nodes: {why}"))?;
+                .map_err(|cause| PlanError::PeerTls { cause })?;
             if mode != "off" {
-                protection.ports.push(Port { listener, purpose: Purpose::Nodes });
+                protection.ports.push(SecuredPort { listener, purpose: Purpose::Nodes });
             }
 
             if mode != "require"
-                && (protection.is_used() || acls.has_authorizer || doors.is_empty())
+                && (protection.is_used() || acls.has_authorizer || listeners.is_empty())
             {
                 protection.warnings.push(
                     "whoever reaches the port for other nodes can act as one: set \
@@ -94,6 +107,7 @@ impl Protection {
                 );
             }
         }
+
         Ok(protection)
     }
 
@@ -117,9 +131,7 @@ impl Protection {
 fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&'a str> {
     let mut listeners =
         words(settings.get("listeners").unwrap_or_default()).filter_map(|at| at.split_once("://"));
-    if settings.get("quipu.http.listen").is_none_or(str::is_empty)
-        || listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER))
-    {
+    if listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER)) {
         return None;
     }
 
@@ -160,9 +172,9 @@ fn mapped<'a>(settings: &'a Settings, listener: &str) -> Option<&'a str> {
         .last()
 }
 
-pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, String> {
+pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, PlanError> {
     Protocol::parse(mapped(settings, listener).unwrap_or(listener))
-        .map_err(|why| format!("{why}. Map it to one in listener.security.protocol.map"))
+        .map_err(|cause| PlanError::UnmappedListener { cause })
 }
 
 /// Returns the listener whose `ssl.*` settings nodes use between them, and the value of
@@ -170,34 +182,37 @@ pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, 
 ///
 /// One link carries what Kafka sends over its controller listener and its inter-broker listener. So
 /// it is secured if either of them is. If no listener is the inter-broker one, all count.
-fn between_nodes<'a>(settings: &'a Settings, doors: &[Door]) -> Result<(String, &'a str), String> {
+fn between_nodes<'a>(
+    settings: &'a Settings,
+    listeners: &[Listener],
+) -> Result<(String, &'a str), PlanError> {
     let list = |name| words(settings.get(name).unwrap_or_default());
     let mut names: Vec<&str> =
         list("controller.listener.names").chain(list("security.inter.broker.protocol")).collect();
+
     // A dedicated controller has no inter-broker listener, but must choose as the brokers do.
-    names.extend(list("inter.broker.listener.name").filter(|_| doors.is_empty()));
-    match doors::between_brokers(settings, doors) {
-        Some(at) => names.push(&doors[at].listen.name),
-        None => names.extend(doors.iter().map(|door| door.listen.name.as_str())),
+    names.extend(list("inter.broker.listener.name").filter(|_| listeners.is_empty()));
+    match listeners::between_brokers(settings, listeners) {
+        Some(at) => names.push(&listeners[at].listen.name),
+        None => names.extend(listeners.iter().map(|listener| listener.listen.name.as_str())),
     }
+
     let mut used = Vec::new();
     for name in names {
         let unmapped = Protocol::parse(name).unwrap_or_default();
         used.push((name, mapped(settings, name).map_or(Ok(unmapped), Protocol::parse)?));
     }
+
     let encrypted = used.iter().find(|(_, protocol)| protocol.tls);
     let mode =
         match (settings.get("quipu.peer.tls"), used.iter().find(|(_, protocol)| protocol.sasl)) {
             (Some(mode), _) => mode,
             (None, Some((name, _))) => {
-                return Err(format!(
-                    "the listener {name} asks for SASL between nodes, but nodes authenticate each \
-                     other by certificates: set quipu.peer.tls=require, or off to leave their \
-                     port open"
-                ));
+                return Err(PlanError::SaslBetweenNodes { listener: name.to_string() });
             }
             (None, None) if encrypted.is_some() => "require",
             (None, None) => "off",
         };
+
     Ok((encrypted.or(used.first()).map(|(name, _)| name.to_string()).unwrap_or_default(), mode))
 }

@@ -7,7 +7,6 @@ use quipu_core::config::{BrokerConfig, TopicOverrides};
 
 use super::{Draft, Plan};
 use crate::cli::ServeArgs;
-use crate::scratch::Scratch;
 
 const SCRAM: (&str, &str) = ("KAFKA_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-512");
 const MAP: (&str, &str) =
@@ -18,12 +17,14 @@ fn plan(args: &ServeArgs, variables: &[(&str, &str)]) -> Result<Plan, String> {
     let variables =
         [SCRAM, MAP].iter().chain(variables).map(|(name, value)| (name.into(), value.into()));
 
-    Draft::read(args, variables).and_then(|draft| draft.plan(None)).map_err(|wrong| wrong.concat())
+    Draft::read(args, variables)
+        .and_then(|draft| draft.plan(None))
+        .map_err(|wrong| crate::settings::error::messages(wrong).concat())
 }
 
 /// Returns the errors for a setting in a flag, a file and each kind of variable.
 fn errors_from_all_sources(name: &str, value: &str) -> Vec<String> {
-    let scratch = Scratch::new("protection");
+    let scratch = tempfile::tempdir().unwrap();
     let file = scratch.path().join("server.properties");
     std::fs::write(&file, format!("{name}={value}")).unwrap();
 
@@ -135,5 +136,20 @@ fn settings_of_https_are_refused_without_it() {
             "{setting:?}"
         );
         assert!(plan(&ServeArgs::default(), &[setting]).is_ok());
+    }
+}
+
+#[test]
+fn settings_of_https_are_refused_at_the_images_default_endpoint() {
+    let scratch = tempfile::tempdir().unwrap();
+    let args = ServeArgs { data_dir: Some(scratch.path().into()), ..ServeArgs::default() };
+    let image = (super::CONTAINER, "1");
+
+    for setting in [("KAFKA_LISTENER_NAME_HTTP_SSL_CLIENT_AUTH", "required"), (MAP.0, "HTTP:SSL")] {
+        let error = plan(&args, &[image, setting]).unwrap_err();
+        assert!(error.contains("set quipu.http.tls=true"), "{error}");
+
+        let without_endpoint = ("QUIPU_HTTP_LISTEN", "");
+        assert!(plan(&args, &[image, setting, without_endpoint]).is_ok(), "{setting:?}");
     }
 }

@@ -11,7 +11,8 @@ use quipu_net::security::Stores;
 use tokio_rustls::rustls::pki_types::UnixTime;
 
 use super::certificate::{self, Role};
-use super::expiry::Expiries;
+use super::certificate_status::CertificateStatus;
+use super::error::SecurityError;
 use super::identity::Identity;
 use super::rotation::{Load, Rotating};
 use super::settings::SecuritySettings;
@@ -26,15 +27,15 @@ pub(super) const PEER: &str = "peer";
 /// All ports of a node that have TLS.
 #[derive(Debug, Default)]
 pub(crate) struct DynamicStores {
-    pub(crate) expiries: Expiries,
+    pub(crate) certificate_status: CertificateStatus,
     is_disabled: bool,
-    ports: Mutex<Vec<Port>>,
+    ports: Mutex<Vec<TlsPort>>,
     /// The configs in the metadata. Earlier releases have stored them without a check.
     stored: Mutex<StoreConfigs>,
 }
 
 #[derive(Clone, Debug)]
-struct Port {
+struct TlsPort {
     is_for_peers: bool,
     certificates: Arc<dyn Certificates>,
 }
@@ -44,7 +45,10 @@ trait Certificates: Debug + Send + Sync {
     fn settings(&self) -> &SecuritySettings;
     /// Loads the stores of new configs without using them. Returns the old and the new settings, if
     /// they differ.
-    fn try_out(&self, configs: &StoreConfigs) -> Result<Option<[SecuritySettings; 2]>, String>;
+    fn try_out(
+        &self,
+        configs: &StoreConfigs,
+    ) -> Result<Option<[SecuritySettings; 2]>, SecurityError>;
     fn set(&self, configs: Option<StoreConfigs>);
 }
 
@@ -61,11 +65,11 @@ impl DynamicStores {
         name: &str,
         settings: SecuritySettings,
         load: Load<T>,
-    ) -> Result<Arc<Rotating<T>>, String> {
-        let rotating = Rotating::start(name, settings, self.expiries.clone(), load)?;
+    ) -> Result<Arc<Rotating<T>>, SecurityError> {
+        let rotating = Rotating::start(name, settings, self.certificate_status.clone(), load)?;
 
         locked(&self.ports)
-            .push(Port { is_for_peers: name == PEER, certificates: rotating.clone() });
+            .push(TlsPort { is_for_peers: name == PEER, certificates: rotating.clone() });
         Ok(rotating)
     }
 
@@ -77,7 +81,7 @@ impl DynamicStores {
         }
     }
 
-    fn ports(&self) -> Vec<Port> {
+    fn ports(&self) -> Vec<TlsPort> {
         locked(&self.ports).clone()
     }
 
@@ -105,24 +109,25 @@ impl DynamicStores {
             .collect()
     }
 
-    fn configs_of(&self, port: &Port, configs: &StoreConfigs) -> StoreConfigs {
+    fn configs_of(&self, port: &TlsPort, configs: &StoreConfigs) -> StoreConfigs {
         let mut own = configs.clone();
 
         own.retain(|name, _| !self.is_disabled && port.certificates.settings().is_own_store(name));
         own
     }
-}
 
-impl Stores for DynamicStores {
-    fn check(&self, configs: &StoreConfigs) -> Result<(), String> {
+    /// Fails unless all ports can use the stores of these configs.
+    fn check_stores(&self, configs: &StoreConfigs) -> Result<(), SecurityError> {
         if let Some(unused) = self.unused_changes(configs).first() {
-            return Err(format!("Cannot update these configs dynamically: {unused}"));
+            return Err(SecurityError::UnusedConfig { unused: unused.to_string() });
         }
 
         for port in self.ports() {
             let listener = port.certificates.settings().listener();
-            let refused =
-                |why| format!("The stores of listener {listener} stay as they are: {why}");
+            let refused = |why| SecurityError::StoresRefused {
+                listener: listener.to_string(),
+                cause: Box::new(why),
+            };
 
             let change =
                 port.certificates.try_out(&self.configs_of(&port, configs)).map_err(refused)?;
@@ -130,12 +135,19 @@ impl Stores for DynamicStores {
                 check_mutual_trust(&old, &new).map_err(refused)?;
             }
         }
+
         Ok(())
+    }
+}
+
+impl Stores for DynamicStores {
+    fn check(&self, configs: &StoreConfigs) -> Result<(), String> {
+        self.check_stores(configs).map_err(|error| error.to_string())
     }
 
     fn set(&self, configs: &StoreConfigs) {
         for unused in self.unused_changes(configs) {
-            tracing::warn!("a dynamic config has no effect: {unused}");
+            tracing::warn!(config = unused, "a dynamic config has no effect: {unused}");
         }
         locked(&self.stored).clone_from(configs);
 
@@ -150,7 +162,10 @@ impl<T: Send + Sync + 'static> Certificates for Rotating<T> {
         &self.settings
     }
 
-    fn try_out(&self, configs: &StoreConfigs) -> Result<Option<[SecuritySettings; 2]>, String> {
+    fn try_out(
+        &self,
+        configs: &StoreConfigs,
+    ) -> Result<Option<[SecuritySettings; 2]>, SecurityError> {
         let settings = self.settings.overridden(configs);
         let (in_use, old) = self.in_use();
 
@@ -177,7 +192,7 @@ fn check_successor(
     old: &Identity,
     new: &Identity,
     settings: &SecuritySettings,
-) -> Result<(), String> {
+) -> Result<(), SecurityError> {
     let names = |identity: &Identity| {
         certificate::parse(identity.certificate())
             .map(|own| certificate::alternative_names(&own))
@@ -187,36 +202,38 @@ fn check_successor(
     if old.certificate() == new.certificate() {
         return Ok(());
     }
+
     if !new.validity.is_valid() {
         let validity = &new.validity;
-        return Err(format!(
-            "the new certificate is valid only from {} to {}",
-            validity.not_before, validity.not_after
-        ));
+        return Err(SecurityError::SuccessorNotValid {
+            not_before: validity.not_before,
+            not_after: validity.not_after,
+        });
     }
+
     if old.suits_role && !new.suits_role {
-        return Err("the new certificate lacks the usage serverAuth".into());
+        return Err(SecurityError::SuccessorUsage);
     }
 
     let subjects = [old.subject()?, new.subject()?];
     let [old_subject, new_subject] = subjects.each_ref().map(Subject::spelling);
     if old_subject != new_subject && !settings.is_true("ssl.allow.dn.changes") {
-        return Err(format!(
-            "the new certificate has the subject {new_subject:?} instead of {old_subject:?}, \
-             which needs ssl.allow.dn.changes"
-        ));
+        return Err(SecurityError::SuccessorSubject {
+            new_subject: new_subject.to_string(),
+            old_subject: old_subject.to_string(),
+        });
     }
 
     match names(old).difference(&names(new)).next() {
-        Some(name) if !settings.is_true("ssl.allow.san.changes") => Err(format!(
-            "the new certificate lacks the name {name}, which needs ssl.allow.san.changes"
-        )),
+        Some(name) if !settings.is_true("ssl.allow.san.changes") => {
+            Err(SecurityError::SuccessorName { name: name.to_string() })
+        }
         _ => Ok(()),
     }
 }
 
 /// Fails if a node with the old stores and one with the new stores would not accept each other.
-fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<(), String> {
+fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<(), SecurityError> {
     let own = Identity::required(new, Role::Client)?;
     let check = |trust: Trust| {
         trust.check(own.certificate(), own.issuers(), Role::Client, UnixTime::now()).map(drop)
@@ -226,13 +243,7 @@ fn check_mutual_trust(old: &SecuritySettings, new: &SecuritySettings) -> Result<
     let of_old = Trust::load(old, Role::Client).map_or(Ok(()), check);
     let of_new = check(Trust::load(new, Role::Client)?);
 
-    of_old.and(of_new).map_err(|why| {
-        format!(
-            "nodes use them between each other, and would refuse this node's certificate ({why}). \
-             Add a new authority to all truststores first, then change the keystores, and remove \
-             the old authority last"
-        )
-    })
+    of_old.and(of_new).map_err(|cause| SecurityError::NoMutualTrust { cause })
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

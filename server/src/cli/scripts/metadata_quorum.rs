@@ -1,19 +1,21 @@
 //! `kafka-metadata-quorum describe`: shows the leader and the replicas of the metadata log.
 
 use clap::{Args, Subcommand};
+use quipu_admin::cluster_view::{ClusterView, QuorumView};
 use quipu_core::ids::base64;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 
-use super::connection::Connection;
+use super::connection::ConnectionFlags;
+use super::error::ScriptError;
 use super::layout::{Width, padded};
-use crate::cli::cluster_view::{ClusterView, QuorumView};
-use crate::cli::remote::{Failed, put};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 
 /// Show the metadata quorum
 #[derive(Args, Debug)]
 pub(super) struct MetadataQuorum {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
     #[command(subcommand)]
     action: Action,
 }
@@ -35,13 +37,14 @@ enum Action {
 }
 
 impl MetadataQuorum {
-    pub(super) async fn run(self) -> Result<(), Failed> {
+    pub(super) async fn run(self) -> Result<(), CommandError> {
         let cluster = self.connection.open()?;
-        let view = ClusterView::look(&cluster, &cluster.metadata(Some(&[])).await?).await;
-        let quorum = view.quorum.map_err(|none| none.why)?;
+        let view = ClusterView::describe(&cluster, &cluster.metadata(Some(&[])).await?).await;
+        let quorum = view.quorum?;
         let leader =
             quorum.state.current_voters.iter().find(|v| v.replica_id == quorum.state.leader_id);
-        let leader = leader.ok_or_else(|| Failed::one("the metadata quorum has no leader now"))?;
+        let leader = leader.ok_or(ScriptError::NoQuorumLeader)?;
+
         match self.action {
             Action::Describe { status: true, .. } => {
                 show_status(view.cluster_id.unwrap_or_default(), &quorum, leader)
@@ -50,6 +53,7 @@ impl MetadataQuorum {
                 show_replication(&quorum, leader, human_readable)
             }
         }
+
         Ok(())
     }
 }
@@ -62,6 +66,7 @@ fn show_status(cluster_id: String, quorum: &QuorumView, leader: &ReplicaState) {
         (now @ 0.., then @ 0..) => now - then,
         _ => -1,
     };
+
     for (name, value) in [
         ("ClusterId:", cluster_id),
         ("LeaderId:", state.leader_id.to_string()),
@@ -85,13 +90,16 @@ fn nodes(quorum: &QuorumView, replicas: &[ReplicaState]) -> String {
                 base64::encode16(&replica.replica_directory_id)
             );
         }
+
         if let Some(listeners) =
             quorum.listeners.get(&replica.replica_id).filter(|all| !all.is_empty())
         {
             fields += &format!(", \"endpoints\": [\"{}\"]", listeners.join("\", \""));
         }
+
         format!("{{{fields}}}")
     };
+
     format!("[{}]", replicas.iter().map(node).collect::<Vec<_>>().join(", "))
 }
 
@@ -111,6 +119,7 @@ fn show_replication(quorum: &QuorumView, leader: &ReplicaState, human_readable: 
             role[..1].to_uppercase() + &role[1..],
         ]
     };
+
     let mut replicas: Vec<_> = quorum.replicas().collect();
     replicas.sort_by_key(|(_, replica)| replica.replica_id != leader.replica_id);
     let rows: Vec<_> = replicas.into_iter().map(row).collect();
@@ -123,6 +132,7 @@ fn show_replication(quorum: &QuorumView, leader: &ReplicaState, human_readable: 
         "LastCaughtUpTimestamp",
         "Status",
     ];
+
     for line in padded(&head.map(|name| (name, Width::AtLeast(0))), &rows, "\t") {
         put(line + "\t");
     }

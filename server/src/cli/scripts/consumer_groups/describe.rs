@@ -1,13 +1,13 @@
 //! The tables of `kafka-consumer-groups --describe`.
 
-use quipu_client::{Target, TopicPartition};
+use quipu_admin::connection::Connection;
+use quipu_admin::group_view::GroupView;
+use quipu_admin::groups;
+use quipu_client::TopicPartition;
 use quipu_core::wire::messages::describe_groups::DescribedGroupMember;
-use quipu_core::wire::messages::find_coordinator::{
-    FindCoordinatorRequest, FindCoordinatorResponse,
-};
 
-use crate::cli::group_view::GroupView;
-use crate::cli::remote::{Cluster, Failed, put};
+use crate::cli::error::CommandError;
+use crate::cli::remote::put;
 use crate::cli::scripts::layout::Width::{self, AtLeast, Fixed};
 use crate::cli::scripts::layout::padded;
 
@@ -52,6 +52,7 @@ pub(super) fn offsets(view: &GroupView) {
             or_dash(reader.map(|m| &m.client_id)),
         ]
     };
+
     let rows: Vec<_> = view.partitions().into_iter().map(row).collect();
     if !rows.is_empty() {
         show(&OFFSET_COLUMNS, &rows);
@@ -71,6 +72,7 @@ pub(super) fn members(view: &GroupView) {
             readers.filter(|reader| reader.member_id == member.member_id).count().to_string(),
         ]
     };
+
     let mut columns = MEMBER_COLUMNS.to_vec();
     let mut rows = members.iter().map(row).collect::<Vec<_>>();
     if members.iter().any(|member| member.group_instance_id.is_some()) {
@@ -79,23 +81,21 @@ pub(super) fn members(view: &GroupView) {
             row.insert(2, member.group_instance_id.clone().unwrap_or_default());
         }
     }
+
     show(&columns, &rows);
 }
 
-pub(super) async fn state(cluster: &Cluster, view: &GroupView) -> Result<(), Failed> {
+pub(super) async fn state(cluster: &Connection, view: &GroupView) -> Result<(), CommandError> {
     let group = &view.group;
-    let request = FindCoordinatorRequest {
-        coordinator_keys: vec![group.group_id.clone()],
-        ..Default::default()
-    };
-    let r: FindCoordinatorResponse = cluster.ask(Target::Any, request).await?;
+    let coordinator = groups::coordinator(cluster, &group.group_id).await?;
     let row = vec![
         group.group_id.clone(),
-        or_dash(r.coordinators.first().map(|c| format!("{}:{}  ({})", c.host, c.port, c.node_id))),
+        or_dash(coordinator.map(|c| format!("{}:{}  ({})", c.host, c.port, c.node_id))),
         or_dash(Some(&group.protocol_data).filter(|assignor| !assignor.is_empty())),
         group.group_state.clone(),
         group.members.len().to_string(),
     ];
+
     show(&STATE_COLUMNS, &[row]);
     Ok(())
 }
