@@ -13,7 +13,7 @@ use quipu_core::wire::{ApiKey, ErrorCode, Response};
 
 use crate::coverage::{crossed, sometimes};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The number of steps between two checks for rebalancing groups.
 const EVERY: u64 = 32;

@@ -11,8 +11,8 @@ use quipu_core::storage::ops::StoreOp;
 use crate::batch::Written;
 use crate::intact_replicas::IntactReplicas;
 use crate::log_model::BrokerModel;
+use crate::scene::Scene;
 use crate::trace::Trace;
-use crate::watch::Scene;
 
 /// The committed records of one partition.
 #[derive(Clone, Debug, Default)]

@@ -51,7 +51,8 @@ use quipu_core::time::Timestamp;
 use crate::rng::Rng;
 use files::{DirNode, FileNode, NodeId};
 pub use loss::Loss;
-pub use silent_faults::{SYNCED_ENDS, SilentFault};
+pub use silent_faults::SYNCED_ENDS;
+pub use state::SilentFault;
 use state::{DiskState, ROOT, error};
 
 /// The capacity that an unlimited disk reports, in bytes.

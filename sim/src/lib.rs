@@ -24,6 +24,7 @@ mod response_records;
 pub mod rng;
 pub mod run;
 pub mod scenarios;
+mod scene;
 #[cfg(madsim)]
 pub mod shell;
 pub mod trace;

@@ -12,7 +12,7 @@ use quipu_core::storage::ops::StoreOp;
 
 use crate::claims::Cluster;
 use crate::coverage::sometimes;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The state of the quorum at the last steps, from which rare situations are recognised.
 pub struct QuorumCoverage {

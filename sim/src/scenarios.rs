@@ -11,6 +11,7 @@ mod commands;
 mod difference;
 mod newer_groups;
 mod printed;
+mod printed_groups;
 mod requests;
 mod stage;
 

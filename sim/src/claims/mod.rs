@@ -19,7 +19,7 @@ use crate::committed_metadata::CommittedMetadata;
 use crate::committed_partitions::CommittedPartitions;
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The result of a check. An error names the records, offsets and members involved.
 pub type Verdict = Result<(), String>;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{run, shrink};
+use super::{plan_file, shrink};
 use crate::plan::Plan;
 use crate::watch::Broken;
 
@@ -26,7 +26,7 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
         );
         println!(
             "           as a plan for `quipu-sim run --plan FILE --trace`:\n{}",
-            run::written(&shrunk)
+            plan_file::to_json(&shrunk)
         );
     }
 }

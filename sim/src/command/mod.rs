@@ -5,6 +5,7 @@ mod coverage;
 mod determinism;
 mod failure;
 mod mutants;
+mod plan_file;
 mod regressions;
 mod run;
 mod shares;
@@ -180,7 +181,7 @@ impl Command {
         crate::panics::keep_quiet();
         match self {
             Command::Run { seed, brokers, plan, trace, show_plan } => run::run(
-                run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
+                plan_file::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
                 trace,
                 show_plan,
             ),
@@ -193,7 +194,7 @@ impl Command {
                 Ok(swept.is_good() && missed.is_empty())
             }
             Command::Shrink { seed, brokers, plan, out } => shrink::command(
-                run::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
+                plan_file::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
                 out.as_deref(),
             ),
             Command::Determinism { seeds, brokers } => determinism::compare(&seeds.0, brokers),

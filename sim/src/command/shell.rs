@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::run::written;
+use super::plan_file;
 use crate::shell::{self, Outcome};
 
 /// The longest that a seed may run, in real time, on any machine. After that, something is in a
@@ -20,7 +20,7 @@ const DISCARDED: &str = "; it proves nothing: ";
 pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
     let plan = shell::plan_of(seed);
     if show_plan {
-        println!("{}", written(&plan));
+        println!("{}", plan_file::to_json(&plan));
         return true;
     }
     let brokers = plan.servers.len();

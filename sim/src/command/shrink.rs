@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::run::written;
+use super::plan_file;
 use crate::plan::fault::Fault;
 use crate::plan::{Deeds, Plan};
 use crate::run;
@@ -25,8 +25,8 @@ pub(super) fn command(plan: Plan, out: Option<&Path>) -> Result<bool, String> {
         shrunk.users.len()
     );
     match out {
-        None => println!("{}", written(&shrunk)),
-        Some(path) => std::fs::write(path, written(&shrunk))
+        None => println!("{}", plan_file::to_json(&shrunk)),
+        Some(path) => std::fs::write(path, plan_file::to_json(&shrunk))
             .map_err(|e| format!("the plan cannot be written to {}: {e}", path.display()))?,
     }
     Ok(false)

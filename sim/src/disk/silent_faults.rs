@@ -1,36 +1,12 @@
 //! Faults that a disk does not report: lost and misdirected writes, an older image, an empty disk.
 //! Also reads that fail now and then.
 
-use super::Loss;
 use super::files::NodeId;
-use super::state::{DiskState, ROOT};
-use super::{DirNode, FileNode, SimDisk};
-use std::collections::BTreeMap;
+use super::state::{DiskState, Image, ROOT, SilentFault};
+use super::{Loss, SimDisk};
 
 /// The file in which a broker notes how far its logs are synced.
 pub const SYNCED_ENDS: &str = "synced-ends";
-
-/// What really happens to a write that the disk reports as done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SilentFault {
-    /// The data is written nowhere.
-    Lost,
-    /// The data is written over something else.
-    Misdirected,
-}
-
-/// The durable contents of a disk.
-#[derive(Clone, Debug)]
-pub(super) struct Image {
-    files: BTreeMap<NodeId, FileNode>,
-    dirs: BTreeMap<NodeId, DirNode>,
-}
-
-impl Image {
-    fn empty() -> Image {
-        Image { files: BTreeMap::new(), dirs: BTreeMap::from([(ROOT, DirNode::default())]) }
-    }
-}
 
 impl SimDisk {
     /// Loses or misdirects the next write after `changes` more changing operations. The write

@@ -6,7 +6,6 @@ use quipu_core::disk::{DiskError, DiskErrorKind, DiskResult};
 use quipu_core::time::Timestamp;
 
 use super::files::{DirNode, FileNode, NodeId};
-use super::silent_faults::{Image, SilentFault};
 use super::work::Work;
 use super::{Loss, SimFile};
 use crate::rng::Rng;
@@ -14,6 +13,7 @@ use crate::rng::Rng;
 /// The root directory.
 pub(super) const ROOT: NodeId = 0;
 
+/// The contents of a disk, and the faults that are planned for it.
 pub(super) struct DiskState {
     pub(super) files: BTreeMap<NodeId, FileNode>,
     pub(super) dirs: BTreeMap<NodeId, DirNode>,
@@ -42,6 +42,28 @@ pub(super) struct DiskState {
     pub(super) image: Option<Image>,
     pub(super) open: usize,
     pub(super) most_open: usize,
+}
+
+/// What really happens to a write that the disk reports as done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SilentFault {
+    /// The data is written nowhere.
+    Lost,
+    /// The data is written over something else.
+    Misdirected,
+}
+
+/// The durable contents of a disk.
+#[derive(Clone, Debug)]
+pub(super) struct Image {
+    pub(super) files: BTreeMap<NodeId, FileNode>,
+    pub(super) dirs: BTreeMap<NodeId, DirNode>,
+}
+
+impl Image {
+    pub(super) fn empty() -> Image {
+        Image { files: BTreeMap::new(), dirs: BTreeMap::from([(ROOT, DirNode::default())]) }
+    }
 }
 
 pub(super) fn error(kind: DiskErrorKind, what: &str) -> DiskError {

@@ -5,18 +5,7 @@
 //! until the culprit is found.
 
 use super::patch::Mutant;
-use super::workshop::Workshop;
-
-/// The result of planting bugs side by side.
-pub(super) struct Together<'a> {
-    /// The bugs that were planted: the first one, and all that do not touch lines of an earlier
-    /// one.
-    pub planted: Vec<&'a Mutant>,
-    /// The bugs that were not planted.
-    pub left: Vec<&'a Mutant>,
-    /// Whether the sources compile with the planted bugs. The error says why not.
-    pub checked: Result<(), String>,
-}
+use super::workshop::{Together, Workshop};
 
 /// Type-checks the sources with each of these bugs. Returns the errors, each with the name of its
 /// bug.

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::check::Together;
 use super::patch::Mutant;
 
 /// The program that is built. It runs seeds until a claim breaks that should detect the bug.
@@ -31,6 +30,17 @@ pub struct Workshop {
     tree: PathBuf,
     /// Where the sources themselves are built.
     target: PathBuf,
+}
+
+/// The result of planting bugs side by side.
+pub(super) struct Together<'a> {
+    /// The bugs that were planted: the first one, and all that do not touch lines of an earlier
+    /// one.
+    pub planted: Vec<&'a Mutant>,
+    /// The bugs that were not planted.
+    pub left: Vec<&'a Mutant>,
+    /// Whether the sources compile with the planted bugs. The error says why not.
+    pub checked: Result<(), String>,
 }
 
 impl Workshop {

@@ -31,7 +31,8 @@ use crate::workload::group_member::MemberPlan;
 use crate::workload::hostile_client::HostileClientPlan;
 use crate::workload::offset_auditor::OffsetAuditorPlan;
 use crate::workload::producer::ProducerPlan;
-use crate::workload::topic_operator::{TopicOperatorPlan, TopicPlan};
+use crate::workload::topic_operator::TopicOperatorPlan;
+use crate::workload::topic_plan::TopicPlan;
 use crate::workload::wraparound_producer::WraparoundProducerPlan;
 use crate::world::network::Weather;
 

@@ -8,9 +8,10 @@ use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::limits::Limits;
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::workload::bulk_producer::BulkProducerPlan;
-use crate::workload::topic_operator::{TopicOperatorPlan, TopicPlan};
+use crate::workload::topic_operator::TopicOperatorPlan;
+use crate::workload::topic_plan::TopicPlan;
+use crate::world::address::peer_address;
 use crate::world::network::Weather;
-use crate::world::server::peer_address;
 
 /// The topic of every world.
 pub(crate) const TOPIC: &str = "t";

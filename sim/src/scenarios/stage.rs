@@ -17,7 +17,7 @@ use quipu_core::time::{Instant, Now, Timestamp};
 use quipu_core::wire::version_flags::VersionFlags;
 use quipu_core::wire::{self, ApiKey, Response};
 
-use crate::scenarios::{newer_groups, printed};
+use crate::scenarios::{printed, printed_groups};
 
 /// The wall clock at the beginning of a scenario, in milliseconds since 1970.
 const BEGAN_MS: i64 = 1_800_000_000_000;
@@ -236,5 +236,5 @@ impl Process {
 }
 
 fn answer(response: &Response) -> String {
-    newer_groups::answer(response).unwrap_or_else(|| printed::answer(response))
+    printed_groups::answer(response).unwrap_or_else(|| printed::answer(response))
 }

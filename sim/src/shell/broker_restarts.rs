@@ -9,18 +9,7 @@ use madsim::task::NodeId;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::stage::Stage;
-
-/// A request to end a broker's process, or the notice that it has ended.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Down {
-    /// The life of the process. Requests for an earlier life are ignored.
-    pub(super) life: u64,
-    /// Whether the machine also loses power.
-    pub(super) power: bool,
-    /// How long the broker stays down, in milliseconds.
-    pub(super) down_ms: u64,
-}
+use super::stage::{Down, Stage};
 
 /// Restarts the broker on one machine until the run is over.
 pub(super) async fn keep(
@@ -29,7 +18,9 @@ pub(super) async fn keep(
     node: NodeId,
     mut downs: mpsc::UnboundedReceiver<Down>,
 ) {
-    let (world, machine) = (Handle::current(), &stage.machines[id]);
+    let world = Handle::current();
+    let machine = &stage.machines[id];
+
     while let Some(down) = downs.recv().await {
         if down.life != machine.life.load(Relaxed) {
             continue;

@@ -11,7 +11,6 @@ use quipu_core::time::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use super::broker_restarts::Down;
 use crate::disk::SimDisk;
 use crate::history::History;
 use crate::plan::Plan;
@@ -52,6 +51,17 @@ pub(super) struct Machine {
     /// How the machine ends when its disk fails as planned: with or without a power loss, and for
     /// how many milliseconds.
     pub(super) crash: Mutex<Option<(bool, u64)>>,
+}
+
+/// A request to end a broker's process, or the notice that it has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Down {
+    /// The life of the process. Requests for an earlier life are ignored.
+    pub(super) life: u64,
+    /// Whether the machine also loses power.
+    pub(super) power: bool,
+    /// How long the broker stays down, in milliseconds.
+    pub(super) down_ms: u64,
 }
 
 /// The recorded results of a run.

@@ -4,7 +4,8 @@ use quipu_client::TopicPartition;
 use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 
-use super::{Scene, Watch};
+use super::Watch;
+use crate::scene::Scene;
 
 impl Watch {
     /// Records that any data on a broker's disk may be damaged.

@@ -5,7 +5,8 @@ use quipu_client::TopicPartition;
 use quipu_core::broker::interface::Effect;
 use quipu_core::storage::ops::StoreOp;
 
-use super::{Scene, Watch};
+use super::Watch;
+use crate::scene::Scene;
 use crate::workload::transactional_processor::COMPACTED_LEDGER;
 
 impl Watch {

@@ -7,7 +7,7 @@ use quipu_client::Target;
 use quipu_core::wire::messages as m;
 use quipu_core::wire::{Request, Response};
 
-use super::topic_operator::TopicPlan;
+use super::topic_plan::TopicPlan;
 use crate::claims::Verdict;
 use crate::rng::Rng;
 

@@ -17,7 +17,7 @@ use quipu_core::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::pending_requests::PendingRequests;
-use super::topic_operator::TopicPlan;
+use super::topic_plan::TopicPlan;
 use super::{Env, Workload, admin_queries};
 use crate::history::{Alteration, Fate, OffsetLookup, Shown};
 

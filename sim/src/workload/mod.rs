@@ -24,6 +24,7 @@ pub mod security_operator;
 pub mod share_worker;
 pub(crate) mod streams_requests;
 pub mod topic_operator;
+pub(crate) mod topic_plan;
 pub(crate) mod transaction_requests;
 pub mod transactional_processor;
 pub(crate) mod unclean_elector;

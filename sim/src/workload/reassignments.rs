@@ -7,7 +7,7 @@ use quipu_core::wire::messages::alter_partition_reassignments::{
 use quipu_core::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::{Deserialize, Serialize};
 
-use super::topic_operator::TopicPlan;
+use super::topic_plan::TopicPlan;
 use crate::rng::Rng;
 
 /// The plan for moving leaders and replicas.

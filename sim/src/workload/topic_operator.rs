@@ -17,22 +17,9 @@ use quipu_core::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::reassignments::ReassignmentsPlan;
+pub use super::topic_plan::TopicPlan;
 use super::{Env, Workload, produce_by_hand};
 use crate::history::{Fate, Trim};
-
-/// A topic of a plan.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct TopicPlan {
-    /// Its name.
-    pub name: String,
-    /// The number of partitions.
-    pub partitions: i32,
-    /// Its configs.
-    pub configs: Vec<(String, String)>,
-    /// Its replication factor; the brokers' default if there is none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replicas: Option<i16>,
-}
 
 /// The plan of an operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]

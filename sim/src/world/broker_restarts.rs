@@ -2,8 +2,8 @@
 
 use quipu_core::broker::Broker;
 
+use super::address::Place;
 use super::event::Event;
-use super::network::Place;
 use super::server::crash_in_load::CrashInLoad;
 use super::server::{Around, Started};
 use super::{Phase, World};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use super::address::Place;
 use super::event::Event;
 use super::event_queue::Moment;
-use super::network::Place;
 use super::{Phase, World};
 use crate::coverage::sometimes;
 use crate::plan::fault::{Blow, Fault};

@@ -6,8 +6,8 @@ use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
 use quipu_core::peer::message::Channel;
 use quipu_core::storage::ops::Lookup;
 
+use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
-use super::network::{LinkId, Place, Way};
 
 /// An event. Events for one life of a process are ignored in the next one.
 #[derive(Debug)]

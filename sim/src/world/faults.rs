@@ -2,9 +2,9 @@
 
 use quipu_core::cluster::features::FeatureLevel;
 
+use super::address::Place;
 use super::disk_speed::DiskSpeed;
 use super::event::Event;
-use super::network::Place;
 use super::server::cleaner::CleanerDelays;
 use super::server::crash_in_load::CrashInLoad;
 use super::{Phase, World};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::address::Place;
 use super::event_queue::Moment;
-use super::network::Place;
 use crate::plan::costs::{Costs, transfer_us};
 
 /// The connections of a path share its bandwidth fairly, so a packet up to this size does not wait

@@ -17,7 +17,7 @@ use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
 use quipu_core::wire::{self, ApiKey, Out, Request, RequestHeader, Response};
 
 use super::event_queue::Moment;
-use super::user::Outside;
+use super::outside::Outside;
 use crate::accounts::{self, USERS};
 use crate::plan::LoginPlan;
 use crate::rng::Rng;

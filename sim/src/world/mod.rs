@@ -1,5 +1,6 @@
 //! A simulated world: machines, clocks, a network and all events, in one thread and in one order.
 
+pub(crate) mod address;
 mod broker_restarts;
 pub mod clock;
 mod cluster_faults;
@@ -20,6 +21,7 @@ mod lost_tails;
 pub mod network;
 mod offline_replicas;
 mod operator_mistakes;
+mod outside;
 mod peer_streams;
 mod process;
 pub mod progress;
@@ -39,13 +41,15 @@ use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
-use crate::workload::topic_operator::TopicPlan;
+use crate::workload::topic_plan::TopicPlan;
+use address::{LinkId, Place, Way};
 use clock::Clock;
 use event::{Event, ServerEvent};
 use event_queue::{EventQueue, Moment};
-use network::{Arrival, LinkId, Network, Packet, Place, Way};
+use network::{Arrival, Network, Packet};
+use outside::Outside;
 use server::{Around, Server};
-use user::{Outside, User};
+use user::User;
 
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;

@@ -18,32 +18,12 @@ use bytes::Bytes;
 use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::PeerIdentity;
 
+pub use super::address::{LinkId, Place, Way};
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
 use super::link_costs::LinkCosts;
 use crate::plan::costs::Costs;
 use crate::rng::Rng;
-
-/// A machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
-    /// The machine of a client, by its index.
-    User(usize),
-    /// The machine of a broker, by its index.
-    Server(usize),
-}
-
-/// Identifies a connection for the whole run.
-pub type LinkId = u64;
-
-/// The direction of a packet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Way {
-    /// From the side that connected.
-    Up,
-    /// To the side that connected.
-    Down,
-}
 
 /// A packet on a connection.
 #[derive(Clone, Debug)]

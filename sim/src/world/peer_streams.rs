@@ -9,9 +9,10 @@ use quipu_core::peer::backoff::Backoff;
 use quipu_core::peer::handshake::PeerIdentity;
 use quipu_core::peer::message::Channel;
 
+use super::address::{LinkId, Place, Way};
 use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
-use super::network::{LinkId, Network, Packet, Place, Way};
+use super::network::{Network, Packet};
 
 /// How long a message waits for its stream, as in the shell (`PeerLimits::queue_wait`).
 const WAIT: Moment = 2_000_000;

@@ -26,11 +26,10 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 use quipu_core::wire::version_flags::VersionFlags;
 
+use super::address::{LinkId, PORT, peer_address};
 use super::event_queue::Moment;
 use super::lane::Lane;
-use super::network::LinkId;
 use super::peer_streams::PeerStreams;
-use super::server::{PORT, peer_address};
 use crate::claims::connections::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::disk::SimDisk;
 use crate::watch::Watch;

@@ -4,8 +4,8 @@
 use quipu_core::broker::view::QuorumView;
 use quipu_core::ids::LogId;
 
+use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
-use super::network::{LinkId, Place, Way};
 use super::{LOOK, Phase, World};
 use crate::committed_partitions::place;
 

@@ -22,11 +22,13 @@ use quipu_core::peer::handshake::PeerIdentity;
 
 use self::cleaner::CleanerDelays;
 use self::crash_in_load::CrashInLoad;
+use super::address::{LinkId, Place};
+pub use super::address::{PORT, peer_address};
 use super::clock::Clock;
 use super::disk_speed::DiskSpeed;
 use super::event::{Event, Read, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
-use super::network::{LinkId, Network, Packet, Place};
+use super::network::{Network, Packet};
 use super::process::Process;
 use crate::accounts::SimRealm;
 use crate::claims::connections::Traffic;
@@ -36,15 +38,8 @@ use crate::plan::costs::Costs;
 use crate::plan::limits::Limits;
 use crate::plan::{ServerPlan, StrictLimits};
 use crate::rng::Rng;
-use crate::watch::{Scene, Watch};
-
-/// The port that every broker listens on.
-pub const PORT: u16 = 9092;
-
-/// Returns the address at which other brokers reach the broker with this id.
-pub fn peer_address(id: usize) -> String {
-    format!("broker-{id}:9192")
-}
+use crate::scene::Scene;
+use crate::watch::Watch;
 
 /// The listeners of a broker for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

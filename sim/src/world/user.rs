@@ -8,16 +8,16 @@ use quipu_client::ClientSettings;
 use quipu_client::{Address, ClientEffect, ClientInput, Event as Told};
 use quipu_core::ids::ConnId;
 
+use super::address::{LinkId, PORT, Place, Way};
 use super::clock::Clock;
 use super::event::{Event, UserEvent};
 use super::event_queue::{EventQueue, Moment};
 use super::logins::Logins;
-use super::network::{LinkId, Network, Packet, Place, Way};
-use super::server::{Listener, PORT};
-use crate::history::History;
+use super::network::Packet;
+pub use super::outside::Outside;
+use super::server::Listener;
 use crate::plan::Plan;
 use crate::rng::Rng;
-use crate::trace::Trace;
 use crate::workload::{Env, Workload};
 
 /// A machine that a client runs on.
@@ -42,24 +42,6 @@ pub struct User {
     /// The number of connections that bypassed the client.
     intrusions: u64,
     rng: Rng,
-}
-
-/// The part of the world that a client acts upon.
-pub struct Outside<'a> {
-    /// The planned events.
-    pub queue: &'a mut EventQueue<Event>,
-    /// The network.
-    pub network: &'a mut Network,
-    /// The history of the run.
-    pub history: &'a mut History,
-    /// The trace of the run.
-    pub trace: &'a mut Trace,
-    /// Whether the load continues. If not, clients only finish what they have begun.
-    pub loading: bool,
-    /// The factor by which clients wait longer between their actions than planned.
-    pub ease: u64,
-    /// The number of brokers.
-    pub servers: usize,
 }
 
 impl User {
@@ -160,8 +142,7 @@ impl User {
 
     fn tick_in(&mut self, queue: &mut EventQueue<Event>, wait: u64) {
         self.ticks_at = Some(queue.now() + wait);
-        let (user, life) = (self.id, self.life);
-        queue.plan_in(wait, Event::User { user, life, what: UserEvent::Tick });
+        queue.plan_in(wait, Event::User { user: self.id, life: self.life, what: UserEvent::Tick });
     }
 
     /// Handles a packet for the process.
@@ -231,7 +212,8 @@ impl User {
     fn connect(&mut self, outside: &mut Outside<'_>, conn: ConnId, addr: &Address) {
         let server =
             addr.host.strip_prefix("broker-").and_then(|n| n.parse::<usize>().ok()).unwrap_or(0);
-        let (from, to) = (Place::User(self.id), Place::Server(server.saturating_sub(1)));
+        let from = Place::User(self.id);
+        let to = Place::Server(server.saturating_sub(1));
         assert!(
             (1..=outside.servers).contains(&server),
             "a broker told of {addr}, which does not exist"
@@ -260,8 +242,9 @@ impl User {
         }
         if !outside.network.has(*link) {
             // The other side is gone without a message. A client finds that out by writing.
-            let (at, link, why) = (Place::User(self.id), *link, "the connection was reset");
-            outside.queue.plan_in(100, Event::Lost { at, link, conn, why });
+            let at = Place::User(self.id);
+            let why = "the connection was reset";
+            outside.queue.plan_in(100, Event::Lost { at, link: *link, conn, why });
         }
     }
 
@@ -314,8 +297,9 @@ impl User {
     /// never read.
     fn intrude(&mut self, outside: &mut Outside<'_>, frames: Vec<Bytes>) {
         self.intrusions += 1;
-        let (from, to) =
-            (Place::User(self.id), Place::Server(self.rng.below(outside.servers as u64) as usize));
+
+        let from = Place::User(self.id);
+        let to = Place::Server(self.rng.below(outside.servers as u64) as usize);
         let link =
             outside.network.connect(outside.queue, from, to, ConnId(u64::MAX - self.intrusions));
         send_frames(outside, link, frames);

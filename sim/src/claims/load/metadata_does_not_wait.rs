@@ -13,7 +13,7 @@ use quipu_core::time::Instant;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::plan::costs::{Costs, transfer_us};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The syncs of the round under way and of the next one, if both have a checkpoint or a truncation.
 const SYNCS: u64 = 16;

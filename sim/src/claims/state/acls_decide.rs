@@ -16,7 +16,7 @@ use quipu_core::wire::{ErrorCode, Request as Api, Response};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 use crate::workload::guest::{GUEST, OWN_NETWORK, STALENESS_MS};
 
 /// An operation on a resource.

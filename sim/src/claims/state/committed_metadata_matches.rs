@@ -6,7 +6,7 @@ use quipu_core::ids::LogId;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::log_model::LogModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct CommittedMetadataMatches;

@@ -11,7 +11,7 @@ use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
 use crate::log_model::{self, BrokerModel, LogModel};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct CommittedRecordsStay {

@@ -10,7 +10,7 @@ use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::messages::{Body, Question};
 
 use crate::claims::{Claim, Cluster, Verdict};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The longest time without a majority, in microseconds: twice 1.5 times the longest fetch timeout
 /// that plans draw.

@@ -13,7 +13,7 @@ use quipu_core::wire::messages::produce::PartitionProduceResponse;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct FailedDiskAcknowledgesNothing {

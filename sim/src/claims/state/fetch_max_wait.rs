@@ -11,7 +11,7 @@ use quipu_core::wire::{self, Response};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// Once a broker has woken, it must have answered the fetches that were due this long before, in
 /// microseconds. It does not answer all of them in one wake.

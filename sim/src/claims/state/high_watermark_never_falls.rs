@@ -9,7 +9,7 @@ use quipu_core::storage::ops::StoreOp;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct HighWatermarkNeverFalls {

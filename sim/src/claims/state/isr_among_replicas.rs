@@ -5,7 +5,7 @@ use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::BrokerId;
 
 use crate::claims::{Claim, Cluster, Verdict};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct IsrAmongReplicas;

@@ -17,7 +17,7 @@ use crate::claims::{Claim, Verdict};
 use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::log_model::{self, BrokerModel};
-use crate::watch::Scene;
+use crate::scene::Scene;
 use keyed_records::{Change, KeyedBatch, Outcomes};
 
 /// The claim.

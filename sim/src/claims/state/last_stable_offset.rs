@@ -14,7 +14,7 @@ use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::rng::Rng;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// All logs are checked in one of so many steps.
 const EVERY: u64 = 32;

@@ -9,7 +9,7 @@ use quipu_core::wire::{self, ErrorCode, Response};
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_partitions::{CommittedPartition, epoch_of};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The timestamp in ListOffsets requests that stands for the latest offset.
 const LATEST: i64 = -1;

@@ -9,7 +9,7 @@ use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_partitions::{CommittedPartition, epoch_of};
 use crate::log_model::LogModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct LeadersHaveCommitted {

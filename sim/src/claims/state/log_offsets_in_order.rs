@@ -3,7 +3,7 @@
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct LogOffsetsInOrder {

@@ -14,7 +14,7 @@ use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::{Loss, SimDisk};
 use crate::log_model::LogModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct MetadataCommittedByMajority {

@@ -18,7 +18,7 @@ use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::SimDisk;
 use crate::log_model::{BrokerModel, on_disk};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The number of facts that a failure shows.
 const LAST_SHOWN: usize = 20;

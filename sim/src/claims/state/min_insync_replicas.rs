@@ -4,7 +4,7 @@ use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::LogId;
 
 use crate::claims::{Claim, Cluster, Verdict};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct MinInsyncReplicas;

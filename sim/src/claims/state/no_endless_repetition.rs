@@ -10,7 +10,7 @@ use quipu_core::replica::messages::News;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// A second, in microseconds.
 const SECOND: u64 = 1_000_000;

@@ -15,7 +15,7 @@ use quipu_core::wire::{ErrorCode, Response};
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// How long after a refusal, in microseconds, batches that were sent before it may still arrive.
 const UNDER_WAY: u64 = 4_000_000;

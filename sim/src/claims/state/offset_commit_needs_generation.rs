@@ -12,7 +12,7 @@ use quipu_core::wire::{self, ErrorCode, Response};
 use crate::claims::state::one_group_member_per_partition::partitions;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct OffsetCommitNeedsGeneration {

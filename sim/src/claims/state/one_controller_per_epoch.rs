@@ -7,7 +7,7 @@ use quipu_core::quorum::conflict::Conflict;
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct OneControllerPerEpoch {

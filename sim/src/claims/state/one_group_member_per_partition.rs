@@ -14,7 +14,7 @@ use quipu_core::wire::{self, Response};
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// Groups are checked in one of so many steps, and in each step that writes.
 const EVERY: u64 = 32;

@@ -10,7 +10,7 @@ use quipu_core::wire::ApiKey;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct OneResponsePerRequest {

@@ -18,7 +18,7 @@ use quipu_core::storage::ops::StoreOp;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::{Loss, SimDisk};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The file in which a broker stores its vote, and its length in bytes.
 const FILE: (&str, usize) = ("quorum-state", 8192);

@@ -10,7 +10,7 @@ use quipu_core::wire;
 use super::one_group_member_per_partition::partitions;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// A partition, by the id of its topic as text.
 type Partition = (String, i32);

@@ -14,7 +14,7 @@ use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::rng::Rng;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The number of batches that a client may have in flight, and that a partition remembers for each
 /// producer.

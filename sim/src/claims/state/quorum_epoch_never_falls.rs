@@ -7,7 +7,7 @@ use quipu_core::broker::interface::Effect;
 use quipu_core::peer::message::PeerMessage;
 
 use crate::claims::{Claim, Cluster, Verdict};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct QuorumEpochNeverFalls {

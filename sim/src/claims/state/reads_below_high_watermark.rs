@@ -7,7 +7,7 @@ use quipu_core::wire::{ErrorCode, Records, Response};
 use crate::batch::{self, Written};
 use crate::claims::{Claim, Verdict};
 use crate::log_model::{BrokerModel, LogModel};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 pub struct ReadsBelowHighWatermark;

@@ -9,7 +9,7 @@ use quipu_core::storage::ops::StoreOp;
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The claim.
 #[derive(Default)]

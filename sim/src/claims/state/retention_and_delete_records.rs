@@ -13,7 +13,7 @@ use quipu_core::wire;
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The most bytes that the time of a record takes.
 const LONGEST_VARINT: u64 = 10;

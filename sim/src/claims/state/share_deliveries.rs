@@ -23,7 +23,7 @@ use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
 use crate::history::COMPACTED;
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 use crate::workload::share_worker::{DELIVERY_LIMIT, GROUP};
 use crate::workload::transactional_processor::COMPACTED_LEDGER;
 

@@ -24,8 +24,8 @@ use crate::plan::tide::{Course, between};
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::reassignments::ReassignmentsPlan;
+use crate::world::address::peer_address;
 use crate::world::network::Weather;
-use crate::world::server::peer_address;
 
 /// The number of kinds of faults that concern a single broker, as `draw_fault` numbers them.
 const ALONE: u64 = 23;

@@ -12,7 +12,7 @@ use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::assigned_consumer::AssignedConsumerPlan;
 use crate::workload::producer::ProducerPlan;
-use crate::workload::topic_operator::TopicPlan;
+use crate::workload::topic_plan::TopicPlan;
 
 /// The percentage of plans with compaction.
 const PERCENT: u64 = 55;

@@ -6,7 +6,8 @@ use crate::history::COMPACTED;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::tide::between;
 use crate::rng::Rng;
-use crate::workload::topic_operator::{TopicOperatorPlan, TopicPlan};
+use crate::workload::topic_operator::TopicOperatorPlan;
+use crate::workload::topic_plan::TopicPlan;
 
 /// The percentage of the plans with compaction that are shaped for each race.
 const PERCENT: u64 = 12;

@@ -7,7 +7,8 @@ use super::{draw_drift, draw_off, pair};
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::committed_reader::CommittedReaderPlan;
-use crate::workload::topic_operator::{TopicOperatorPlan, TopicPlan};
+use crate::workload::topic_operator::TopicOperatorPlan;
+use crate::workload::topic_plan::TopicPlan;
 use crate::workload::transactional_processor::{COMPACTED_LEDGER, TransactionalProcessorPlan};
 
 /// The topic that only transactions write to.

@@ -14,7 +14,7 @@ use crate::plan::limits::Limits;
 use crate::plan::tide::between;
 use crate::plan::{Deeds, Plan, UserPlan};
 use crate::rng::Rng;
-use crate::workload::topic_operator::TopicPlan;
+use crate::workload::topic_plan::TopicPlan;
 
 /// The percentage of plans that are tuned.
 const TUNED_PERCENT: u64 = 40;

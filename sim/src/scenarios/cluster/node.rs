@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::disk::SimDisk;
-use crate::watch::Scene;
+use crate::scene::Scene;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Client;
 use quipu_core::broker::startup_checks::StartOptions;

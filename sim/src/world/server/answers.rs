@@ -15,9 +15,10 @@ use crate::claims::connections::Traffic;
 use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::response_records;
-use crate::watch::Scene;
+use crate::scene::Scene;
+use crate::world::address::Way;
 use crate::world::event::Read;
-use crate::world::network::{Packet, Way};
+use crate::world::network::Packet;
 
 impl Server {
     /// Sends the next responses, as far as they are ready.

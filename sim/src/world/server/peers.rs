@@ -9,8 +9,9 @@ use quipu_core::peer::message::{Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 
 use super::{Around, Server};
+use crate::world::address::{LinkId, Way};
 use crate::world::event::{Event, ServerEvent};
-use crate::world::network::{LinkId, Packet, Way};
+use crate::world::network::Packet;
 use crate::world::peer_streams::Road;
 
 /// The maximum delay of a repeated message in microseconds. It may arrive after elections, and
