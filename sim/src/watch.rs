@@ -62,7 +62,7 @@ pub struct Watch {
     pub damaged_anywhere: Vec<bool>,
     /// The first claim that broke.
     pub broken: Option<Broken>,
-    /// The claims about connections that have applied.
+    /// The claims about connections and about heavy load that have applied.
     pub applied: BTreeSet<&'static str>,
     /// The number of steps checked.
     pub steps: u64,

@@ -31,7 +31,9 @@ impl World {
                 }
             }
             Fault::ResetPeers { one, other, tells } => {
-                let (one, other) = (Place::Server(one), Place::Server(other));
+                let one = Place::Server(one);
+                let other = Place::Server(other);
+
                 let mut links = self.network.links_between(one, other);
                 links.extend(self.network.links_between(other, one));
                 for link in links {

@@ -297,7 +297,8 @@ impl World {
     }
 
     fn excuse_lost_coordinators(&mut self) {
-        let state = self.newest().and_then(|broker| broker.image().topic(TRANSACTION_STATE));
+        let state =
+            self.servers.newest().and_then(|broker| broker.image().topic(TRANSACTION_STATE));
         let Some(shards) = state.map(|topic| topic.partitions.len()) else { return };
 
         // Any damage impairs a single broker's log, but only some costs it records.

@@ -5,6 +5,7 @@ use quipu_core::cluster::features::FeatureLevel;
 use super::address::Place;
 use super::disk_speed::DiskSpeed;
 use super::event::Event;
+use super::event_queue::Moment;
 use super::server::cleaner::CleanerDelays;
 use super::server::crash_in_load::CrashInLoad;
 use super::{Phase, World};
@@ -47,7 +48,9 @@ impl World {
         self.strike_peers(index, &fault);
         match fault {
             Fault::Cut { user, server, up, down, ms } => {
-                let (user, server) = (Place::User(user), Place::Server(server));
+                let user = Place::User(user);
+                let server = Place::Server(server);
+
                 if up {
                     self.network.set_cut(&mut self.queue, user, server, true);
                 }
@@ -213,7 +216,9 @@ impl World {
                 self.servers[server].cleaner_delays = CleanerDelays::default()
             }
             Fault::Cut { user, server, .. } => {
-                let (user, server) = (Place::User(user), Place::Server(server));
+                let user = Place::User(user);
+                let server = Place::Server(server);
+
                 self.network.set_cut(&mut self.queue, user, server, false);
                 self.network.set_cut(&mut self.queue, server, user, false);
             }
@@ -227,6 +232,31 @@ impl World {
                 self.with_user(user, |user, outside| user.start(outside));
             }
             _ => {}
+        }
+    }
+
+    /// Puts a fault in place again after the healing, without an end.
+    pub(super) fn keep_fault(&mut self, index: usize) {
+        let fault = self.plan.faults[index].what.clone();
+        let now = self.queue.now();
+        self.watch.trace.say(now, || format!("this fault stays: {fault:?}"));
+
+        match fault {
+            Fault::Stall { server, .. } => self.servers[server].stalled_until = Moment::MAX,
+            Fault::Full { server, room, .. } => {
+                let disk = &self.servers[server].disk;
+                disk.set_room(Some(disk.used() + room));
+            }
+            Fault::FailOpens { server, .. } => self.servers[server].disk.refuse_opens(true),
+            _ => self.part(index),
+        }
+    }
+
+    /// Ends a fault that has outlasted the load.
+    pub(super) fn end_kept_fault(&mut self, index: usize) {
+        match self.plan.faults[index].what {
+            Fault::Stall { server, .. } => self.servers[server].stalled_until = 0,
+            _ => self.relieve(index),
         }
     }
 }

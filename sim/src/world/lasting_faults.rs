@@ -4,98 +4,101 @@
 
 use std::collections::BTreeSet;
 
-use quipu_core::cluster::features::FeatureLevel;
-
-use super::World;
-use super::event_queue::Moment;
+use super::servers::Servers;
+use crate::plan::Plan;
 use crate::plan::fault::Fault;
 
-impl World {
-    /// Returns the indexes of the faults that outlast the load: one link, or the disks of a
-    /// minority of the brokers. A single broker may keep one fault.
-    pub(super) fn choose_lasting_faults(&self) -> Vec<usize> {
+/// The faults that have outlasted the load and are still in place.
+#[derive(Debug, Default)]
+pub(super) struct LastingFaults {
+    /// Their indexes in the plan.
+    indexes: Vec<usize>,
+    victims: Vec<usize>,
+    is_link: bool,
+}
+
+impl LastingFaults {
+    /// Chooses the faults that outlast the load: one link, or the disks of a minority of the
+    /// brokers. A single broker may keep one fault.
+    pub(super) fn choose(plan: &Plan, servers: &Servers) -> LastingFaults {
         // A controller of the previous release leaves partitions with a leader whose disk is full.
-        let is_upgraded =
-            self.newest().is_some_and(|broker| broker.image().level() == FeatureLevel::NEWEST);
-        if self.servers.len() > 1 && !is_upgraded {
-            return Vec::new();
+        if servers.len() > 1 && !servers.is_upgraded() {
+            return LastingFaults::default();
         }
 
-        let lasts = |index: &usize| {
-            let planned = &self.plan.faults[*index];
-            let (Fault::Stall { ms, .. }
-            | Fault::Full { ms, .. }
-            | Fault::FailOpens { ms, .. }
-            | Fault::Part { ms, .. }) = planned.what
-            else {
-                return false;
-            };
-            planned.at_ms + ms >= self.plan.load_ms && !self.victims(*index).is_empty()
-        };
-        let is_link = |index: &usize| matches!(self.plan.faults[*index].what, Fault::Part { .. });
-        let latest_first: Vec<usize> = (0..self.plan.faults.len()).rev().filter(lasts).collect();
-        if latest_first.first().is_some_and(is_link) {
-            return latest_first[..1].to_vec();
+        let cuts_link = |index: &usize| matches!(plan.faults[*index].what, Fault::Part { .. });
+        let mut indexes: Vec<usize> =
+            (0..plan.faults.len()).rev().filter(|index| can_last(plan, *index)).collect();
+
+        // The latest fault decides between a link and disks.
+        let is_link = indexes.first().is_some_and(cuts_link);
+        if is_link {
+            indexes.truncate(1);
+        } else {
+            let minority = ((servers.len() - 1) / 2).max(1);
+            indexes.retain(|index| !cuts_link(index));
+            indexes.truncate(minority);
         }
 
-        let minority = ((self.servers.len() - 1) / 2).max(1);
-        latest_first.into_iter().filter(|index| !is_link(index)).take(minority).collect()
+        let victims = indexes.iter().flat_map(|index| victims_of(plan, *index)).collect();
+        LastingFaults { indexes, victims, is_link }
     }
 
-    /// Returns the broker that a fault takes out of service. For a single link these are its two
-    /// ends, and the cluster may do without either. Returns none for a fault that cannot outlast
-    /// the load.
-    pub(super) fn victims(&self, index: usize) -> Vec<usize> {
-        match &self.plan.faults[index].what {
-            Fault::Stall { server, .. }
-            | Fault::Full { server, .. }
-            | Fault::FailOpens { server, .. } => {
-                vec![*server]
-            }
-            Fault::Part { ways, flaps_ms: 0, .. } => match ways[..] {
-                [(from, to)] => vec![from, to],
-                _ => (0..self.servers.len())
-                    .find(|at| self.is_cut_off(*at, ways))
-                    .into_iter()
-                    .collect(),
-            },
-            _ => Vec::new(),
-        }
+    /// Returns the indexes of the faults in the plan, the latest first.
+    pub(super) fn indexes(&self) -> &[usize] {
+        &self.indexes
     }
 
-    /// Returns whether these cuts leave a broker deaf or mute towards all others, and concern no
-    /// other link.
-    fn is_cut_off(&self, server: usize, ways: &[(usize, usize)]) -> bool {
-        let unheard: BTreeSet<usize> =
-            ways.iter().filter(|way| way.1 == server).map(|way| way.0).collect();
-        let unreached: BTreeSet<usize> =
-            ways.iter().filter(|way| way.0 == server).map(|way| way.1).collect();
-        ways.iter().all(|(from, to)| *from == server || *to == server)
-            && unheard.len().max(unreached.len()) == self.servers.len() - 1
+    /// Returns the brokers that the faults take out of service. For a single link these are its two
+    /// ends, and the cluster may do without either.
+    pub(super) fn victims(&self) -> &[usize] {
+        &self.victims
     }
 
-    /// Puts a fault in place again after the healing, without an end.
-    pub(super) fn keep_fault(&mut self, index: usize) {
-        let fault = self.plan.faults[index].what.clone();
-        let now = self.queue.now();
-        self.watch.trace.say(now, || format!("this fault stays: {fault:?}"));
-
-        match fault {
-            Fault::Stall { server, .. } => self.servers[server].stalled_until = Moment::MAX,
-            Fault::Full { server, room, .. } => {
-                let disk = &self.servers[server].disk;
-                disk.set_room(Some(disk.used() + room));
-            }
-            Fault::FailOpens { server, .. } => self.servers[server].disk.refuse_opens(true),
-            _ => self.part(index),
-        }
+    /// Returns whether the lasting fault is in the network.
+    pub(super) fn is_link(&self) -> bool {
+        self.is_link
     }
+}
 
-    /// Ends a fault that has outlasted the load.
-    pub(super) fn end_kept_fault(&mut self, index: usize) {
-        match self.plan.faults[index].what {
-            Fault::Stall { server, .. } => self.servers[server].stalled_until = 0,
-            _ => self.relieve(index),
-        }
+/// Returns whether a fault is planned to last until the load ends, and is of a kind that may stay.
+fn can_last(plan: &Plan, index: usize) -> bool {
+    let planned = &plan.faults[index];
+    let (Fault::Stall { ms, .. }
+    | Fault::Full { ms, .. }
+    | Fault::FailOpens { ms, .. }
+    | Fault::Part { ms, .. }) = planned.what
+    else {
+        return false;
+    };
+
+    planned.at_ms + ms >= plan.load_ms && !victims_of(plan, index).is_empty()
+}
+
+/// Returns the brokers that a fault takes out of service, or none if it cannot outlast the load.
+fn victims_of(plan: &Plan, index: usize) -> Vec<usize> {
+    let brokers = plan.servers.len();
+
+    match &plan.faults[index].what {
+        Fault::Stall { server, .. }
+        | Fault::Full { server, .. }
+        | Fault::FailOpens { server, .. } => vec![*server],
+        Fault::Part { ways, flaps_ms: 0, .. } => match ways[..] {
+            [(from, to)] => vec![from, to],
+            _ => Vec::from_iter((0..brokers).find(|server| is_cut_off(*server, brokers, ways))),
+        },
+        _ => Vec::new(),
     }
+}
+
+/// Returns whether these cuts leave a broker deaf or mute towards all others, and concern no other
+/// link.
+fn is_cut_off(server: usize, brokers: usize, ways: &[(usize, usize)]) -> bool {
+    let unheard: BTreeSet<usize> =
+        ways.iter().filter(|way| way.1 == server).map(|way| way.0).collect();
+    let unreached: BTreeSet<usize> =
+        ways.iter().filter(|way| way.0 == server).map(|way| way.1).collect();
+
+    ways.iter().all(|(from, to)| *from == server || *to == server)
+        && unheard.len().max(unreached.len()) == brokers - 1
 }

@@ -3,13 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::World;
 use super::event_queue::Moment;
+use super::servers::Servers;
 use crate::claims::load::metadata_does_not_wait::MetadataDoesNotWait;
 use crate::claims::load::work_per_step::WorkAccount;
 use crate::claims::load::{Named, bounded_backlog};
-use crate::history::Fate;
+use crate::history::{Fate, History};
+use crate::plan::Plan;
+use crate::plan::costs::Expectations;
 use crate::plan::heavy_load::{STARTS_AT_MS, TOPIC};
+use crate::watch::Watch;
 
 const CATCHES_UP: Named =
     ("B2", "a broker that returns is in sync in the time that its missing bytes take");
@@ -27,102 +30,10 @@ pub(crate) struct ReplicaSums {
     pub(crate) epochs: u64,
 }
 
-/// What earlier samples have found.
-#[derive(Default)]
-pub(super) struct LoadSamples {
-    next_at: Moment,
-    /// The first sample with all replicas in sync, and the epoch of the quorum then.
-    first: Option<(ReplicaSums, u64)>,
-}
-
-impl World {
-    /// Adds the claims about single brokers, if the plan has a heavy load.
-    pub(super) fn begin_load_checks(&mut self) {
-        let Some(costs) = self.plan.costs.as_ref().filter(|_| self.plan.expectations.is_some())
-        else {
-            return;
-        };
-        let partitions = self.plan.partitions().len() as u64;
-
-        self.watch.add_claim(Box::new(MetadataDoesNotWait::new(costs, partitions)));
-        self.servers.iter_mut().for_each(|server| server.work = Some(WorkAccount::new(partitions)));
-        self.progress.applied.extend(["B1", "B5", "B6", "B7"]);
-    }
-
-    /// Takes a sample, if one is due.
-    pub(super) fn sample_load(&mut self) {
-        let Some(expected) = self.plan.expectations else { return };
-        let now = self.queue.now();
-        if now < self.samples.next_at.max(STARTS_AT_MS * 1_000) {
-            return;
-        }
-        self.samples.next_at = now + SAMPLE_US;
-
-        let backlog = bounded_backlog::check(
-            &self.plan.servers[0].limits.bounds,
-            self.largest_backlog_bytes(),
-        );
-        self.watch.check(bounded_backlog::CLAIM, backlog);
-
-        let sums = self.replica_sums();
-        if let Some(due_ms) = expected.in_sync_at_ms.filter(|due_ms| now >= due_ms * 1_000) {
-            self.expect(CATCHES_UP, sums.outside_isr == 0, || {
-                format!("{} replicas are not in sync at {due_ms} ms", sums.outside_isr)
-            });
-        }
-
-        let sample = (sums, self.watch.elections());
-        match self.samples.first {
-            Some(first) => self.expect(STAYS_STABLE, sample == first, || {
-                format!(
-                    "the partitions and the number of controller elections were {first:?}, and \
-                     are {sample:?}"
-                )
-            }),
-            None if expected.is_stable && sums.outside_isr == 0 => {
-                self.samples.first = Some(sample)
-            }
-            None => {}
-        }
-    }
-
-    /// Checks the throughput at the end of the load.
-    pub(super) fn end_load_checks(&mut self) {
-        let Some(expected) = self.plan.expectations else { return };
-
-        // The final reader's requests name all partitions, which the accounts do not see.
-        self.servers.iter_mut().for_each(|server| server.work = None);
-
-        if let Some(least) = expected.least_records.map(|least| self.for_actual_leaders(least)) {
-            let done =
-                self.history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count()
-                    as u64;
-            self.expect(GIVES_THROUGHPUT, done >= least, || {
-                format!("{done} records were acknowledged, and {least} had to be")
-            });
-        }
-    }
-
-    /// Returns the records that can be expected of the links that are used. Plans count on a leader
-    /// at each broker, but a topic that is created while brokers are still fenced has none there,
-    /// as in Kafka.
-    fn for_actual_leaders(&self, records: u64) -> u64 {
-        let brokers = self.servers.len() as u64;
-        let is_link_bound = self.plan.costs.as_ref().is_some_and(|costs| {
-            costs.disk_bytes_per_s.iter().all(|disk| brokers * costs.link_bytes_per_s < *disk)
-        });
-
-        let topic =
-            self.newest().and_then(|broker| broker.image().topic(TOPIC)).filter(|_| is_link_bound);
-        let Some(topic) = topic else { return records };
-
-        let preferred: BTreeSet<_> =
-            topic.partitions.iter().map(|partition| partition.replicas[0]).collect();
-        records * preferred.len() as u64 / brokers
-    }
-
-    pub(crate) fn replica_sums(&self) -> ReplicaSums {
-        let topic = self.newest().and_then(|broker| broker.image().topic(TOPIC));
+impl ReplicaSums {
+    /// Returns the sums in the newest metadata.
+    pub(super) fn of(servers: &Servers) -> ReplicaSums {
+        let topic = servers.newest().and_then(|broker| broker.image().topic(TOPIC));
         let mut sums = ReplicaSums::default();
 
         for partition in topic.iter().flat_map(|topic| topic.partitions.iter()) {
@@ -131,9 +42,111 @@ impl World {
         }
         sums
     }
+}
 
-    fn expect(&mut self, claim: Named, holds: bool, story: impl FnOnce() -> String) {
-        self.progress.applied.insert(claim.0);
-        self.watch.check(claim, if holds { Ok(()) } else { Err(story()) });
+/// The checks of a plan with a heavy load.
+pub(super) struct LoadChecks {
+    expected: Expectations,
+    next_sample_at: Moment,
+    /// The first sample with all replicas in sync, and the epoch of the quorum then.
+    first_sample: Option<(ReplicaSums, u64)>,
+}
+
+impl LoadChecks {
+    /// Begins the checks and adds the claims about single brokers, if the plan has a heavy load.
+    pub(super) fn begin(plan: &Plan, servers: &mut Servers, watch: &mut Watch) -> Option<Self> {
+        let expected = plan.expectations?;
+
+        if let Some(costs) = &plan.costs {
+            let partitions = plan.partitions().len() as u64;
+
+            watch.add_claim(Box::new(MetadataDoesNotWait::new(costs, partitions)));
+            servers.iter_mut().for_each(|server| server.work = Some(WorkAccount::new(partitions)));
+            watch.applied.extend(["B1", "B5", "B6", "B7"]);
+        }
+
+        Some(LoadChecks { expected, next_sample_at: STARTS_AT_MS * 1_000, first_sample: None })
     }
+
+    /// Takes a sample, if one is due.
+    pub(super) fn sample(
+        &mut self,
+        now: Moment,
+        plan: &Plan,
+        servers: &Servers,
+        watch: &mut Watch,
+    ) {
+        if now < self.next_sample_at {
+            return;
+        }
+        self.next_sample_at = now + SAMPLE_US;
+
+        let bounds = &plan.servers[0].limits.bounds;
+        let backlog = bounded_backlog::check(bounds, servers.largest_backlog_bytes());
+        watch.check(bounded_backlog::CLAIM, backlog);
+
+        let sums = ReplicaSums::of(servers);
+        if let Some(due_ms) = self.expected.in_sync_at_ms.filter(|due_ms| now >= due_ms * 1_000) {
+            expect(watch, CATCHES_UP, sums.outside_isr == 0, || {
+                format!("{} replicas are not in sync at {due_ms} ms", sums.outside_isr)
+            });
+        }
+
+        let sample = (sums, watch.elections());
+        match self.first_sample {
+            Some(first) => expect(watch, STAYS_STABLE, sample == first, || {
+                format!(
+                    "the partitions and the number of controller elections were {first:?}, and \
+                     are {sample:?}"
+                )
+            }),
+            None if self.expected.is_stable && sums.outside_isr == 0 => {
+                self.first_sample = Some(sample);
+            }
+            None => {}
+        }
+    }
+
+    /// Checks the throughput at the end of the load.
+    pub(super) fn end(
+        self,
+        plan: &Plan,
+        servers: &mut Servers,
+        history: &History,
+        watch: &mut Watch,
+    ) {
+        // The final reader's requests name all partitions, which the accounts do not see.
+        servers.iter_mut().for_each(|server| server.work = None);
+
+        let Some(planned) = self.expected.least_records else { return };
+        let least = for_actual_leaders(planned, plan, servers);
+        let done = history.sends.iter().filter(|sent| matches!(sent.fate, Fate::Done(_))).count();
+
+        expect(watch, GIVES_THROUGHPUT, done as u64 >= least, || {
+            format!("{done} records were acknowledged, and {least} had to be")
+        });
+    }
+}
+
+/// Returns the records that can be expected of the links that are used. Plans count on a leader at
+/// each broker, but a topic that is created while brokers are still fenced has none there, as in
+/// Kafka.
+fn for_actual_leaders(records: u64, plan: &Plan, servers: &Servers) -> u64 {
+    let brokers = servers.len() as u64;
+    let is_link_bound = plan.costs.as_ref().is_some_and(|costs| {
+        costs.disk_bytes_per_s.iter().all(|disk| brokers * costs.link_bytes_per_s < *disk)
+    });
+
+    let topic = servers.newest().and_then(|broker| broker.image().topic(TOPIC));
+    let Some(topic) = topic.filter(|_| is_link_bound) else { return records };
+
+    let preferred: BTreeSet<_> =
+        topic.partitions.iter().map(|partition| partition.replicas[0]).collect();
+    records * preferred.len() as u64 / brokers
+}
+
+/// Records that a claim has applied, and whether it holds.
+fn expect(watch: &mut Watch, claim: Named, holds: bool, story: impl FnOnce() -> String) {
+    watch.applied.insert(claim.0);
+    watch.check(claim, if holds { Ok(()) } else { Err(story()) });
 }

@@ -10,6 +10,7 @@ pub mod event;
 pub mod event_queue;
 mod fault_budget;
 mod faults;
+mod healed_cluster;
 mod health;
 mod lane;
 mod lasting_faults;
@@ -28,6 +29,7 @@ pub mod progress;
 mod quorum_convergence;
 mod replica_convergence;
 pub mod server;
+mod servers;
 mod settling;
 mod shards;
 pub mod user;
@@ -46,9 +48,13 @@ use address::{LinkId, Place, Way};
 use clock::Clock;
 use event::{Event, ServerEvent};
 use event_queue::{EventQueue, Moment};
+use load_checks::{LoadChecks, ReplicaSums};
 use network::{Arrival, Network, Packet};
 use outside::Outside;
+use quorum_convergence::QuorumConvergence;
+use replica_convergence::ReplicaConvergence;
 use server::{Around, Server};
+use servers::Servers;
 use user::User;
 
 /// The interval at which the world checks whether the cluster has settled.
@@ -76,7 +82,7 @@ pub struct World {
     plan: Plan,
     queue: EventQueue<Event>,
     network: Network,
-    servers: Vec<Server>,
+    servers: Servers,
     users: Vec<User>,
     /// The actions and observations of clients.
     pub history: History,
@@ -88,8 +94,12 @@ pub struct World {
     pub lost_power: bool,
     /// The claims about progress and health.
     pub progress: progress::Progress,
-    samples: load_checks::LoadSamples,
+    /// The claims about heavy load, while such a load lasts.
+    load_checks: Option<LoadChecks>,
+    quorum_convergence: QuorumConvergence,
+    replica_convergence: ReplicaConvergence,
     phase: Phase,
+    /// The moment at which the phase began, or the lasting faults were healed.
     since: Moment,
     /// If a machine stops during an operation: whether it loses power, and how many milliseconds it
     /// is down.
@@ -102,10 +112,6 @@ pub struct World {
     events: u64,
     /// The factor by which clients wait longer between their actions than planned.
     ease: u64,
-    /// The moment since which the brokers agree on the metadata, and the epoch of their leader.
-    calm_since: Option<(Moment, i32)>,
-    /// The moment since which all replicas are in sync.
-    synced_since: Option<Moment>,
     /// The moment at which a broker was last started.
     last_start: Moment,
     /// How often a broker was started.
@@ -122,15 +128,18 @@ impl World {
             plan.servers.iter().map(|p| clock(p.drift_ppm, p.off_ms)).collect(),
             plan.users.iter().map(|p| clock(p.drift_ppm, p.off_ms)).collect(),
         );
+
         let servers = plan.servers.iter().zip(clocks.0).enumerate();
         let mut servers: Vec<Server> = servers
             .map(|(id, (p, clock))| Server::new(id, rng.bits(), clock, p, plan.echoes_per_mille))
             .collect();
         servers.iter_mut().for_each(|server| server.costs.clone_from(&plan.costs));
+
         let disks = servers.iter().map(|server| server.disk.clone()).collect();
         let silent_ms = plan.config("producer.id.expiration.ms", 86_400_000);
         let watch = Watch::new(Trace::new(aloud), disks, silent_ms);
         let users = user::users(&plan, clocks.1, &mut rng);
+
         let mut network = Network::new(rng.bits());
         network.set_weather(plan.weather.clone());
         network.set_costs(plan.costs.as_ref());
@@ -142,20 +151,20 @@ impl World {
             deaths: vec![0; servers.len()],
             images: vec![Vec::new(); servers.len()],
             watch,
-            servers,
+            servers: Servers::new(servers),
             users,
             history: history_of(&plan),
             struck: BTreeMap::new(),
             lost_power: false,
             progress: progress::Progress::default(),
-            samples: load_checks::LoadSamples::default(),
+            load_checks: None,
+            quorum_convergence: QuorumConvergence::default(),
+            replica_convergence: ReplicaConvergence::default(),
             phase: Phase::Load,
             since: 0,
             rng,
             events: 0,
             ease: 1,
-            calm_since: None,
-            synced_since: None,
             last_start: 0,
             starts: 0,
             plan,
@@ -180,9 +189,13 @@ impl World {
             let event = self.queue.pop().expect("somebody always looks again");
             self.events += 1;
             self.happen(event);
-            if self.phase == Phase::Load {
-                self.sample_load();
+
+            if self.phase == Phase::Load
+                && let Some(checks) = &mut self.load_checks
+            {
+                checks.sample(self.queue.now(), &self.plan, &self.servers, &mut self.watch);
             }
+
             if self.events == PLENTY
                 && self.phase == Phase::Load
                 && self.plan.expectations.is_none()
@@ -194,7 +207,7 @@ impl World {
 
     /// Returns the most bytes that wait for the disk of one broker.
     pub fn largest_backlog_bytes(&self) -> usize {
-        self.servers.iter().map(Server::backlog_bytes).max().unwrap_or(0)
+        self.servers.largest_backlog_bytes()
     }
 
     /// Returns the true time that has passed, in seconds.
@@ -217,8 +230,24 @@ impl World {
         &self.plan
     }
 
+    /// Returns sums over the partitions of the topic under heavy load.
+    pub(crate) fn replica_sums(&self) -> ReplicaSums {
+        ReplicaSums::of(&self.servers)
+    }
+
+    /// Returns whether the cleaner of any broker has completed a segment.
+    pub(crate) fn has_compacted(&self) -> bool {
+        self.servers.iter().any(|server| server.compacted_at > 0)
+    }
+
+    /// Returns whether a broker whose disk was never damaged has compacted a log.
+    pub(crate) fn has_compacted_undamaged(&self) -> bool {
+        self.servers.iter().any(|server| server.compacted_at > 0 && !self.watch.damaged[server.id])
+    }
+
     fn begin(&mut self) {
-        self.begin_load_checks();
+        self.load_checks = LoadChecks::begin(&self.plan, &mut self.servers, &mut self.watch);
+
         for server in 0..self.servers.len() {
             let at_ms = self.plan.servers[server].starts_at_ms;
             self.queue.plan(at_ms * 1000, Event::ServerStarts { server, after: 0 });
@@ -287,6 +316,17 @@ impl World {
         if let Some(arrival) = self.network.arrive(link, way) {
             self.arrived(arrival);
         }
+    }
+
+    /// Returns until when a packet waits because its broker is paused. A single broker does not
+    /// wait, since its plans are older than this rule.
+    fn held_until(&self, link: LinkId, way: Way) -> Option<Moment> {
+        let Some(Place::Server(server)) = self.network.destination(link, way) else { return None };
+        let until = self.servers[server].paused_until;
+        let now = self.queue.now();
+
+        // Healing may end the wait earlier.
+        (self.servers.len() > 1 && until > now).then(|| until.min(now + LOOK))
     }
 
     fn server_event(&mut self, server: usize, life: u64, what: ServerEvent) {
@@ -360,6 +400,7 @@ impl World {
         let mut around =
             Around { queue: &mut self.queue, network: &mut self.network, watch: &mut self.watch };
         let done = deed(&mut self.servers[server], &mut around);
+
         let at = self.queue.now();
         for (partition, offset) in self.watch.removed.drain(..) {
             let fate = Fate::Unknown;
@@ -378,11 +419,13 @@ impl World {
         if std::mem::take(&mut self.watch.deposed_listed) {
             self.history.deposed_listed.push(at);
         }
+
         self.look_for_betrayal(server);
         if self.servers[server].runs_apart() {
             let story = format!("broker {} runs, and its list lacks a voter", server + 1);
             self.watch.breaks("P12", "no broker runs apart from its cluster", story);
         }
+
         self.after(server);
         done
     }
@@ -392,21 +435,28 @@ impl World {
     fn heal(&mut self) {
         let now = self.queue.now();
         self.watch.trace.say(now, || "all faults are healed".to_string());
-        self.end_load_checks();
+
+        if let Some(checks) = self.load_checks.take() {
+            checks.end(&self.plan, &mut self.servers, &self.history, &mut self.watch);
+        }
+
         self.phase = Phase::Rest;
         self.since = now;
         self.flow(1);
         self.network.heal(&mut self.queue);
         self.network.set_weather(network::Weather::FAIR);
-        for server in &mut self.servers {
+
+        for server in self.servers.iter_mut() {
             server.disk.set_room(None);
             server.disk.calm();
             server.disk_speed = disk_speed::DiskSpeed::FAIR;
-            (server.paused_until, server.stalled_until) = (0, 0);
+            server.paused_until = 0;
+            server.stalled_until = 0;
             server.crash_in_checkpoint = None;
             server.crash_in_load = server::crash_in_load::CrashInLoad::No;
         }
         self.crashes.iter_mut().for_each(|c| *c = None);
+
         self.begin_trials();
         self.queue.plan_in(LOOK, Event::Look);
     }

@@ -16,7 +16,7 @@ use crate::workload::unclean_elector::UncleanElector;
 impl World {
     /// Starts an operator for each such partition, once all faults are healed.
     pub(super) fn elect_instead_of_offline_replicas(&mut self) {
-        let Some(newest) = self.newest() else { return };
+        let Some(newest) = self.servers.newest() else { return };
         let mut waiting = Vec::new();
 
         for (topic, index, state) in newest.image().partitions() {

@@ -3,10 +3,10 @@
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::ids::{BrokerId, LogId};
 
 use super::event::Event;
+use super::replica_convergence::out_of_sync;
 use super::{Phase, World};
 use crate::committed_partitions::{id, place};
 use crate::plan::mistake::Mistake;
@@ -36,7 +36,7 @@ impl World {
             }
             // Before the feature level is raised, there may be brokers of two releases, which do
             // not compare their clocks.
-            Mistake::WrongClock { server, by_ms } if self.is_raised() => {
+            Mistake::WrongClock { server, by_ms } if self.servers.is_upgraded() => {
                 self.servers[server].clock.off_ms += by_ms;
                 self.history.has_wrong_clock = true;
             }
@@ -51,7 +51,7 @@ impl World {
     pub(super) fn start_on_copy(&mut self, server: usize, down_ms: u64) {
         let copied = std::mem::take(&mut self.servers[server].copied_marks);
         let voters =
-            self.newest().map(|broker| broker.image().voters().clone()).unwrap_or_default();
+            self.servers.newest().map(|broker| broker.image().voters().clone()).unwrap_or_default();
         let knows = |at: usize| {
             let newest = self.servers[at].broker().and_then(|b| b.image().newest_mark(id(server)));
             newest.is_some_and(|newest| !copied.contains(&newest))
@@ -59,7 +59,7 @@ impl World {
         let ignorant =
             voters.keys().filter(|voter| **voter == id(server) || !knows(place(**voter)));
         // Before the feature level is raised, brokers do not report their runs.
-        if !self.is_raised() || ignorant.count() > voters.len() / 2 {
+        if !self.servers.is_upgraded() || ignorant.count() > voters.len() / 2 {
             return;
         }
         self.kill(server, true, down_ms);
@@ -121,7 +121,8 @@ impl World {
     /// records is excused.
     pub(super) fn give_up_on_retired_replicas(&mut self) {
         let Some(retired) = self.history.retired.map(BrokerId) else { return };
-        let Some(newest) = self.newest().filter(|_| self.queue.now() > self.since + REPLACED_IN)
+        let Some(newest) =
+            self.servers.newest().filter(|_| self.queue.now() > self.since + REPLACED_IN)
         else {
             return;
         };
@@ -140,7 +141,7 @@ impl World {
             // A replica stays eligible only as long as nothing can be committed without it.
             // `min.insync.replicas` may also have been raised after it left.
             let is_needed = state.elr.contains(&retired)
-                || self.min_in_sync(&topic.name) >= state.replicas.len().max(2);
+                || self.servers.min_in_sync(&topic.name) >= state.replicas.len().max(2);
 
             if is_needed || !state.leader.is_some_and(|id| knows_end(log, id)) {
                 waiting.push(TopicPartition::new(topic.name.as_str(), index));
@@ -153,25 +154,15 @@ impl World {
     /// Returns whether `quipu cluster health` would find nothing: every voter's vote is for its
     /// current disk, and all replicas are in sync.
     fn is_well(&self) -> bool {
-        let Some(newest) = self.newest() else { return false };
+        let Some(newest) = self.servers.newest() else { return false };
         let image = newest.image();
-        self.staying().all(|server| {
+        self.servers.staying().all(|server| {
             let Some(broker) = server.broker().filter(|broker| broker.is_ready()) else {
                 return false;
             };
             let vote = image.voters().get(&id(server.id));
             image.is_active(id(server.id))
                 && (!server.is_listed() || vote == Some(&broker.me().directory))
-        }) && self.out_of_sync().is_none()
-    }
-
-    fn is_raised(&self) -> bool {
-        self.newest().is_some_and(|broker| broker.image().level() == FeatureLevel::NEWEST)
-    }
-
-    /// Returns the broker with the newest metadata.
-    pub(crate) fn newest(&self) -> Option<&Broker> {
-        let brokers = self.servers.iter().filter_map(|server| server.broker());
-        brokers.max_by_key(|broker| broker.metadata_position())
+        }) && out_of_sync(&self.servers, &self.history).is_none()
     }
 }

@@ -16,14 +16,15 @@ use quipu_core::ids::{BrokerId, LogId};
 
 use super::clock::Clock;
 use super::event_queue::Moment;
-use super::health::Uncommitted;
+use super::health::Health;
+use super::lasting_faults::LastingFaults;
+use super::replica_convergence::throttled_for;
 use super::server::Server;
 use super::settling::PATIENCE;
 use super::shards::shard_of;
 use super::user::User;
 use super::{Phase, World};
 use crate::committed_partitions::place;
-use crate::plan::fault::Fault;
 use crate::workload::progress_probe::{ProgressProbe, Step, Task, Tasks};
 
 /// The deadline. It allows for a stalled controller, an election and a lagging follower in turn,
@@ -41,13 +42,12 @@ const RESTARTS_EVERY: Moment = 6_000_000;
 pub struct Progress {
     /// The claims that have demanded something in this run.
     pub applied: BTreeSet<&'static str>,
-    /// The indexes of the faults that outlast the load, while they are in place.
-    lasting: Vec<usize>,
+    lasting: LastingFaults,
     tasks: Tasks,
     /// The index of the probe among the users, once it exists.
     probe: Option<usize>,
     trial: Option<Trial>,
-    pub(super) uncommitted: Option<Uncommitted>,
+    health: Health,
 }
 
 /// One round of the probe over all partitions.
@@ -69,27 +69,29 @@ impl World {
             return;
         }
 
-        self.progress.lasting = self.choose_lasting_faults();
-        self.progress.lasting.clone().into_iter().for_each(|index| self.keep_fault(index));
+        let lasting = LastingFaults::choose(&self.plan, &self.servers);
+        lasting.indexes().iter().for_each(|index| self.keep_fault(*index));
+
+        self.progress.lasting = lasting;
         self.progress.trial = Some(Trial::Waiting);
     }
 
     /// Returns whether faults have outlasted the load and are still in place.
     pub(super) fn faults_last(&self) -> bool {
-        !self.progress.lasting.is_empty()
+        !self.progress.lasting.indexes().is_empty()
     }
 
     /// Returns whether a fault has outlasted the load and is still in place.
     pub(super) fn is_kept(&self, index: usize) -> bool {
-        self.progress.lasting.contains(&index)
+        self.progress.lasting.indexes().contains(&index)
     }
 
     /// Advances the trial under way, and checks the claims at its deadline.
     pub(super) fn look_at_progress(&mut self) {
         let Some(trial) = self.progress.trial else { return };
-        self.progress.uncommitted = self.uncommitted(self.progress.uncommitted);
-
         let now = self.queue.now();
+        self.progress.health.observe(&self.servers, now);
+
         let is_over = match trial {
             _ if self.phase != Phase::Rest || self.history.lost_metadata => true,
             Trial::Waiting if self.healthy_brokers_run() => return self.start_trial(),
@@ -97,7 +99,7 @@ impl World {
             Trial::Waiting => now > self.since + PATIENCE,
             Trial::Running { .. } if self.progress.tasks.open().is_empty() => true,
             Trial::Running { since, mut probe_started, mut problem_seen } => {
-                if self.has_lasting_link() && now >= probe_started + RESTARTS_EVERY {
+                if self.progress.lasting.is_link() && now >= probe_started + RESTARTS_EVERY {
                     self.restart_probe();
                     probe_started = now;
                 }
@@ -135,20 +137,14 @@ impl World {
     }
 
     fn healthy_brokers_run(&self) -> bool {
-        let victims: Vec<usize> =
-            self.progress.lasting.iter().flat_map(|index| self.victims(*index)).collect();
+        let victims = self.progress.lasting.victims();
         let is_excused = |server: &Server| {
             self.watch.damaged[server.id]
-                || victims.contains(&server.id) && !self.has_lasting_link()
+                || victims.contains(&server.id) && !self.progress.lasting.is_link()
         };
-        self.staying().all(|server| is_excused(server) || server.is_up() && !server.is_stopping())
-    }
-
-    fn has_lasting_link(&self) -> bool {
-        self.progress
-            .lasting
-            .iter()
-            .any(|index| matches!(self.plan.faults[*index].what, Fault::Part { .. }))
+        self.servers
+            .staying()
+            .all(|server| is_excused(server) || server.is_up() && !server.is_stopping())
     }
 
     fn start_trial(&mut self) {
@@ -196,7 +192,7 @@ impl World {
 
         self.progress.applied.insert("L8");
         if let Some(story) = &demanded
-            && age >= WORKS_IN + self.throttled_for()
+            && age >= WORKS_IN + throttled_for(&self.plan)
         {
             let story = format!("{story}; health reports {:?}", self.reported_problem());
             let (claim, says) = self.progress_claim();
@@ -205,6 +201,11 @@ impl World {
             self.watch.breaks("L8", "health reports a problem while clients cannot work", failing);
         }
         demanded.is_none() && healthy_for == 0
+    }
+
+    /// Returns a problem that `quipu cluster health` would report now, if there is one.
+    fn reported_problem(&self) -> Option<String> {
+        self.progress.health.problem(&self.servers, self.queue.now())
     }
 
     fn progress_claim(&self) -> (&'static str, &'static str) {
@@ -233,29 +234,28 @@ impl World {
             let now = self.queue.now();
             self.watch.trace.say(now, || "the remaining faults are healed".to_string());
             self.since = now;
-            std::mem::take(&mut self.progress.lasting)
-                .into_iter()
-                .for_each(|index| self.end_kept_fault(index));
+
+            let lasting = std::mem::take(&mut self.progress.lasting);
+            lasting.indexes().iter().for_each(|index| self.end_kept_fault(*index));
             self.look_at_progress();
         }
     }
 
     fn partition_state(&self, of: &TopicPartition) -> Option<&PartitionState> {
-        self.newest()?.image().topic(&of.topic)?.partitions.get(of.partition as usize)
+        self.servers.newest()?.image().topic(&of.topic)?.partitions.get(of.partition as usize)
     }
 
     /// Returns whether a task needs nothing that the lasting faults take away.
     fn must_succeed(&self, task: &Task) -> bool {
-        let victims: Vec<usize> =
-            self.progress.lasting.iter().flat_map(|index| self.victims(*index)).collect();
-        match self.has_lasting_link() {
+        let victims = self.progress.lasting.victims();
+        match self.progress.lasting.is_link() {
             true => victims.iter().all(|end| self.can_do_without(task, &[*end])),
-            false => self.can_do_without(task, &victims),
+            false => self.can_do_without(task, victims),
         }
     }
 
     fn can_do_without(&self, task: &Task, victims: &[usize]) -> bool {
-        let Some(image) = self.newest().map(Broker::image) else { return false };
+        let Some(image) = self.servers.newest().map(Broker::image) else { return false };
         let is_healthy = |id: &BrokerId| {
             let server = self.servers.get(place(*id));
             server.is_some_and(|it| {
@@ -311,7 +311,7 @@ impl World {
             .filter(counts)
             .filter_map(|it| self.watch.models[it.id].logs.get(&LogId::METADATA));
 
-        let applied = self.newest().map_or(0, |broker| broker.metadata_position().0);
+        let applied = self.servers.newest().map_or(0, |broker| broker.metadata_position().0);
         let batches = logs.flat_map(|log| log.batches.iter().filter(|batch| batch.next > applied));
         let facts = batches.flat_map(|batch| self.watch.metadata.facts(batch));
 
@@ -345,7 +345,7 @@ impl World {
             return false;
         }
 
-        let required = self.min_in_sync(&of.topic).min(state.replicas.len());
+        let required = self.servers.min_in_sync(&of.topic).min(state.replicas.len());
 
         // After a crash, a replica is not promised to lead before its log was compared with another
         // eligible one.
@@ -365,18 +365,5 @@ impl World {
         let may_lead = if state.isr.is_empty() { &state.elr } else { &state.isr };
         may_lead.iter().any(&is_healthy)
             && state.replicas.iter().filter(|id| is_healthy(id)).count() >= required
-    }
-
-    /// Returns the highest `min.insync.replicas` of a topic. Each broker may have another default,
-    /// and any of them may lead.
-    pub(super) fn min_in_sync(&self, topic: &str) -> usize {
-        let brokers = self.servers.iter().filter_map(Server::broker);
-        let known = brokers.flat_map(|broker| broker.partition_metrics(None, usize::MAX));
-
-        known
-            .filter(|it| *it.topic.name == *topic)
-            .map(|it| it.topic.min_in_sync)
-            .max()
-            .unwrap_or(1)
     }
 }

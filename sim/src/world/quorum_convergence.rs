@@ -4,10 +4,15 @@
 use quipu_core::broker::view::QuorumView;
 use quipu_core::ids::LogId;
 
-use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
-use super::{LOOK, Phase, World};
+use super::healed_cluster::HealedCluster;
+use super::server::Server;
+use super::servers::Servers;
+use crate::claims::load::Named;
 use crate::committed_partitions::place;
+
+const ONE_LEADER_STAYS: Named =
+    ("L5", "after all faults are healed, one quorum leader is elected, and stays");
 
 /// The time in which a leader must be elected and all metadata logs must be equal, once all faults
 /// are healed. It is a few dozen times the longest election timeout, because a wiped or restarted
@@ -18,125 +23,130 @@ const SETTLES: Moment = 6_000_000;
 /// How long there must be no election after that.
 const STAYS_FOR: Moment = 10_000_000;
 
-impl World {
-    /// Returns until when a packet waits because its broker is paused. A single broker does not
-    /// wait, since its plans are older than this rule.
-    pub(super) fn held_until(&self, link: LinkId, way: Way) -> Option<Moment> {
-        let Some(Place::Server(server)) = self.network.destination(link, way) else { return None };
-        let (until, now) = (self.servers[server].paused_until, self.queue.now());
-        // Healing may end the wait earlier.
-        (self.servers.len() > 1 && until > now).then(|| until.min(now + LOOK))
-    }
+/// The check that the metadata quorum converges.
+#[derive(Default)]
+pub(super) struct QuorumConvergence {
+    agreement: Option<Agreement>,
+}
 
+/// A time in which the brokers agree on the metadata.
+#[derive(Clone, Copy)]
+struct Agreement {
+    since: Moment,
+    /// The epoch of their leader.
+    epoch: i32,
+}
+
+impl QuorumConvergence {
     /// Returns whether the brokers have agreed on their metadata for long enough. Checks claim L5.
-    pub(super) fn quorum_rests(&mut self) -> bool {
-        if self.servers.len() < 2 || self.phase == Phase::Load || self.watch.metadata.torn {
+    pub(super) fn check(&mut self, cluster: &mut HealedCluster<'_>) -> bool {
+        if cluster.servers.len() < 2 || cluster.watch.metadata.torn {
             return true;
         }
-        let now = self.queue.now();
-        let has_restarted = |since: Moment| since < self.last_start;
-        match (self.agreed_epoch(), self.calm_since) {
+
+        match self.agreement {
+            None => {
+                self.await_agreement(cluster);
+                false
+            }
+            Some(agreement) => self.check_agreement(cluster, agreement),
+        }
+    }
+
+    fn await_agreement(&mut self, cluster: &mut HealedCluster<'_>) {
+        let now = cluster.now;
+        let whole_since = cluster.whole_since();
+
+        match agreed_epoch(cluster.servers) {
             // Earlier faults may still have an effect: a broker that was cut off for a while may
             // give up its leader just now.
-            (Some(_), None) if now < self.whole_since() + SETTLES => {}
-            (Some(epoch), None) => self.calm_since = Some((now, epoch)),
-            (Some(epoch), Some((since, before))) if epoch == before => {
-                return now >= since + STAYS_FOR;
+            Some(_) if now < whole_since + SETTLES => {}
+            Some(epoch) => self.agreement = Some(Agreement { since: now, epoch }),
+            None if now > whole_since + ELECTS_IN => {
+                let seconds = (now - whole_since) / 1_000_000;
+                let views = describe_views(cluster.servers);
+                let story =
+                    format!("{seconds} s after all was healed and every broker ran: {views}");
+
+                cluster.watch.check(ONE_LEADER_STAYS, Err(story));
             }
+            None => {}
+        }
+    }
+
+    /// Checks that an agreement still holds, and returns whether it has lasted long enough.
+    fn check_agreement(&mut self, cluster: &mut HealedCluster<'_>, agreement: Agreement) -> bool {
+        let Agreement { since, epoch } = agreement;
+        let is_still_led = || sole_leader(cluster.servers).is_some_and(|(_, led)| led == epoch);
+
+        match agreed_epoch(cluster.servers) {
+            Some(agreed) if agreed == epoch => return cluster.now >= since + STAYS_FOR,
             // More metadata may be written, as long as the same broker leads.
-            (None, Some((_, before))) if self.led_epoch() == Some(before) => {}
+            None if is_still_led() => {}
             // A broker that refused its damaged disk was given an empty one, and joins as a new
             // broker.
-            (_, Some((since, _))) if self.watch.damaged.contains(&true) && has_restarted(since) => {
-                self.calm_since = None
+            _ if cluster.watch.damaged.contains(&true) && since < cluster.last_start => {
+                self.agreement = None;
             }
-            (_, Some((since, before))) if now > since => {
+            _ if cluster.now > since => {
+                let views = describe_views(cluster.servers);
                 let story = format!(
-                    "they agreed on a leader in epoch {before}, but do not any more: {}",
-                    self.told()
+                    "they agreed on a leader in epoch {epoch}, but do not any more: {views}"
                 );
-                self.watch.breaks(
-                    "L5",
-                    "after all faults are healed, one quorum leader is elected, and stays",
-                    story,
-                );
-            }
-            (None, None) if now > self.whole_since() + ELECTS_IN => {
-                let seconds = (now - self.whole_since()) / 1_000_000;
-                let story = format!(
-                    "{seconds} s after all was healed and every broker ran: {}",
-                    self.told()
-                );
-                self.watch.breaks(
-                    "L5",
-                    "after all faults are healed, one quorum leader is elected, and stays",
-                    story,
-                );
+
+                cluster.watch.check(ONE_LEADER_STAYS, Err(story));
             }
             _ => {}
         }
+
         false
     }
+}
 
-    /// Returns the moment since which no fault is active and every broker runs.
-    pub(super) fn whole_since(&self) -> Moment {
-        self.since.max(self.last_start)
-    }
+/// Returns the leader and its epoch, if exactly one broker leads and all others know it.
+fn sole_leader(servers: &Servers) -> Option<(usize, i32)> {
+    let views: Vec<QuorumView> =
+        servers.staying().map(|server| server.broker()?.quorum()).collect::<Option<_>>()?;
+    let first = *views.iter().find(|view| view.leads)?;
+    let leader = place(first.leader?);
 
-    /// Returns the brokers that were not removed permanently.
-    pub(super) fn staying(&self) -> impl Iterator<Item = &super::Server> {
-        self.servers.iter().filter(|server| !server.is_retired)
-    }
+    let agrees = |view: &QuorumView| (view.epoch, view.leader) == (first.epoch, first.leader);
+    let leaders = views.iter().filter(|view| view.leads).count();
 
-    /// Returns the leader and its epoch, if exactly one broker leads and all others know it.
-    fn led(&self) -> Option<(usize, i32)> {
-        let views: Option<Vec<_>> = self.staying().map(|s| s.broker()?.quorum()).collect();
-        let views = views?;
-        let first = *views.iter().find(|view| view.leads)?;
-        let leader = place(first.leader?);
-        let same = |v: &QuorumView| (v.epoch, v.leader) == (first.epoch, first.leader);
-        let one = views.iter().filter(|view| view.leads).count() == 1 && views.iter().all(same);
-        one.then_some((leader, first.epoch.0))
-    }
+    (leaders == 1 && views.iter().all(agrees)).then_some((leader, first.epoch.0))
+}
 
-    fn led_epoch(&self) -> Option<i32> {
-        self.led().map(|(_, epoch)| epoch)
-    }
+/// Returns the epoch in which exactly one broker leads and all others know it, if all metadata
+/// logs are also equal, and flushed and committed to their end.
+fn agreed_epoch(servers: &Servers) -> Option<i32> {
+    let (leader, epoch) = sole_leader(servers)?;
+    let offsets = |server: usize| {
+        let log = servers[server].broker()?.log(LogId::METADATA)?;
+        Some((log.end(), log.high_watermark(), log.flushed()))
+    };
 
-    /// Returns the epoch in which exactly one broker leads and all others know it, if all metadata
-    /// logs are also equal, and flushed and committed to their end.
-    fn agreed_epoch(&self) -> Option<i32> {
-        let (leader, epoch) = self.led()?;
-        let marks = |server: usize| {
-            let log = self.servers[server].broker()?.log(LogId::METADATA)?;
-            Some((log.end(), log.high_watermark(), log.flushed()))
-        };
-        let (end, high, flushed) = marks(leader)?;
-        let same = self.staying().all(|server| marks(server.id) == marks(leader));
-        // A controlled shutdown may outlast the faults, and ends with an election if its broker
-        // leads.
-        let stays = !self.staying().any(super::Server::is_stopping);
-        (end == high && high == flushed && same && stays).then_some(epoch)
-    }
+    let (end, high_watermark, flushed) = offsets(leader)?;
+    let is_complete = end == high_watermark && high_watermark == flushed;
+    let are_equal = servers.staying().all(|server| offsets(server.id) == offsets(leader));
 
-    /// Describes each broker's view of the quorum.
-    fn told(&self) -> String {
-        let of = |server: &super::Server| {
-            let Some(broker) = server.broker() else { return format!("{} is down", server.id + 1) };
-            let log = broker.log(LogId::METADATA);
-            let marks = log.map(|log| (log.end().0, log.high_watermark().0, log.flushed().0));
-            format!(
-                "{} sees {:?}, with end, high watermark and flushed {marks:?}",
-                server.id + 1,
-                broker.quorum()
-            )
-        };
-        self.servers.iter().map(of).collect::<Vec<_>>().join("; ")
-    }
+    // A controlled shutdown may outlast the faults, and ends with an election if its broker leads.
+    let is_stopping = servers.staying().any(Server::is_stopping);
 
-    /// Describes the same if there are several brokers, for reports about clusters that do not
-    /// settle.
-    pub(super) fn quorum_story(&self) -> Option<String> {
-        (self.servers.len() > 1).then(|| self.told())
-    }
+    (is_complete && are_equal && !is_stopping).then_some(epoch)
+}
+
+/// Describes each broker's view of the quorum.
+pub(super) fn describe_views(servers: &Servers) -> String {
+    let describe = |server: &Server| {
+        let id = server.id + 1;
+        let Some(broker) = server.broker() else { return format!("{id} is down") };
+
+        let view = broker.quorum();
+        let log = broker.log(LogId::METADATA);
+        let offsets = log.map(|log| (log.end().0, log.high_watermark().0, log.flushed().0));
+
+        format!("{id} sees {view:?}, with end, high watermark and flushed {offsets:?}")
+    };
+
+    servers.iter().map(describe).collect::<Vec<_>>().join("; ")
 }

@@ -5,8 +5,17 @@ use quipu_client::TopicPartition;
 use quipu_core::ids::BrokerId;
 
 use super::event_queue::Moment;
+use super::healed_cluster::HealedCluster;
 use super::log_directory::log_of;
-use super::{Phase, World};
+use super::servers::Servers;
+use crate::claims::load::Named;
+use crate::history::History;
+use crate::plan::Plan;
+
+const REPLICAS_SYNC: Named =
+    ("L3", "after all faults are healed, all replicas get in sync, and stay so");
+const NO_STRAY_LOGS: Named =
+    ("L4", "no broker keeps the log of a partition that it does not replicate");
 
 /// The time in which all replicas must be in sync and all other logs be removed, once all faults
 /// are healed.
@@ -16,116 +25,90 @@ const CATCHES_UP: u64 = 40_000_000;
 /// How long all replicas must then stay in the ISR.
 const STAYS_FOR: Moment = 5_000_000;
 
-impl World {
+/// The check that the replicas of all partitions converge.
+#[derive(Default)]
+pub(super) struct ReplicaConvergence {
+    /// The moment since which all replicas are in sync.
+    synced_since: Option<Moment>,
+}
+
+impl ReplicaConvergence {
     /// Returns whether all replicas have been in sync for long enough. Checks claims L3 and L4.
-    pub(super) fn replicas_rest(&mut self) -> bool {
-        if self.servers.len() < 2 || self.phase == Phase::Load || self.history.lost_metadata {
+    pub(super) fn check(&mut self, cluster: &mut HealedCluster<'_>) -> bool {
+        if cluster.servers.len() < 2 || cluster.history.lost_metadata {
             return true;
         }
-        let now = self.queue.now();
-        let syncs_in = SYNCS_IN + self.throttled_for();
-        let late = now > self.whole_since() + syncs_in;
-        let lags = self.out_of_sync();
-        match (&lags, self.synced_since) {
-            (None, None) => self.synced_since = Some(now),
-            (Some(_), Some(since)) if since < self.whole_since() => self.synced_since = None,
-            (Some(story), Some(_)) => {
-                let story = format!("all replicas were in sync, but are not any more: {story}");
-                self.watch.breaks(
-                    "L3",
-                    "after all faults are healed, all replicas get in sync, and stay so",
-                    story,
-                );
-            }
-            (Some(story), None) if late => {
-                let story = format!("{} s after all was healed: {story}", syncs_in / 1_000_000);
-                self.watch.breaks(
-                    "L3",
-                    "after all faults are healed, all replicas get in sync, and stay so",
-                    story,
-                );
-            }
-            _ => {}
-        }
-        let rests =
-            lags.is_none() && self.synced_since.is_some_and(|since| now >= since + STAYS_FOR);
-        rests && self.nothing_strays(late)
-    }
 
-    /// Returns whether no broker keeps a log that it does not replicate, or whether it is too late
-    /// to remove it.
-    fn nothing_strays(&mut self, late: bool) -> bool {
-        let Some(stray) = self.stray() else { return true };
-        if late {
-            self.watch.breaks(
-                "L4",
-                "no broker keeps the log of a partition that it does not replicate",
-                stray,
-            );
-        }
-        late
-    }
+        let now = cluster.now;
+        let syncs_in = SYNCS_IN + throttled_for(cluster.plan);
+        let is_late = now > cluster.whole_since() + syncs_in;
 
-    /// Returns how much longer replicas may take to catch up if they are throttled.
-    pub(super) fn throttled_for(&self) -> Moment {
-        let rate = |side: &str| self.plan.config(&format!("{side}.replication.throttled.rate"), 0);
-        let rates = [rate("leader"), rate("follower")].into_iter().filter(|rate| *rate > 0);
-        rates.min().map_or(0, |rate| CATCHES_UP * 1_000_000 / rate as Moment)
-    }
-
-    /// Describes a partition of which not all replicas are in sync, in the newest metadata of any
-    /// broker.
-    pub(super) fn out_of_sync(&self) -> Option<String> {
-        let brokers = self.servers.iter().filter_map(|server| server.broker());
-        let newest = brokers.max_by_key(|broker| broker.metadata_position())?;
-        // A client may reassign a partition to a broker that was removed permanently. Such a
-        // reassignment never ends.
-        let in_vain = |id: &BrokerId| {
-            self.servers.get(id.0 as usize - 1).is_some_and(|server| server.is_retired)
-        };
-        let mut promised = newest.image().partitions().filter(|(topic, partition, state)| {
-            let of = TopicPartition::new(topic.name.as_str(), *partition);
-            !state.replicas.iter().any(in_vain) && !self.history.is_impaired(&of)
-        });
-
-        let lags = promised.find(|(.., state)| {
-            state.is_reassigning()
-                || state.isr.len() < state.replicas.len()
-                || state.leader.is_none()
-        });
-        lags.map(|(topic, partition, state)| format!("{}-{partition} is {state:?}", topic.name))
-    }
-
-    /// Marks partitions as unreadable if their leader does not know what is committed. That happens
-    /// if a damaged disk has left fewer replicas in sync than required. The final reader could not
-    /// read such partitions to their end.
-    pub(super) fn judge_ends(&mut self) {
-        if !self.history.has_losses() {
-            return;
-        }
-        for broker in self.servers.iter().filter_map(|server| server.broker()) {
-            for (log, topic, _) in broker
-                .logs()
-                .filter(|(log, ..)| broker.leads(log.id()) && !broker.knows_end(log.id()))
-            {
-                let of = TopicPartition::new(topic, log.id().partition);
-                if let Some(read) = self.history.logs.get_mut(&of) {
-                    read.unreadable =
-                        Some("its leader does not know the high watermark".to_owned());
+        if let Some(lag) = out_of_sync(cluster.servers, cluster.history) {
+            match self.synced_since {
+                Some(since) if since < cluster.whole_since() => self.synced_since = None,
+                Some(_) => {
+                    let story = format!("all replicas were in sync, but are not any more: {lag}");
+                    cluster.watch.check(REPLICAS_SYNC, Err(story));
                 }
+                None if is_late => {
+                    let story = format!("{} s after all was healed: {lag}", syncs_in / 1_000_000);
+                    cluster.watch.check(REPLICAS_SYNC, Err(story));
+                }
+                None => {}
             }
+            return false;
         }
-    }
 
-    /// Returns the directory of a log that its broker does not have, if there is one.
-    fn stray(&self) -> Option<String> {
-        self.servers.iter().find_map(|server| {
-            let broker = server.broker().filter(|broker| broker.is_ready())?;
-            let paths = server.disk.paths();
-            let mut dirs = paths.keys().filter_map(|path| path.split_once('/')).map(|(dir, _)| dir);
-            let stray =
-                dirs.find(|dir| log_of(dir).is_some_and(|log| broker.log(log).is_none()))?;
-            Some(format!("broker {} has {stray} on its disk", server.id + 1))
-        })
+        let synced_since = *self.synced_since.get_or_insert(now);
+        if now < synced_since + STAYS_FOR {
+            return false;
+        }
+
+        // Brokers have until the deadline to remove the logs that they no longer replicate.
+        let Some(story) = stray_log(cluster.servers) else { return true };
+        if is_late {
+            cluster.watch.check(NO_STRAY_LOGS, Err(story));
+        }
+        is_late
     }
+}
+
+/// Returns how much longer replicas may take to catch up if they are throttled.
+pub(super) fn throttled_for(plan: &Plan) -> Moment {
+    let rate = |side: &str| plan.config(&format!("{side}.replication.throttled.rate"), 0);
+    let rates = [rate("leader"), rate("follower")].into_iter().filter(|rate| *rate > 0);
+
+    rates.min().map_or(0, |rate| CATCHES_UP * 1_000_000 / rate as Moment)
+}
+
+/// Describes a partition of which not all replicas are in sync, in the newest metadata of any
+/// broker.
+pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<String> {
+    // A client may reassign a partition to a broker that was removed permanently. Such a
+    // reassignment never ends.
+    let is_retired =
+        |id: &BrokerId| servers.get(id.0 as usize - 1).is_some_and(|server| server.is_retired);
+    let mut promised = servers.newest()?.image().partitions().filter(|(topic, index, state)| {
+        let partition = TopicPartition::new(topic.name.as_str(), *index);
+        !state.replicas.iter().any(is_retired) && !history.is_impaired(&partition)
+    });
+
+    let (topic, index, state) = promised.find(|(.., state)| {
+        state.is_reassigning() || state.isr.len() < state.replicas.len() || state.leader.is_none()
+    })?;
+
+    Some(format!("{}-{index} is {state:?}", topic.name))
+}
+
+/// Describes a directory with a log that its broker does not replicate, if there is one.
+fn stray_log(servers: &Servers) -> Option<String> {
+    servers.iter().find_map(|server| {
+        let broker = server.broker().filter(|broker| broker.is_ready())?;
+        let paths = server.disk.paths();
+
+        let mut dirs = paths.keys().filter_map(|path| path.split_once('/')).map(|(dir, _)| dir);
+        let stray = dirs.find(|dir| log_of(dir).is_some_and(|log| broker.log(log).is_none()))?;
+
+        Some(format!("broker {} has {stray} on its disk", server.id + 1))
+    })
 }

@@ -6,9 +6,12 @@ use quipu_client::TopicPartition;
 use super::clock::Clock;
 use super::event::Event;
 use super::event_queue::Moment;
+use super::healed_cluster::HealedCluster;
+use super::quorum_convergence::{QuorumConvergence, describe_views};
+use super::replica_convergence::{ReplicaConvergence, throttled_for};
 use super::server::Server;
 use super::user::User;
-use super::{LOOK, Phase, World};
+use super::{LOOK, Phase, World, deletions};
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
 
@@ -32,10 +35,7 @@ impl World {
 
         let are_up = self.servers.iter().all(|server| server.is_up() || server.is_retired);
         let are_done = self.restless().next().is_none();
-        let at_rest = are_up
-            && (are_done || self.gives_up_clients())
-            && self.quorum_rests()
-            && self.replicas_rest();
+        let at_rest = are_up && (are_done || self.gives_up_clients()) && self.has_converged();
         let is_hopeless =
             self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
 
@@ -45,8 +45,11 @@ impl World {
                 if let Some(reader) = self.users.last_mut() {
                     reader.workload.hand_in(&mut self.history);
                 }
-                self.judge_ends();
-                self.judge_deletions();
+
+                self.mark_unreadable_logs();
+
+                let now = self.queue.now();
+                deletions::record(&mut self.history, &self.plan, &self.servers, self.since, now);
                 self.phase = Phase::Over;
             }
             Phase::Rest | Phase::Drain if self.queue.now() > self.since + self.patience() => {
@@ -58,6 +61,44 @@ impl World {
             _ => {}
         }
         self.queue.plan_in(LOOK, Event::Look);
+    }
+
+    /// Returns whether the quorum and all replicas have been stable for long enough. Checks claims
+    /// L3 to L5.
+    fn has_converged(&mut self) -> bool {
+        let mut cluster = HealedCluster {
+            now: self.queue.now(),
+            healed_at: self.since,
+            last_start: self.last_start,
+            plan: &self.plan,
+            servers: &self.servers,
+            history: &self.history,
+            watch: &mut self.watch,
+        };
+
+        self.quorum_convergence.check(&mut cluster) && self.replica_convergence.check(&mut cluster)
+    }
+
+    /// Marks partitions as unreadable if their leader does not know what is committed. That happens
+    /// if a damaged disk has left fewer replicas in sync than required. The final reader could not
+    /// read such partitions to their end.
+    fn mark_unreadable_logs(&mut self) {
+        if !self.history.has_losses() {
+            return;
+        }
+
+        for broker in self.servers.brokers() {
+            for (log, topic, _) in broker
+                .logs()
+                .filter(|(log, ..)| broker.leads(log.id()) && !broker.knows_end(log.id()))
+            {
+                let of = TopicPartition::new(topic, log.id().partition);
+                if let Some(read) = self.history.logs.get_mut(&of) {
+                    read.unreadable =
+                        Some("its leader does not know the high watermark".to_owned());
+                }
+            }
+        }
     }
 
     /// Returns whether the clients of the load have had their time, and may be waiting for an
@@ -74,7 +115,9 @@ impl World {
         let of = |u: &User| {
             format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for())
         };
-        self.restless().map(of).chain(self.quorum_story()).collect()
+        let quorum = (self.servers.len() > 1).then(|| describe_views(&self.servers));
+
+        self.restless().map(of).chain(quorum).collect()
     }
 
     /// Returns how long the cluster may take to settle, in microseconds.
@@ -92,7 +135,7 @@ impl World {
             _ => None,
         });
         let more = sessions.max().unwrap_or(0) * 10_000 + waits.max().unwrap_or(0) * 8_000;
-        PATIENCE + more + self.throttled_for()
+        PATIENCE + more + throttled_for(&self.plan)
     }
 
     /// Returns whether clients may still be started.
@@ -111,7 +154,10 @@ impl World {
 
     /// Ends all clients, and starts the final reader.
     fn drain(&mut self) {
-        (self.calm_since, self.synced_since) = (None, None);
+        // The cluster has to converge again after the power loss.
+        self.quorum_convergence = QuorumConvergence::default();
+        self.replica_convergence = ReplicaConvergence::default();
+
         for user in 0..self.users.len() {
             self.with_user(user, |user, outside| user.end(outside));
         }
@@ -120,15 +166,20 @@ impl World {
                 self.kill(server, true, 100);
             }
         }
-        (self.phase, self.since) = (Phase::Drain, self.queue.now());
+
+        self.phase = Phase::Drain;
+        self.since = self.queue.now();
         if self.plan.users.is_empty() {
             return;
         }
+
         let partitions =
             self.plan.partitions().into_iter().map(|(t, p)| TopicPartition::new(t, p)).collect();
         let clock = Clock { started_at: 0, drift_ppm: 0, off_ms: 0 };
-        let (last, age) = (self.users.len(), self.plan.metadata_max_age_ms);
+        let last = self.users.len();
+        let age = self.plan.metadata_max_age_ms;
         let reader = Box::new(FinalReader::new(partitions));
+
         self.users.push(User::new(last, self.rng.bits(), clock, reader, age));
         self.with_user(last, |user, outside| user.start(outside));
     }
