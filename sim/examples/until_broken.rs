@@ -1,9 +1,9 @@
-//! Runs seeds until a claim breaks that should detect a seeded bug. `quipu-sim mutants` builds this
+//! Runs seeds until a claim breaks that should detect a planted bug. `quipu-sim mutants` builds this
 //! program from sources that contain the bug.
 
 use std::path::Path;
 
-use quipu_sim::mutants::{Mutant, serve};
+use quipu_sim::planted_bugs::{PlantedBug, serve};
 
 const USAGE: &str = "usage: until_broken PATCH FROM TO JOBS";
 
@@ -13,6 +13,6 @@ fn main() -> Result<(), String> {
     let numbers: Vec<u64> = numbers.iter().filter_map(|number| number.parse().ok()).collect();
     let [from, to, jobs] = numbers[..] else { return Err(USAGE.to_string()) };
 
-    serve(&Mutant::read(Path::new(patch))?, from..to, jobs as usize);
+    serve(&PlantedBug::read(Path::new(patch))?, from..to, jobs as usize);
     Ok(())
 }

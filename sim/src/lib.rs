@@ -15,10 +15,10 @@ pub mod history;
 pub mod intact_replicas;
 pub mod leader_epochs;
 pub mod log_model;
-pub mod mutants;
 mod panics;
 pub mod perf;
 pub mod plan;
+pub mod planted_bugs;
 pub mod quorum_coverage;
 mod response_records;
 pub mod rng;
@@ -31,3 +31,17 @@ pub mod trace;
 pub mod watch;
 pub mod workload;
 pub mod world;
+
+/// The former name of [`planted_bugs`].
+#[deprecated(note = "renamed to `planted_bugs`")]
+pub mod mutants {
+    pub use crate::planted_bugs::*;
+
+    /// The former name of [`PlantedBug`].
+    #[deprecated(note = "renamed to `planted_bugs::PlantedBug`")]
+    pub type Mutant = PlantedBug;
+
+    /// The former name of [`Detection`].
+    #[deprecated(note = "renamed to `planted_bugs::Detection`")]
+    pub type Kill = Detection;
+}

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::mutants::{self, Mutant, Row, Table, Workshop};
+use crate::planted_bugs::{self, PlantedBug, Row, Table, Workshop};
 
 /// Which bugs to plant, and how long to look for them.
 #[derive(Debug, Args)]
@@ -45,12 +45,14 @@ impl Mutants {
     pub(super) fn run(self) -> Result<bool, String> {
         let root = root_of(self.sources.as_deref())?;
         let chosen = match (self.drawn, &self.by) {
-            (Some(count), Some(by)) => mutants::drawn(&root, count, by)?,
-            _ => mutants::named(&root, &self.ids)?,
+            (Some(count), Some(by)) => planted_bugs::drawn(&root, count, by)?,
+            _ => planted_bugs::named(&root, &self.ids)?,
         };
+
         let jobs = self.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from));
         let jobs = jobs.unwrap_or(1).max(1);
-        let options = mutants::Options { from: self.from, limit: self.limit, jobs };
+        let options = planted_bugs::Options { from: self.from, limit: self.limit, jobs };
+
         let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
         let workshop = Workshop::open(&root, &root.join(target))?;
         if self.check {
@@ -60,12 +62,18 @@ impl Mutants {
     }
 }
 
-fn judge_all(chosen: Vec<Mutant>, workshop: &Workshop, options: &mutants::Options) -> bool {
+fn judge_all(
+    chosen: Vec<PlantedBug>,
+    workshop: &Workshop,
+    options: &planted_bugs::Options,
+) -> bool {
     let mut table = Table::of(&chosen);
-    let (mut good, mut remarks) = (true, Vec::new());
+    let mut good = true;
+    let mut remarks = Vec::new();
+
     println!("{}", table.head());
-    for mutant in chosen {
-        let row = mutants::judge(mutant, workshop, options);
+    for bug in chosen {
+        let row = planted_bugs::judge(bug, workshop, options);
         println!("{}", table.row(&row));
         // Each bug takes a minute, so a pipe should get the row at once. If the pipe is closed, the
         // last line says so.
@@ -83,23 +91,23 @@ fn judge_all(chosen: Vec<Mutant>, workshop: &Workshop, options: &mutants::Option
 }
 
 fn remark_on(row: &Row) -> Option<String> {
-    let id = &row.mutant.id;
+    let id = &row.bug.id;
     match &row.outcome {
-        Ok(kill) if kill.others.is_empty() => None,
-        Ok(kill) => Some(format!("{id}: before, {} broke", kill.others.join(" "))),
+        Ok(detection) if detection.others.is_empty() => None,
+        Ok(detection) => Some(format!("{id}: before, {} broke", detection.others.join(" "))),
         Err(why) => Some(format!("{id}: {why}")),
     }
 }
 
-fn check_all(chosen: &[Mutant], workshop: &Workshop, jobs: usize) -> bool {
-    let wrong = mutants::check_types(chosen, workshop, jobs);
+fn check_all(chosen: &[PlantedBug], workshop: &Workshop, jobs: usize) -> bool {
+    let wrong = planted_bugs::check_types(chosen, workshop, jobs);
     wrong.iter().for_each(|why| println!("{why}"));
     println!("checks: {} passed, {} failed, 0 skipped", chosen.len() - wrong.len(), wrong.len());
     wrong.is_empty()
 }
 
 /// Returns the named directory, or else the nearest one from the current directory upwards that has
-/// seeded bugs.
+/// planted bugs.
 fn root_of(named: Option<&Path>) -> Result<PathBuf, String> {
     let here = std::env::current_dir().map_err(|e| format!("the current directory: {e}"))?;
     let is_root = |dir: &&Path| dir.join("sim/mutants").is_dir();

@@ -186,7 +186,7 @@ fn news(log: &LogId, answer: &PartitionAnswer<Carried>) -> String {
         News::Records { records: carried, high, .. } => {
             format!("{}high watermark {high}", records(&carried.batches))
         }
-        // The `..` is for the seeded bug A10, with which this variant has another field.
+        // The `..` is for the planted bug A10, with which this variant has another field.
         News::Diverging(agreed, ..) => {
             format!("they may agree up to {} of epoch {}", agreed.end, agreed.epoch)
         }

@@ -1,8 +1,8 @@
-//! Judges the results of a seeded bug: what detected it, and what proves nothing.
+//! Judges the results of a planted bug: what detected it, and what proves nothing.
 
 use std::ops::Range;
 
-use super::patch::Mutant;
+use super::patch::PlantedBug;
 use super::search::Found;
 
 /// How many claims a failure shows that broke, but should not detect the bug.
@@ -10,7 +10,7 @@ const OTHERS_TOLD: usize = 3;
 
 /// The claim and the seed that detected a bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kill {
+pub struct Detection {
     /// The claim that broke.
     pub claim: String,
     /// The seed in which it broke.
@@ -25,9 +25,9 @@ pub struct Kill {
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The bug.
-    pub mutant: Mutant,
+    pub bug: PlantedBug,
     /// What detected it, or why nothing did.
-    pub outcome: Result<Kill, String>,
+    pub outcome: Result<Detection, String>,
 }
 
 impl Row {
@@ -39,13 +39,13 @@ impl Row {
 
 /// Judges a search through `seeds`. `without` returns what breaks in a seed without the bug.
 pub(super) fn of_seeds(
-    mutant: &Mutant,
+    bug: &PlantedBug,
     seeds: &Range<u64>,
     found: Found,
     without: impl Fn(u64) -> Option<String>,
-) -> Result<Kill, String> {
+) -> Result<Detection, String> {
     let Some((seed, broken)) = found.seen else {
-        let meant = mutant.checkers.join(" ");
+        let meant = bug.checkers.join(" ");
         let limit = seeds.end - seeds.start;
         let others: Vec<String> = found
             .others
@@ -62,16 +62,16 @@ pub(super) fn of_seeds(
         found.others.into_iter().filter(|(at, _)| *at < seed).map(|(_, b)| b.claim).collect();
     others.sort();
     others.dedup();
-    Ok(Kill { claim: broken.claim, seed, seeds: seed - seeds.start + 1, others })
+    Ok(Detection { claim: broken.claim, seed, seeds: seed - seeds.start + 1, others })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutants::patch::for_tests::meant;
-    use crate::mutants::search::Claimed;
+    use crate::planted_bugs::patch::for_tests::meant;
+    use crate::planted_bugs::search::Claimed;
 
-    fn judged(found: Found, without: Option<&str>) -> Result<Kill, String> {
+    fn judged(found: Found, without: Option<&str>) -> Result<Detection, String> {
         of_seeds(&meant("C01", &["S1", "H1"]), &(100..150), found, |_| without.map(str::to_string))
     }
 
@@ -86,8 +86,8 @@ mod tests {
             others: vec![broke(107, "P1"), broke(101, "P1")],
         };
         let others = vec!["P1".to_string()];
-        let kill = Kill { claim: "H1".into(), seed: 106, seeds: 7, others };
-        assert_eq!(judged(found(), None), Ok(kill));
+        let detection = Detection { claim: "H1".into(), seed: 106, seeds: 7, others };
+        assert_eq!(judged(found(), None), Ok(detection));
         assert!(
             judged(found(), Some("S2")).is_err_and(|why| why.contains("without the bug, too: S2"))
         );

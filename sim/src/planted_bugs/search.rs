@@ -1,4 +1,4 @@
-//! Searches for a seed in which a seeded bug shows. This file has both sides of the pipe between
+//! Searches for a seed in which a planted bug shows. This file has both sides of the pipe between
 //! the runner and the program that it has built.
 
 use std::ops::Range;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::patch::Mutant;
+use super::patch::PlantedBug;
 use super::pipe;
 use crate::run::run;
 use crate::watch::Broken;
@@ -43,10 +43,13 @@ pub(super) struct Found {
 
 /// Runs seeds, in the program, until one breaks a claim that should detect the bug. Reports each
 /// seed that has ended.
-pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
+pub fn serve(bug: &PlantedBug, seeds: Range<u64>, jobs: usize) {
     // A panic counts as a broken claim, and the story has its message.
     crate::panics::keep_quiet();
-    let (next, first) = (AtomicU64::new(seeds.start), AtomicU64::new(seeds.end));
+
+    let next = AtomicU64::new(seeds.start);
+    let first = AtomicU64::new(seeds.end);
+
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -55,10 +58,10 @@ pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
                     if seed >= first.load(Relaxed) {
                         return;
                     }
-                    let broken = broken_in(mutant, seed);
+                    let broken = broken_in(bug, seed);
                     let broken =
                         broken.map(|b| Claimed { claim: b.claim.to_string(), story: b.story });
-                    if broken.as_ref().is_some_and(|b| mutant.intends(&b.claim, &b.story)) {
+                    if broken.as_ref().is_some_and(|b| bug.intends(&b.claim, &b.story)) {
                         first.fetch_min(seed, Relaxed);
                     }
                     // If nobody reads the pipe any more, nothing is left to do.
@@ -73,44 +76,40 @@ pub fn serve(mutant: &Mutant, seeds: Range<u64>, jobs: usize) {
 
 /// Runs a seed with the sources that this program was built from. Returns the claim that broke, if
 /// any.
-fn broken_in(mutant: &Mutant, seed: u64) -> Option<Broken> {
+fn broken_in(bug: &PlantedBug, seed: u64) -> Option<Broken> {
     #[cfg(madsim)]
-    if mutant.in_shell {
+    if bug.in_shell {
         return crate::shell::run(crate::shell::plan_of(seed), false).broken;
     }
-    assert!(
-        !mutant.in_shell,
-        "{} is in the shell, but this program was built without it",
-        mutant.id
-    );
-    run(mutant.brokers.plan(seed), false).broken
+    assert!(!bug.in_shell, "{} is in the shell, but this program was built without it", bug.id);
+    run(bug.brokers.plan(seed), false).broken
 }
 
 /// Starts the program, in the runner, and reads its results.
 pub(super) fn search(
     program: &Path,
-    mutant: &Mutant,
+    bug: &PlantedBug,
     seeds: &Range<u64>,
     jobs: usize,
 ) -> Result<Found, String> {
     let mut command = Command::new(program);
-    command.arg(&mutant.path);
+    command.arg(&bug.path);
     command.args([seeds.start, seeds.end, jobs as u64].map(|n| n.to_string()));
-    hear(command, mutant, PATIENCE)
+    hear(command, bug, PATIENCE)
 }
 
-fn hear(command: Command, mutant: &Mutant, patience: Duration) -> Result<Found, String> {
+fn hear(command: Command, bug: &PlantedBug, patience: Duration) -> Result<Found, String> {
     let mut found = Found::default();
-    match pipe::listen(command, patience, |ended| found.note(mutant, ended)) {
+    match pipe::listen(command, patience, |ended| found.note(bug, ended)) {
         Ok(()) => Ok(found),
         Err(why) => found.or(format!("in a run of seeds, {why}")),
     }
 }
 
 impl Found {
-    fn note(&mut self, mutant: &Mutant, ended: Ended) {
+    fn note(&mut self, bug: &PlantedBug, ended: Ended) {
         let Ended { seed, broken: Some(broken) } = ended else { return };
-        if !mutant.intends(&broken.claim, &broken.story) {
+        if !bug.intends(&broken.claim, &broken.story) {
             self.others.push((seed, broken));
         } else if self.seen.as_ref().is_none_or(|(before, _)| seed < *before) {
             self.seen = Some((seed, broken));
@@ -126,7 +125,7 @@ impl Found {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutants::patch::for_tests::meant;
+    use crate::planted_bugs::patch::for_tests::meant;
 
     /// Returns the result of a program that prints these lines and then runs this command.
     fn heard(lines: &[&str], then: &str) -> Result<Found, String> {

@@ -1,4 +1,4 @@
-//! Seeded bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which
+//! Planted bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which
 //! a claim must detect.
 //!
 //! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks
@@ -15,10 +15,10 @@ mod workshop;
 use std::path::Path;
 
 pub use check::check_types;
-pub use patch::Mutant;
+pub use patch::PlantedBug;
 pub use search::serve;
 pub use table::Table;
-pub use verdict::{Kill, Row};
+pub use verdict::{Detection, Row};
 pub use workshop::Workshop;
 
 use crate::batch;
@@ -36,20 +36,20 @@ pub struct Options {
     pub jobs: usize,
 }
 
-/// Returns the seeded bugs with these ids, or all if `ids` is empty. `root` is the root of the
+/// Returns the planted bugs with these ids, or all if `ids` is empty. `root` is the root of the
 /// sources.
-pub fn named(root: &Path, ids: &[String]) -> Result<Vec<Mutant>, String> {
+pub fn named(root: &Path, ids: &[String]) -> Result<Vec<PlantedBug>, String> {
     let all = patch::all(root)?;
-    if let Some(unknown) = ids.iter().find(|id| !all.iter().any(|m| m.id == **id)) {
-        let known: Vec<&str> = all.iter().map(|m| m.id.as_str()).collect();
-        return Err(format!("there is no seeded bug {unknown}; there are {}", known.join(" ")));
+    if let Some(unknown) = ids.iter().find(|id| !all.iter().any(|bug| bug.id == **id)) {
+        let known: Vec<&str> = all.iter().map(|bug| bug.id.as_str()).collect();
+        return Err(format!("there is no planted bug {unknown}; there are {}", known.join(" ")));
     }
-    Ok(all.into_iter().filter(|m| ids.is_empty() || ids.contains(&m.id)).collect())
+    Ok(all.into_iter().filter(|bug| ids.is_empty() || ids.contains(&bug.id)).collect())
 }
 
 /// Draws `count` of the bugs. The text `by`, such as the name of a commit, determines the draw, so
 /// everyone gets the same.
-pub fn drawn(root: &Path, count: usize, by: &str) -> Result<Vec<Mutant>, String> {
+pub fn drawn(root: &Path, count: usize, by: &str) -> Result<Vec<PlantedBug>, String> {
     let mut all = patch::all(root)?;
     let mut rng = Rng::new(batch::hash(by.as_bytes()));
     let count = count.min(all.len());
@@ -59,33 +59,34 @@ pub fn drawn(root: &Path, count: usize, by: &str) -> Result<Vec<Mutant>, String>
 /// Checks that every patch can still be applied. The error names those that cannot, and why.
 pub fn check_apply(root: &Path) -> Result<(), String> {
     let all = patch::all(root)?;
-    let wrong: Vec<String> = all.iter().filter_map(|m| workshop::applies(root, m).err()).collect();
+    let wrong: Vec<String> =
+        all.iter().filter_map(|bug| workshop::applies(root, bug).err()).collect();
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 
 /// Plants a bug, and searches for a seed in which a claim that should detect it breaks.
-pub fn judge(mutant: Mutant, workshop: &Workshop, options: &Options) -> Row {
-    let outcome = detect(&mutant, workshop, options);
-    Row { mutant, outcome }
+pub fn judge(bug: PlantedBug, workshop: &Workshop, options: &Options) -> Row {
+    let outcome = detect(&bug, workshop, options);
+    Row { bug, outcome }
 }
 
-fn detect(mutant: &Mutant, workshop: &Workshop, options: &Options) -> Result<Kill, String> {
-    let program = workshop.build(mutant, options.jobs)?;
+fn detect(bug: &PlantedBug, workshop: &Workshop, options: &Options) -> Result<Detection, String> {
+    let program = workshop.build(bug, options.jobs)?;
     let seeds = options.from..options.from.saturating_add(options.limit);
-    let found = search::search(&program, mutant, &seeds, options.jobs)?;
+    let found = search::search(&program, bug, &seeds, options.jobs)?;
 
-    verdict::of_seeds(mutant, &seeds, found, |seed| clean(mutant, workshop, seed))
+    verdict::of_seeds(bug, &seeds, found, |seed| clean(bug, workshop, seed))
 }
 
 /// Returns the claim that breaks in a seed without the bug, if any. The runner was built from the
 /// unchanged sources, but without the shell.
-fn clean(mutant: &Mutant, workshop: &Workshop, seed: u64) -> Option<String> {
-    if !mutant.in_shell {
-        let broken = run::run(mutant.brokers.plan(seed), false).broken;
+fn clean(bug: &PlantedBug, workshop: &Workshop, seed: u64) -> Option<String> {
+    if !bug.in_shell {
+        let broken = run::run(bug.brokers.plan(seed), false).broken;
         return broken.map(|b| format!("{}: {}", b.claim, b.story));
     }
     let built = workshop.build_clean(true, 1);
-    let found = built.and_then(|program| search::search(&program, mutant, &(seed..seed + 1), 1));
+    let found = built.and_then(|program| search::search(&program, bug, &(seed..seed + 1), 1));
     match found {
         Ok(found) => found
             .seen

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::patch::Mutant;
+use super::patch::PlantedBug;
 
 /// The program that is built. It runs seeds until a claim breaks that should detect the bug.
 const PROGRAM: &str = "until_broken";
@@ -36,9 +36,9 @@ pub struct Workshop {
 pub(super) struct Together<'a> {
     /// The bugs that were planted: the first one, and all that do not touch lines of an earlier
     /// one.
-    pub planted: Vec<&'a Mutant>,
+    pub planted: Vec<&'a PlantedBug>,
     /// The bugs that were not planted.
-    pub left: Vec<&'a Mutant>,
+    pub left: Vec<&'a PlantedBug>,
     /// Whether the sources compile with the planted bugs. The error says why not.
     pub checked: Result<(), String>,
 }
@@ -104,30 +104,30 @@ impl Workshop {
     }
 
     /// Plants a bug. Refuses a patch that changes nothing, because it would prove nothing.
-    pub fn plant(&self, mutant: &Mutant) -> Result<(), String> {
-        apply(&self.tree, mutant, false)?;
+    pub fn plant(&self, bug: &PlantedBug) -> Result<(), String> {
+        apply(&self.tree, bug, false)?;
         let read = |dir: &Path, name: &Path| std::fs::read(dir.join(name)).ok();
         let same = |name: &&PathBuf| read(&self.root, name) == read(&self.tree, name);
-        match mutant.files.iter().find(same) {
+        match bug.files.iter().find(same) {
             None => Ok(()),
             Some(name) => Err(format!(
                 "{}-{} was applied, but {} has not changed",
-                mutant.id,
-                mutant.name,
+                bug.id,
+                bug.name,
                 name.display()
             )),
         }
     }
 
     /// Removes a bug again.
-    pub fn uproot(&self, mutant: &Mutant) -> Result<(), String> {
-        mutant.files.iter().try_for_each(|name| self.restore(name))
+    pub fn uproot(&self, bug: &PlantedBug) -> Result<(), String> {
+        bug.files.iter().try_for_each(|name| self.restore(name))
     }
 
     /// Plants a bug, builds, and removes the bug again. Returns the path of the program.
-    pub(super) fn build(&self, mutant: &Mutant, jobs: usize) -> Result<PathBuf, String> {
-        let built = self.plant(mutant).and_then(|()| self.compile(mutant.in_shell, jobs));
-        self.uproot(mutant)?;
+    pub(super) fn build(&self, bug: &PlantedBug, jobs: usize) -> Result<PathBuf, String> {
+        let built = self.plant(bug).and_then(|()| self.compile(bug.in_shell, jobs));
+        self.uproot(bug)?;
         built
     }
 
@@ -138,24 +138,24 @@ impl Workshop {
 
     /// Plants as many of these bugs as can be planted side by side, type-checks the sources, and
     /// removes the bugs again.
-    pub(super) fn check<'a>(&self, mutants: &[&'a Mutant], jobs: usize) -> Together<'a> {
+    pub(super) fn check<'a>(&self, bugs: &[&'a PlantedBug], jobs: usize) -> Together<'a> {
         let mut together = Together { planted: Vec::new(), left: Vec::new(), checked: Ok(()) };
-        for mutant in mutants {
-            match self.plant(mutant) {
+        for bug in bugs {
+            match self.plant(bug) {
                 Err(why) if together.planted.is_empty() => {
                     return Together {
-                        planted: vec![mutant],
-                        left: mutants[1..].to_vec(),
+                        planted: vec![bug],
+                        left: bugs[1..].to_vec(),
                         checked: Err(why),
                     };
                 }
-                Err(_) => together.left.push(mutant),
-                Ok(()) => together.planted.push(mutant),
+                Err(_) => together.left.push(bug),
+                Ok(()) => together.planted.push(bug),
             }
         }
-        let shell = together.planted.iter().any(|mutant| mutant.in_shell);
+        let shell = together.planted.iter().any(|bug| bug.in_shell);
         let checked = self.type_check(shell, jobs);
-        let restored = together.planted.iter().try_for_each(|mutant| self.uproot(mutant));
+        let restored = together.planted.iter().try_for_each(|bug| self.uproot(bug));
         Together { checked: checked.and(restored), ..together }
     }
 
@@ -213,8 +213,8 @@ fn finish(mut cargo: Command, jobs: usize) -> Result<(), String> {
 }
 
 /// Checks that a patch can be applied to the sources.
-pub(super) fn applies(root: &Path, mutant: &Mutant) -> Result<(), String> {
-    apply(&absolute(root)?, mutant, true)
+pub(super) fn applies(root: &Path, bug: &PlantedBug) -> Result<(), String> {
+    apply(&absolute(root)?, bug, true)
 }
 
 /// Returns an absolute path. Directories that git and cargo are told must not depend on where they
@@ -223,9 +223,9 @@ fn absolute(path: &Path) -> Result<PathBuf, String> {
     path.canonicalize().map_err(|e| format!("{}: {e}", path.display()))
 }
 
-fn apply(dir: &Path, mutant: &Mutant, only_check: bool) -> Result<(), String> {
+fn apply(dir: &Path, bug: &PlantedBug, only_check: bool) -> Result<(), String> {
     let mut git = Command::new("git");
-    git.arg("apply").args(only_check.then_some("--check")).arg(&mutant.path).current_dir(dir);
+    git.arg("apply").args(only_check.then_some("--check")).arg(&bug.path).current_dir(dir);
     if let Some(above) = dir.parent() {
         // Inside a repository, git would only change paths of that repository.
         git.env("GIT_CEILING_DIRECTORIES", above);
@@ -235,5 +235,5 @@ fn apply(dir: &Path, mutant: &Mutant, only_check: bool) -> Result<(), String> {
         return Ok(());
     }
     let why = String::from_utf8_lossy(&done.stderr).trim().replace('\n', "; ");
-    Err(format!("{}-{} cannot be applied: {why}", mutant.id, mutant.name))
+    Err(format!("{}-{} cannot be applied: {why}", bug.id, bug.name))
 }

@@ -1,4 +1,4 @@
-//! Checks that every seeded bug can still be planted, so that a change of the code that it patches
+//! Checks that every planted bug can still be planted, so that a change of the code that it patches
 //! does not go unnoticed. Also checks that the workshop plants the bug that it is given, removes it
 //! again, and refuses a patch that changes nothing.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use quipu_sim::mutants::{self, Mutant, Workshop};
+use quipu_sim::planted_bugs::{self, PlantedBug, Workshop};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace")
@@ -16,8 +16,8 @@ fn root() -> &'static Path {
 fn every_planted_bug_applies() {
     // Reading the bugs is the first half of the test: a head that lacks something or names an
     // unknown claim is an error.
-    if let Err(why) = mutants::check_apply(root()) {
-        panic!("seeded bugs are to be brought up to date:\n{why}");
+    if let Err(why) = planted_bugs::check_apply(root()) {
+        panic!("planted bugs are to be brought up to date:\n{why}");
     }
 }
 
@@ -25,26 +25,27 @@ fn every_planted_bug_applies() {
 fn planted_bugs_are_found_by_id() {
     let named = |ids: &[&str]| {
         let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-        mutants::named(root(), &ids).map(|all| all.into_iter().map(|m| m.id).collect::<Vec<_>>())
+        planted_bugs::named(root(), &ids)
+            .map(|all| all.into_iter().map(|bug| bug.id).collect::<Vec<_>>())
     };
     assert_eq!(named(&["F02", "C01"]).expect("both are there"), ["C01", "F02"]);
-    assert!(named(&[]).expect("the list of seeded bugs").len() >= 22);
+    assert!(named(&[]).expect("the list of planted bugs").len() >= 22);
     assert!(
-        named(&["C01", "X99"]).is_err_and(|why| why.contains("no seeded bug X99; there are A01"))
+        named(&["C01", "X99"]).is_err_and(|why| why.contains("no planted bug X99; there are A01"))
     );
 }
 
 #[test]
 fn commit_draws_the_same_bugs_every_time() {
-    let draw = |by: &str| mutants::drawn(root(), 3, by).expect("the list of seeded bugs");
-    let ids = |all: Vec<Mutant>| all.into_iter().map(|m| m.id).collect::<BTreeSet<_>>();
+    let draw = |by: &str| planted_bugs::drawn(root(), 3, by).expect("the list of planted bugs");
+    let ids = |all: Vec<PlantedBug>| all.into_iter().map(|bug| bug.id).collect::<BTreeSet<_>>();
     assert_eq!(draw("0123abc"), draw("0123abc"));
     assert_eq!(ids(draw("0123abc")).len(), 3);
     let over_time: BTreeSet<String> =
         (0..300).flat_map(|n| ids(draw(&format!("commit {n}")))).collect();
-    let all = mutants::named(root(), &[]).expect("all");
+    let all = planted_bugs::named(root(), &[]).expect("all");
     assert_eq!(over_time, ids(all), "each bug has its turn");
-    assert_eq!(mutants::drawn(root(), 1_000, "x").expect("all").len(), over_time.len());
+    assert_eq!(planted_bugs::drawn(root(), 1_000, "x").expect("all").len(), over_time.len());
 }
 
 /// Sources with one file, and a directory for a workshop beside them.
@@ -79,7 +80,7 @@ impl Bench {
     }
 
     /// Returns a patch that replaces a line of `src/a.rs`.
-    fn patch(&self, from: &str, to: &str) -> Mutant {
+    fn patch(&self, from: &str, to: &str) -> PlantedBug {
         let head = "# source: x\n# cause: x\n# symptom: x\n# checkers: S1\n";
         let change = format!(
             "--- a/src/a.rs\n+++ b/src/a.rs\n@@ -1,3 +1,3 @@\n one\n-{from}\n+{to}\n three\n"
@@ -87,7 +88,7 @@ impl Bench {
         let path = self.target.join("X01-a-bug.patch");
         std::fs::write(&path, format!("{head}diff --git a/src/a.rs b/src/a.rs\n{change}"))
             .expect("a patch");
-        Mutant::read(&path).expect("a seeded bug")
+        PlantedBug::read(&path).expect("a planted bug")
     }
 }
 
@@ -137,7 +138,7 @@ fn copy_updates_only_changed_files() {
     assert_eq!(bench.planted("src/c.rs"), None);
     let changed = || {
         std::fs::metadata(bench.target.join("mutants/tree/src/b.rs"))
-            .and_then(|m| m.modified())
+            .and_then(|bug| bug.modified())
             .ok()
     };
     let before = changed();

@@ -1,4 +1,4 @@
-//! One seeded bug: a patch, and what the head of the patch says.
+//! One planted bug: a patch, and what the head of the patch says.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,9 @@ const KEYS: [&str; 8] =
 /// How many of these keys are required.
 const NEEDED: usize = 4;
 
-/// A seeded bug.
+/// A planted bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mutant {
+pub struct PlantedBug {
     /// Its id in the list of historical bugs.
     pub id: String,
     /// Its name.
@@ -34,17 +34,17 @@ pub struct Mutant {
     pub path: PathBuf,
 }
 
-impl Mutant {
+impl PlantedBug {
     /// Reads a patch. The name of its file has the id and the name of the bug, and its head says
     /// which claims should detect it.
-    pub fn read(path: &Path) -> Result<Mutant, String> {
+    pub fn read(path: &Path) -> Result<PlantedBug, String> {
         let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
         let path = path.to_path_buf();
-        Ok(Mutant { path, ..Mutant::parse(stem, &text)? })
+        Ok(PlantedBug { path, ..PlantedBug::parse(stem, &text)? })
     }
 
-    fn parse(stem: &str, text: &str) -> Result<Mutant, String> {
+    fn parse(stem: &str, text: &str) -> Result<PlantedBug, String> {
         let wrong = |what: String| format!("{stem}.patch: {what}");
         let (id, name) =
             stem.split_once('-').ok_or_else(|| wrong("call it ID-NAME.patch".into()))?;
@@ -52,12 +52,14 @@ impl Mutant {
         if let Some(missing) = KEYS[..NEEDED].iter().find(|key| !said.contains_key(**key)) {
             return Err(wrong(format!("its head has no line `# {missing}: ..`")));
         }
+
         let checkers = words(&said, "checkers");
         let claims = claims::names();
         if let Some(unknown) = checkers.iter().find(|checker| !claims.contains(checker.as_str())) {
             let claims: Vec<&str> = claims.into_iter().collect();
             return Err(wrong(format!("there is no claim {unknown}, only {}", claims.join(" "))));
         }
+
         let files: Vec<PathBuf> = text
             .lines()
             .filter_map(|line| line.strip_prefix("+++ b/"))
@@ -66,13 +68,23 @@ impl Mutant {
         if checkers.is_empty() || files.is_empty() {
             return Err(wrong("it names no claim, or changes nothing".into()));
         }
+
         let in_shell = said.contains_key("shell");
         let panics = said.remove("panic").unwrap_or_default();
-        let (id, name, path) = (id.to_string(), name.to_string(), PathBuf::new());
         let brokers =
             said.get("brokers").and_then(|all| all.first()).map(|word| word.parse().map_err(wrong));
         let brokers = brokers.transpose()?.unwrap_or_default();
-        Ok(Mutant { id, name, checkers, panics, brokers, in_shell, files, path })
+
+        Ok(PlantedBug {
+            id: id.to_string(),
+            name: name.to_string(),
+            checkers,
+            panics,
+            brokers,
+            in_shell,
+            files,
+            path: PathBuf::new(),
+        })
     }
 
     /// Returns true if a claim that broke is one that should detect this bug.
@@ -119,8 +131,8 @@ fn head(text: &str) -> Result<BTreeMap<&str, Vec<String>>, String> {
     Ok(said)
 }
 
-/// Returns all seeded bugs, in order of id.
-pub(super) fn all(root: &Path) -> Result<Vec<Mutant>, String> {
+/// Returns all planted bugs, in order of id.
+pub(super) fn all(root: &Path) -> Result<Vec<PlantedBug>, String> {
     let dir = root.join("sim/mutants");
     let unreadable = |e: std::io::Error| format!("{}: {e}", dir.display());
     let dir = dir.canonicalize().map_err(unreadable)?;
@@ -128,7 +140,7 @@ pub(super) fn all(root: &Path) -> Result<Vec<Mutant>, String> {
     for entry in std::fs::read_dir(&dir).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
         if path.extension().is_some_and(|ends| ends == "patch") {
-            all.push(Mutant::read(&path)?);
+            all.push(PlantedBug::read(&path)?);
         }
     }
     all.sort_by(|a, b| a.id.cmp(&b.id));
@@ -143,11 +155,11 @@ pub(super) mod for_tests {
     use super::*;
 
     /// Returns a bug that these claims should detect.
-    pub(in crate::mutants) fn meant(id: &str, checkers: &[&str]) -> Mutant {
+    pub(in crate::planted_bugs) fn meant(id: &str, checkers: &[&str]) -> PlantedBug {
         let head = "# source: x\n# cause: x\n# symptom: x\n";
         let change = "diff --git a/x b/x\n--- a/x\n+++ b/x\n";
         let text = format!("{head}# checkers: {}\n{change}", checkers.join(" "));
-        Mutant::parse(&format!("{id}-a-name"), &text).expect("a seeded bug")
+        PlantedBug::parse(&format!("{id}-a-name"), &text).expect("a planted bug")
     }
 }
 
@@ -158,21 +170,21 @@ mod tests {
     const HEAD: &str = "# source: a list\n# cause: a slip,\n#   and haste\n# symptom: none: yet\n";
     const CHANGE: &str = "diff --git a/x b/x\n--- a/x\n+++ b/x\n";
 
-    fn parse(head: &str, change: &str) -> Result<Mutant, String> {
-        Mutant::parse("C01-a-name", &format!("{head}{change}"))
+    fn parse(head: &str, change: &str) -> Result<PlantedBug, String> {
+        PlantedBug::parse("C01-a-name", &format!("{head}{change}"))
     }
 
     #[test]
     fn patch_head_names_claims_and_panics() {
         let told = format!("{HEAD}# checkers: S1 P1\n# panic: at the end\n");
-        let m = parse(&told, CHANGE).expect("a seeded bug");
+        let m = parse(&told, CHANGE).expect("a planted bug");
         assert_eq!((m.id.as_str(), m.name.as_str(), m.files.len()), ("C01", "a-name", 1));
         assert!(m.intends("S1", "") && m.intends("P1", "it ended at the end"));
         assert!(!m.intends("S2", "") && !m.intends("P1", "index out of bounds"));
-        let any = parse(&format!("{HEAD}# checkers: P1\n"), CHANGE).expect("a seeded bug");
+        let any = parse(&format!("{HEAD}# checkers: P1\n"), CHANGE).expect("a planted bug");
         assert_eq!(m.brokers, Brokers::One);
         let three =
-            parse(&format!("{HEAD}# checkers: P1\n# brokers: 3\n"), CHANGE).expect("a seeded bug");
+            parse(&format!("{HEAD}# checkers: P1\n# brokers: 3\n"), CHANGE).expect("a planted bug");
         assert_eq!(three.brokers, Brokers::Three);
         assert!(any.intends("P1", "whatever it says"));
     }
@@ -190,6 +202,8 @@ mod tests {
         refused(&format!("{HEAD}# chekers: S1\n"), CHANGE, "begins with none of");
         refused(&format!("{HEAD}# checkers: S1\n# brokers: 4\n"), CHANGE, "4 brokers");
         refused("source: a list\n", CHANGE, "does not begin with `# `");
-        assert!(Mutant::parse("nameless", CHANGE).is_err_and(|why| why.contains("ID-NAME.patch")));
+        assert!(
+            PlantedBug::parse("nameless", CHANGE).is_err_and(|why| why.contains("ID-NAME.patch"))
+        );
     }
 }

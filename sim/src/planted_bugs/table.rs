@@ -1,6 +1,6 @@
-//! The table that `quipu-sim mutants` prints: each seeded bug, and which claim has detected it.
+//! The table that `quipu-sim mutants` prints: each planted bug, and which claim has detected it.
 
-use super::{Mutant, Row};
+use super::{PlantedBug, Row};
 
 const HEAD: [&str; 6] = ["id", "bug", "meant to see it", "seen by", "in seed", "seeds"];
 /// The greatest widths of `seen by`, `in seed` and `seeds`.
@@ -16,14 +16,14 @@ pub struct Table {
 
 impl Table {
     /// Returns an empty table for these bugs.
-    pub fn of(mutants: &[Mutant]) -> Table {
-        let widest = |head: &str, of: &dyn Fn(&Mutant) -> usize| {
-            mutants.iter().map(of).chain([head.len()]).max().unwrap_or_default()
+    pub fn of(bugs: &[PlantedBug]) -> Table {
+        let widest = |head: &str, of: &dyn Fn(&PlantedBug) -> usize| {
+            bugs.iter().map(of).chain([head.len()]).max().unwrap_or_default()
         };
         let words: [usize; 3] = [
-            widest(HEAD[0], &|m| m.id.len()),
-            widest(HEAD[1], &|m| m.name.len()),
-            widest(HEAD[2], &|m| m.checkers.join(" ").len()),
+            widest(HEAD[0], &|bug| bug.id.len()),
+            widest(HEAD[1], &|bug| bug.name.len()),
+            widest(HEAD[2], &|bug| bug.checkers.join(" ").len()),
         ];
         let widths = [words[0], words[1], words[2], NARROW[0], NARROW[1], NARROW[2]];
         Table { widths, seeds: Vec::new(), rows: 0 }
@@ -39,15 +39,15 @@ impl Table {
     pub fn row(&mut self, row: &Row) -> String {
         self.rows += 1;
         let [claim, seed, seeds] = match &row.outcome {
-            Ok(kill) => {
-                self.seeds.push(kill.seeds);
-                [kill.claim.clone(), kill.seed.to_string(), kill.seeds.to_string()]
+            Ok(detection) => {
+                self.seeds.push(detection.seeds);
+                [detection.claim.clone(), detection.seed.to_string(), detection.seeds.to_string()]
             }
             Err(_) => ["NOBODY".to_string(), String::new(), String::new()],
         };
 
-        let mutant = &row.mutant;
-        self.line(&[&mutant.id, &mutant.name, &mutant.checkers.join(" "), &claim, &seed, &seeds])
+        let bug = &row.bug;
+        self.line(&[&bug.id, &bug.name, &bug.checkers.join(" "), &claim, &seed, &seeds])
     }
 
     /// Returns the last lines.
@@ -60,7 +60,7 @@ impl Table {
         let most = seeds.last().copied().unwrap_or(0);
 
         format!(
-            "{seen} of {rows} seeded bugs were seen, half of them within {middle} seeds, all within {most}\n\
+            "{seen} of {rows} planted bugs were seen, half of them within {middle} seeds, all within {most}\n\
              checks: {seen} passed, {} failed, 0 skipped",
             rows - seen
         )
@@ -76,8 +76,8 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutants::Kill;
-    use crate::mutants::patch::for_tests::meant;
+    use crate::planted_bugs::Detection;
+    use crate::planted_bugs::patch::for_tests::meant;
 
     #[test]
     fn table_lists_detected_and_undetected_bugs() {
@@ -85,10 +85,11 @@ mod tests {
         let mut table = Table::of(&all);
         let head = table.head();
 
-        let kill =
-            |seed: u64| Ok(Kill { claim: "H1".into(), seed, seeds: seed + 1, others: vec![] });
-        let outcomes = [kill(6), Err("nothing broke".to_string()), kill(99), kill(0)];
-        let rows = all.into_iter().zip(outcomes).map(|(mutant, outcome)| Row { mutant, outcome });
+        let detection =
+            |seed: u64| Ok(Detection { claim: "H1".into(), seed, seeds: seed + 1, others: vec![] });
+        let outcomes =
+            [detection(6), Err("nothing broke".to_string()), detection(99), detection(0)];
+        let rows = all.into_iter().zip(outcomes).map(|(bug, outcome)| Row { bug, outcome });
         let lines: Vec<String> = rows.map(|row| table.row(&row)).collect();
         assert!(
             lines[0].starts_with("| C01 | a-name | S1 H1           | H1      | 6 "),
@@ -103,7 +104,7 @@ mod tests {
             "{head}\n{lines:?}"
         );
 
-        let foot = "3 of 4 seeded bugs were seen, half of them within 7 seeds, all within 100\n\
+        let foot = "3 of 4 planted bugs were seen, half of them within 7 seeds, all within 100\n\
                     checks: 3 passed, 1 failed, 0 skipped";
         assert_eq!(table.foot(), foot);
     }
