@@ -1,12 +1,15 @@
 //! Checks that every planted bug can still be planted, so that a change of the code that it patches
 //! does not go unnoticed. Also checks that the workshop plants the bug that it is given, removes it
-//! again, and refuses a patch that changes nothing.
+//! again, refuses a patch that changes nothing, and leaves the builds of the checkout alone.
+//!
+//! These tests need git.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quipu_sim::planted_bugs::{self, PlantedBug, Workshop};
+use tempfile::TempDir;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace")
@@ -52,23 +55,39 @@ fn commit_draws_the_same_bugs_every_time() {
 struct Bench {
     sources: PathBuf,
     target: PathBuf,
+    /// Holds both, and removes them at the end of the test.
+    _directory: TempDir,
 }
 
 impl Bench {
-    fn new(name: &str) -> Bench {
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = std::fs::remove_dir_all(&dir);
-        let (sources, target) = (dir.join("sources"), dir.join("target"));
-        std::fs::create_dir_all(sources.join("src")).expect("a directory of its own");
-        let made = Command::new("git").args(["init", "--quiet"]).current_dir(&sources).status();
-        assert!(made.expect("git is there").success());
-        let bench = Bench { sources, target };
+    fn new() -> Bench {
+        let directory = TempDir::new().expect("a temporary directory");
+        let sources = directory.path().join("sources");
+        let target = directory.path().join("target");
+
+        let bench = Bench { sources, target, _directory: directory };
         bench.write("src/a.rs", "one\ntwo\nthree\n");
+
+        let git =
+            Command::new("git").args(["init", "--quiet"]).current_dir(&bench.sources).status();
+        assert!(git.expect("git is there").success());
         bench
     }
 
     fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.sources.join(name), text).expect("it can be written");
+        let path = self.sources.join(name);
+
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("it can be made");
+        std::fs::write(path, text).expect("it can be written");
+    }
+
+    /// Runs cargo in the sources, and returns whether it succeeds.
+    fn cargo(&self, args: &[&str]) -> bool {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(args).arg("--offline").current_dir(&self.sources);
+        cargo.env("CARGO_TARGET_DIR", &self.target).env("CARGO_INCREMENTAL", "1");
+
+        cargo.output().expect("cargo is there").status.success()
     }
 
     fn open(&self) -> Workshop {
@@ -81,20 +100,22 @@ impl Bench {
 
     /// Returns a patch that replaces a line of `src/a.rs`.
     fn patch(&self, from: &str, to: &str) -> PlantedBug {
+        self.patch_file("src/a.rs", &format!("@@ -1,3 +1,3 @@\n one\n-{from}\n+{to}\n three\n"))
+    }
+
+    fn patch_file(&self, name: &str, hunk: &str) -> PlantedBug {
         let head = "# source: x\n# cause: x\n# symptom: x\n# checkers: S1\n";
-        let change = format!(
-            "--- a/src/a.rs\n+++ b/src/a.rs\n@@ -1,3 +1,3 @@\n one\n-{from}\n+{to}\n three\n"
-        );
+        let files = format!("diff --git a/{name} b/{name}\n--- a/{name}\n+++ b/{name}\n");
+
         let path = self.target.join("X01-a-bug.patch");
-        std::fs::write(&path, format!("{head}diff --git a/src/a.rs b/src/a.rs\n{change}"))
-            .expect("a patch");
+        std::fs::write(&path, format!("{head}{files}{hunk}")).expect("a patch");
         PlantedBug::read(&path).expect("a planted bug")
     }
 }
 
 #[test]
 fn bug_is_planted_only_in_the_copy() {
-    let bench = Bench::new("mutants-planted");
+    let bench = Bench::new();
     let workshop = bench.open();
     let bug = bench.patch("two", "2");
     workshop.plant(&bug).expect("it applies");
@@ -109,7 +130,7 @@ fn bug_is_planted_only_in_the_copy() {
 
 #[test]
 fn patch_without_effect_is_refused() {
-    let bench = Bench::new("mutants-refused");
+    let bench = Bench::new();
     let workshop = bench.open();
     assert!(
         workshop
@@ -125,7 +146,7 @@ fn patch_without_effect_is_refused() {
 
 #[test]
 fn copy_updates_only_changed_files() {
-    let bench = Bench::new("mutants-again");
+    let bench = Bench::new();
     bench.write("src/b.rs", "old\n");
     bench.write("src/c.rs", "gone\n");
     // A run that had planted this bug was interrupted.
@@ -144,4 +165,40 @@ fn copy_updates_only_changed_files() {
     let before = changed();
     bench.open();
     assert_eq!(changed(), before);
+}
+
+#[test]
+fn bugs_are_planted_in_nested_packages() {
+    let bench = Bench::new();
+
+    for name in ["core/storage/src/lib.rs", "server/admin/src/lib.rs"] {
+        bench.write(name, "right\n");
+        let workshop = bench.open();
+
+        workshop
+            .plant(&bench.patch_file(name, "@@ -1 +1 @@\n-right\n+wrong\n"))
+            .expect("it applies");
+        assert_eq!(bench.planted(name).as_deref(), Some("wrong\n"));
+    }
+}
+
+#[test]
+fn checkout_sees_its_changes_after_a_check_of_the_copy() {
+    let bench = Bench::new();
+    bench.write("Cargo.toml", "[package]\nname = \"toy\"\nedition = \"2024\"\n[workspace]\n");
+    bench.write("src/lib.rs", "pub const A: u8 = 1;\n");
+    bench.write("examples/until_broken.rs", "fn main() {}\n");
+    assert!(bench.cargo(&["generate-lockfile"]));
+
+    // The bug is outside the library. Removing it would otherwise touch the copy's `lib.rs`, and
+    // make cargo compile the library again in any case.
+    let workshop = bench.open();
+    let bug = bench.patch("two", "2");
+    assert_eq!(planted_bugs::check_types(&[bug], &workshop, 1), Vec::<String>::new());
+
+    bench.write("src/lib.rs", "this is no Rust\n");
+    assert!(!bench.cargo(&["check"]), "cargo has taken the changed library for fresh");
+
+    bench.write("src/lib.rs", "pub const A: u8 = 2;\n");
+    assert!(bench.cargo(&["check"]));
 }

@@ -1,5 +1,5 @@
-//! The workshop, where bugs are planted: a copy of the sources under `target`, built again and
-//! again with the same build directory.
+//! The workshop, where bugs are planted: a copy of the sources under `target`. It shares the
+//! compiled external packages with the checkout, and nothing else.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,16 +13,18 @@ const PROGRAM: &str = "until_broken";
 /// The arguments with which cargo builds the shell on madsim, as `cargo simtest` does.
 const MADSIM: &[&str] = &["--config", "target.'cfg(all())'.rustflags=['--cfg=madsim']"];
 
-/// Small codegen units, because a bug changes few of them. Only the packages in which bugs are
-/// planted have them; the others are built as they are for the sources themselves.
-const UNITS: [&str; 6] = [
-    "--config",
-    "profile.sim.package.quipu-protocol.codegen-units=256",
-    "--config",
-    "profile.sim.package.quipu-core.codegen-units=256",
-    "--config",
-    "profile.sim.package.quipu-sim.codegen-units=256",
-];
+/// The packages that get small codegen units, so that a bug changes little compiled code. The
+/// program is built from them again for each bug.
+const REBUILT_PACKAGES: [&str; 4] = ["quipu-protocol", "quipu-storage", "quipu-core", "quipu-sim"];
+
+/// The program through which cargo starts rustc for the packages of the copy. It changes nothing
+/// but the names of their artifacts.
+///
+/// Cargo identifies a package by its path within the workspace, which is the same in the copy and
+/// in the checkout. Without a wrapper, the copy would overwrite the checkout's fingerprints, and
+/// cargo would then look at the copy's files to decide whether the checkout has changed. Cargo
+/// keeps the artifacts of each workspace wrapper apart, as it does for clippy.
+const WORKSPACE_WRAPPER: &str = "env";
 
 /// A copy of the sources, as they are.
 pub struct Workshop {
@@ -49,8 +51,10 @@ impl Workshop {
     /// cargo builds no more than has changed.
     pub fn open(root: &Path, target: &Path) -> Result<Workshop, String> {
         std::fs::create_dir_all(target).map_err(|e| format!("{}: {e}", target.display()))?;
-        let (root, target) = (absolute(root)?, absolute(target)?);
+        let root = absolute(root)?;
+        let target = absolute(target)?;
         let workshop = Workshop { tree: target.join("mutants/tree"), root, target };
+
         let names = workshop.sources()?;
         workshop.clear(&workshop.tree, &names)?;
         names.iter().try_for_each(|name| workshop.restore(name))?;
@@ -67,6 +71,7 @@ impl Workshop {
             let why = String::from_utf8_lossy(&listed.stderr).trim().to_string();
             return Err(format!("git does not list the sources in {}: {why}", self.root.display()));
         }
+
         let names = String::from_utf8_lossy(&listed.stdout).into_owned();
         let names = names.split('\0').filter(|name| !name.is_empty()).map(PathBuf::from);
         Ok(names.filter(|name| self.root.join(name).is_file()).collect())
@@ -92,11 +97,14 @@ impl Workshop {
 
     /// Restores a file to what it is in the sources.
     fn restore(&self, name: &Path) -> Result<(), String> {
-        let (from, to) = (self.root.join(name), self.tree.join(name));
+        let from = self.root.join(name);
+        let to = self.tree.join(name);
+
         let contents = std::fs::read(&from).map_err(|e| format!("{}: {e}", from.display()))?;
         if std::fs::read(&to).is_ok_and(|there| there == contents) {
             return Ok(());
         }
+
         let made = to.parent().map_or(Ok(()), std::fs::create_dir_all);
         // The file is written and not copied, because cargo goes by the time of the last change.
         made.and_then(|()| std::fs::write(&to, contents))
@@ -153,6 +161,7 @@ impl Workshop {
                 Ok(()) => together.planted.push(bug),
             }
         }
+
         let shell = together.planted.iter().any(|bug| bug.in_shell);
         let checked = self.type_check(shell, jobs);
         let restored = together.planted.iter().try_for_each(|bug| self.uproot(bug));
@@ -162,7 +171,10 @@ impl Workshop {
     fn compile(&self, shell: bool, jobs: usize) -> Result<PathBuf, String> {
         let profile = if shell { "madsim" } else { "sim" };
         let mut cargo = self.cargo(&["build", "--profile", profile, "-p", "quipu-sim"], shell);
-        cargo.args(UNITS);
+        for package in REBUILT_PACKAGES {
+            cargo.arg("--config").arg(format!("profile.sim.package.{package}.codegen-units=256"));
+        }
+
         finish(cargo, jobs)?;
         Ok(self.target(shell).join(profile).join("examples").join(PROGRAM))
     }
@@ -195,7 +207,9 @@ impl Workshop {
             PROGRAM,
         ]);
         cargo.args(if shell { MADSIM } else { &[] }).current_dir(&self.tree);
+
         cargo.env("CARGO_TARGET_DIR", self.target(shell)).env("CARGO_INCREMENTAL", "1");
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", WORKSPACE_WRAPPER);
         cargo
     }
 }
