@@ -18,19 +18,21 @@ fn short(seed: u64) -> Plan {
 
 #[test]
 fn two_processes_give_the_same_trace() {
-    let path = std::env::temp_dir().join(format!("quipu-sim-plan-{}.json", std::process::id()));
-    std::fs::write(&path, serde_json::to_string(&short(11)).unwrap()).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, serde_json::to_string(&short(11)).unwrap()).unwrap();
+
     let told = || {
         let ran = Command::new(env!("CARGO_BIN_EXE_quipu-sim"))
             .args(["run", "--trace", "--plan"])
-            .arg(&path)
+            .arg(file.path())
             .output()
             .unwrap();
         assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
         String::from_utf8_lossy(&ran.stdout).into_owned()
     };
-    let (first, second) = (told(), told());
-    std::fs::remove_file(&path).unwrap();
+
+    let first = told();
+    let second = told();
     assert!(first.lines().count() > 20, "{first}");
     assert_eq!(first, second);
 }
