@@ -75,7 +75,7 @@ impl BrokerCoverage {
             if let Some((at, ..)) = &log.snapshot {
                 let alone = *at >= log.end;
                 when(alone, "start: from a snapshot alone");
-                when(!alone, "start: from a snapshot and facts after it");
+                when(!alone, "start: from a snapshot and records after it");
                 when(*at > log.end, "start: from a snapshot beyond the log");
             }
         }

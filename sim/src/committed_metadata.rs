@@ -20,7 +20,7 @@ pub struct CommittedMetadata {
     pub batches: Vec<Written>,
     /// The quorum epoch in which each batch was first reported as committed.
     epochs: Vec<i32>,
-    /// The facts in every batch that any broker has ever written.
+    /// The records in every batch that any broker has ever written.
     said: BTreeMap<Key, Vec<(i64, MetadataRecord)>>,
     held: BTreeMap<Key, Held>,
     /// For each broker, the number of batches already known to be on its disk.
@@ -147,7 +147,7 @@ impl CommittedMetadata {
         self.forgot[server] = !emptied;
     }
 
-    /// Records the facts in batches that a broker appends. `written` holds the same batches as the
+    /// Keeps the records in batches that a broker appends. `written` holds the same batches as the
     /// checkers parse them.
     pub fn write(&mut self, batches: &[Batch], written: &[Written]) -> Result<(), String> {
         batches.iter().zip(written).try_for_each(|(batch, written)| self.write_one(batch, written))
@@ -155,18 +155,18 @@ impl CommittedMetadata {
 
     fn write_one(&mut self, batch: &Batch, written: &Written) -> Result<(), String> {
         let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
-        let facts = records
+        let decoded = records
             .into_iter()
             .map(|r| Ok((r.offset.0, MetadataRecord::decode(&r.value.unwrap_or_default())?)));
-        self.said.insert(key(written), facts.collect::<Result<_, String>>()?);
+        self.said.insert(key(written), decoded.collect::<Result<_, String>>()?);
         Ok(())
     }
 
     /// Returns how often the committed metadata gave a partition to a leader, and how often it
     /// changed an ISR.
     pub fn changes(&self) -> (u64, u64) {
-        let facts = self.batches.iter().flat_map(|batch| self.facts(batch));
-        let changes = facts.filter_map(|(_, fact)| match fact {
+        let records = self.batches.iter().flat_map(|batch| self.records(batch));
+        let changes = records.filter_map(|(_, record)| match record {
             MetadataRecord::PartitionChanged { change, .. } => Some(change),
             _ => None,
         });
@@ -176,9 +176,15 @@ impl CommittedMetadata {
         })
     }
 
-    /// Returns the facts in a batch, each with its offset.
-    pub fn facts(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
+    /// Returns the records in a batch, each with its offset.
+    pub fn records(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
         self.said.get(&key(batch)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The former name of [`Self::records`].
+    #[deprecated(note = "renamed to `records`")]
+    pub fn facts(&self, batch: &Written) -> &[(i64, MetadataRecord)] {
+        self.records(batch)
     }
 
     /// Records the batches that have reached a broker's disk since the last call.
@@ -272,7 +278,7 @@ impl CommittedMetadata {
 
     /// Returns the voters that a batch names, if it names any.
     fn voters_by(&self, batch: &Written) -> Option<BTreeMap<usize, [u8; 16]>> {
-        self.facts(batch).iter().find_map(|(_, fact)| voters_in(fact))
+        self.records(batch).iter().find_map(|(_, record)| voters_in(record))
     }
 
     /// Records that a broker in this epoch has committed its log up to `high`.
@@ -336,8 +342,8 @@ fn is_majority(has: impl Fn(&Disk) -> bool, voters: &BTreeMap<usize, [u8; 16]>) 
     voters.iter().filter(|(id, directory)| has(&(**id, **directory))).count() * 2 > voters.len()
 }
 
-fn voters_in(fact: &MetadataRecord) -> Option<BTreeMap<usize, [u8; 16]>> {
-    let MetadataRecord::QuorumFormed { voters, .. } = fact else { return None };
+fn voters_in(record: &MetadataRecord) -> Option<BTreeMap<usize, [u8; 16]>> {
+    let MetadataRecord::QuorumFormed { voters, .. } = record else { return None };
     Some(voters.iter().map(|(id, directory)| (id.0 as usize - 1, *directory)).collect())
 }
 

@@ -90,7 +90,7 @@ pub const NAMES: [&str; 92] = [
     "start: a torn tail cut off",
     "start: after a clean stop",
     "start: from a snapshot alone",
-    "start: from a snapshot and facts after it",
+    "start: from a snapshot and records after it",
     "start: from a snapshot beyond the log",
     "start: records that nobody acknowledged",
     "start: with producers",

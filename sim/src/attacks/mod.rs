@@ -113,7 +113,7 @@ pub(crate) fn framed(key: ApiKey, version: i16, body: &[u8]) -> Bytes {
 }
 
 /// Returns a broker with a topic that coordinates all groups, so that their requests are not
-/// refused at the door.
+/// refused before they are handled.
 fn victim() -> Solo {
     let mut solo = Solo::with_topic(values::TOPIC);
     [GROUP_OFFSETS, SHARE_STATE].into_iter().for_each(|name| solo.create_topic(name));

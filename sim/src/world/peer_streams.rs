@@ -117,7 +117,7 @@ impl PeerStreams {
 
         let later =
             self.runs.range(link..).filter(|(_, other)| **other != run).map(|(other, _)| *other);
-        later.filter(|other| self.speaker(*other) == self.speaker(link)).collect()
+        later.filter(|other| self.sender(*other) == self.sender(link)).collect()
     }
 
     /// Returns the connections of the streams to other brokers.
@@ -126,13 +126,13 @@ impl PeerStreams {
     }
 
     /// Returns the broker that sends on an accepted stream.
-    pub(super) fn speaker(&self, link: LinkId) -> Option<usize> {
+    pub(super) fn sender(&self, link: LinkId) -> Option<usize> {
         self.heard.get(&link).copied()
     }
 
     /// Returns whether another broker has a stream to this one.
     pub(super) fn is_heard(&self, from: usize) -> bool {
-        self.heard.values().any(|speaker| *speaker == from)
+        self.heard.values().any(|sender| *sender == from)
     }
 
     /// Removes a lost stream. Returns the details if it was a stream to another broker.

@@ -313,10 +313,10 @@ impl World {
 
         let applied = self.servers.newest().map_or(0, |broker| broker.metadata_position().0);
         let batches = logs.flat_map(|log| log.batches.iter().filter(|batch| batch.next > applied));
-        let facts = batches.flat_map(|batch| self.watch.metadata.facts(batch));
+        let records = batches.flat_map(|batch| self.watch.metadata.records(batch));
 
-        facts
-            .filter_map(|(_, fact)| match fact {
+        records
+            .filter_map(|(_, record)| match record {
                 MetadataRecord::QuorumFormed { voters, .. } => Some(voters.clone()),
                 _ => None,
             })

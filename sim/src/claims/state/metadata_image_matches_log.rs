@@ -20,31 +20,31 @@ use crate::disk::SimDisk;
 use crate::log_model::{BrokerModel, on_disk};
 use crate::scene::Scene;
 
-/// The number of facts that a failure shows.
+/// The number of records that a failure shows.
 const LAST_SHOWN: usize = 20;
 
 /// The claim.
 pub struct MetadataImageMatchesLog {
-    brokers: Vec<Facts>,
+    brokers: Vec<BrokerRecords>,
 }
 
-/// The facts of one broker.
+/// The records of one broker.
 #[derive(Clone, Default)]
-struct Facts {
+struct BrokerRecords {
     fold: Fold,
-    /// Facts that are appended and not committed, with their offsets.
+    /// Records that are appended and not committed, with their offsets.
     pending: Vec<(i64, MetadataRecord)>,
-    /// The same facts by the offset and hash of their batch. Truncated facts stay here: if the disk
+    /// The same records by the offset and hash of their batch. Truncated records stay here: if the disk
     /// had no room for the truncation, the next start finds them.
     written: BTreeMap<(i64, u64), Vec<(i64, MetadataRecord)>>,
     ready: bool,
-    /// The offset up to which facts are in the fold.
+    /// The offset up to which records are in the fold.
     folded: i64,
     /// True if there is something new to compare.
     moved: bool,
 }
 
-/// The result of applying facts, computed without the broker's own code.
+/// The result of applying records, computed without the broker's own code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Fold {
     topics: BTreeMap<TopicId, Topic>,
@@ -68,7 +68,9 @@ struct Topic {
 impl MetadataImageMatchesLog {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> MetadataImageMatchesLog {
-        MetadataImageMatchesLog { brokers: (0..servers).map(|_| Facts::default()).collect() }
+        MetadataImageMatchesLog {
+            brokers: (0..servers).map(|_| BrokerRecords::default()).collect(),
+        }
     }
 }
 
@@ -89,8 +91,8 @@ impl Claim for MetadataImageMatchesLog {
         found: &Recovered,
         damaged: bool,
     ) -> Verdict {
-        let facts = &mut self.brokers[server];
-        let before = std::mem::take(facts);
+        let records = &mut self.brokers[server];
+        let before = std::mem::take(records);
         if self.brokers.len() > 1 {
             return Ok(());
         }
@@ -105,22 +107,22 @@ impl Claim for MetadataImageMatchesLog {
             // Where there are several brokers, no single one decides what is committed.
             return Ok(());
         }
-        let facts = &mut self.brokers[scene.server];
+        let records = &mut self.brokers[scene.server];
         match effect {
             Effect::Store { op: StoreOp::Append { log: LogId::METADATA, batches, .. }, .. } => {
-                batches.iter().try_for_each(|batch| facts.append(batch))?;
+                batches.iter().try_for_each(|batch| records.append(batch))?;
             }
             Effect::Store { op: StoreOp::Truncate { log: LogId::METADATA, to }, .. } => {
-                facts.pending.retain(|(offset, _)| *offset < to.0);
+                records.pending.retain(|(offset, _)| *offset < to.0);
             }
             Effect::Store { op: StoreOp::Restart { log: LogId::METADATA, at, .. }, .. } => {
                 // A snapshot has everything below this offset, and nothing is left of the log
                 // beyond it.
-                facts.commit(at.0);
-                facts.pending.clear();
+                records.commit(at.0);
+                records.pending.clear();
             }
-            Effect::Note(Note::Committed { log: LogId::METADATA, high }) => facts.commit(high.0),
-            Effect::Note(Note::Ready) => (facts.ready, facts.moved) = (true, true),
+            Effect::Note(Note::Committed { log: LogId::METADATA, high }) => records.commit(high.0),
+            Effect::Note(Note::Ready) => (records.ready, records.moved) = (true, true),
             _ => {}
         }
         Ok(())
@@ -129,21 +131,21 @@ impl Claim for MetadataImageMatchesLog {
     /// Checks that each of several brokers has applied all committed metadata from the beginning up
     /// to its own position, and nothing else.
     fn stepped_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>) -> Verdict {
-        let facts = &mut self.brokers[scene.server];
+        let records = &mut self.brokers[scene.server];
         let to = scene.broker.metadata_position().0;
-        if to == facts.folded
+        if to == records.folded
             || scene.damaged
             || cluster.metadata.torn
             || scene.broker.quorum().is_none()
         {
             return Ok(());
         }
-        facts.advance(cluster.metadata, to)?;
-        same(&facts.fold, &of_image(scene.broker.image())).map_err(|why| {
+        records.advance(cluster.metadata, to)?;
+        same(&records.fold, &of_image(scene.broker.image())).map_err(|why| {
             let all: Vec<&(i64, MetadataRecord)> =
-                cluster.metadata.batches.iter().flat_map(|b| cluster.metadata.facts(b)).collect();
+                cluster.metadata.batches.iter().flat_map(|b| cluster.metadata.records(b)).collect();
             let last = &all[all.len().saturating_sub(LAST_SHOWN)..];
-            format!("{why}; the last facts: {last:?}")
+            format!("{why}; the last records: {last:?}")
         })
     }
 
@@ -151,9 +153,9 @@ impl Claim for MetadataImageMatchesLog {
         if self.brokers.len() > 1 {
             return Ok(());
         }
-        let facts = &mut self.brokers[scene.server];
-        if facts.ready && !scene.damaged && std::mem::take(&mut facts.moved) {
-            same(&facts.fold, &of_image(scene.broker.image()))?;
+        let records = &mut self.brokers[scene.server];
+        if records.ready && !scene.damaged && std::mem::take(&mut records.moved) {
+            same(&records.fold, &of_image(scene.broker.image()))?;
         }
         Ok(())
     }
@@ -167,42 +169,48 @@ fn read(batch: &Batch) -> Result<Vec<(i64, MetadataRecord)>, String> {
         .collect()
 }
 
-impl Facts {
+impl BrokerRecords {
     /// Applies the committed metadata up to an offset.
     fn advance(&mut self, metadata: &CommittedMetadata, to: i64) -> Verdict {
         if to < self.folded || to > metadata.end() {
             let (folded, end) = (self.folded, metadata.end());
             return Err(format!(
-                "the image contains facts up to {to}, after {folded}, but only {end} is committed"
+                "the image contains records up to {to}, after {folded}, but only {end} is committed"
             ));
         }
         let first = metadata.batches.partition_point(|b| b.next <= self.folded);
         let more = metadata.batches[first..].iter().take_while(|b| b.next <= to);
-        more.flat_map(|b| metadata.facts(b)).for_each(|(_, fact)| self.fold.take(fact.clone()));
+        more.flat_map(|b| metadata.records(b))
+            .for_each(|(_, record)| self.fold.take(record.clone()));
         self.folded = to;
         Ok(())
     }
 
     fn append(&mut self, batch: &Batch) -> Verdict {
-        let facts = read(batch)?;
+        let records = read(batch)?;
         let written = batch::read(&batch.to_bytes()).ok_or("what is appended is no batch")?;
-        self.pending.extend(facts.iter().cloned());
-        self.written.insert((written.base, written.hash), facts);
+        self.pending.extend(records.iter().cloned());
+        self.written.insert((written.base, written.hash), records);
         Ok(())
     }
 
-    /// Applies the facts that a restart finds on disk, and forgets those that it does not find.
-    fn found(mut self, there: &[Written], end: i64, damaged: bool) -> Result<Facts, String> {
+    /// Applies the records that a restart finds on disk, and forgets those that it does not find.
+    fn found(
+        mut self,
+        there: &[Written],
+        end: i64,
+        damaged: bool,
+    ) -> Result<BrokerRecords, String> {
         for batch in there.iter().filter(|batch| batch.base >= self.folded && batch.next <= end) {
             match self.written.remove(&(batch.base, batch.hash)) {
-                Some(facts) => facts.into_iter().for_each(|(_, fact)| self.fold.take(fact)),
+                Some(records) => records.into_iter().for_each(|(_, record)| self.fold.take(record)),
                 None if damaged => {}
                 None => {
-                    return Err(format!("the facts at offset {} were never written", batch.base));
+                    return Err(format!("the records at offset {} were never written", batch.base));
                 }
             }
         }
-        Ok(Facts { fold: self.fold, folded: end, ..Facts::default() })
+        Ok(BrokerRecords { fold: self.fold, folded: end, ..BrokerRecords::default() })
     }
 
     fn commit(&mut self, below: i64) {
@@ -210,13 +218,13 @@ impl Facts {
         self.written.retain(|(base, _), _| *base >= below);
         let committed = self.pending.partition_point(|(offset, _)| *offset < below);
         self.moved |= committed > 0;
-        self.pending.drain(..committed).for_each(|(_, fact)| self.fold.take(fact));
+        self.pending.drain(..committed).for_each(|(_, record)| self.fold.take(record));
     }
 }
 
 impl Fold {
-    fn take(&mut self, fact: MetadataRecord) {
-        match fact {
+    fn take(&mut self, record: MetadataRecord) {
+        match record {
             MetadataRecord::BrokerStarted { broker, incarnation } => {
                 self.incarnations.insert(broker.0, incarnation);
                 let led = self.topics.values_mut().flat_map(|t| &mut t.partitions);
@@ -265,9 +273,9 @@ impl Fold {
         self.incarnations.get(&broker.0) == Some(&run)
     }
 
-    /// Applies the facts that occur only in a cluster of several brokers.
-    fn take_of_several(&mut self, fact: MetadataRecord) {
-        match fact {
+    /// Applies the records that occur only in a cluster of several brokers.
+    fn take_of_several(&mut self, record: MetadataRecord) {
+        match record {
             MetadataRecord::BrokerRegistered { broker, incarnation, .. } => {
                 self.incarnations.insert(broker.0, incarnation);
                 self.away.insert(broker.0);
@@ -298,7 +306,7 @@ impl Fold {
                     *state = (leader.map_or(-1, |l| l.0), state.1 + 1);
                 }
             }
-            // Other facts change nothing that is compared here.
+            // Other records change nothing that is compared here.
             _ => {}
         }
     }
@@ -355,7 +363,7 @@ mod tests {
 
     use super::*;
 
-    fn facts() -> Vec<MetadataRecord> {
+    fn records() -> Vec<MetadataRecord> {
         let topic = |id: u8| MetadataRecord::TopicCreated {
             id: TopicId([id; 16]),
             name: format!("t{id}"),
@@ -379,55 +387,55 @@ mod tests {
         ]
     }
 
-    fn fold(facts: &[MetadataRecord]) -> Fold {
+    fn fold(records: &[MetadataRecord]) -> Fold {
         let mut fold = Fold::default();
-        facts.iter().for_each(|f| fold.take(f.clone()));
+        records.iter().for_each(|f| fold.take(f.clone()));
         fold
     }
 
-    fn image(facts: &[MetadataRecord]) -> Fold {
+    fn image(records: &[MetadataRecord]) -> Fold {
         let mut image = MetadataImage::default();
-        facts.iter().for_each(|f| image.apply(f));
+        records.iter().for_each(|f| image.apply(f));
         of_image(&image)
     }
 
     #[test]
     fn image_without_a_fact_breaks_the_claim() {
-        let all = facts();
+        let all = records();
         for lost in 0..all.len() {
             let mut rest = all.clone();
             rest.remove(lost);
             // An earlier start and a topic that is deleted later leave no trace.
             let expected = lost <= 1;
-            assert_eq!(same(&fold(&all), &image(&rest)).is_ok(), expected, "fact {lost}");
+            assert_eq!(same(&fold(&all), &image(&rest)).is_ok(), expected, "record {lost}");
         }
     }
 
     #[test]
     fn truncated_facts_count_if_a_restart_finds_them() {
         let ids = MetadataRecord::ProducerIdsAllocated { next: 1000 };
-        let mut facts = Facts::default();
+        let mut records = BrokerRecords::default();
         let batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(ids.encode().into()))]);
-        facts.append(&batch).unwrap();
-        facts.pending.clear();
+        records.append(&batch).unwrap();
+        records.pending.clear();
         let there = [batch::read(&batch.to_bytes()).unwrap()];
         let (end, other) = (there[0].next, [Written { hash: 0, ..there[0] }]);
-        assert_eq!(facts.clone().found(&there, end, false).unwrap().fold.next_producer_id, 1000);
-        assert_eq!(facts.clone().found(&[], 0, false).unwrap().fold.next_producer_id, 0);
-        assert!(facts.clone().found(&other, end, false).is_err());
-        assert!(facts.found(&other, end, true).is_ok());
+        assert_eq!(records.clone().found(&there, end, false).unwrap().fold.next_producer_id, 1000);
+        assert_eq!(records.clone().found(&[], 0, false).unwrap().fold.next_producer_id, 0);
+        assert!(records.clone().found(&other, end, false).is_err());
+        assert!(records.found(&other, end, true).is_ok());
     }
 
     #[test]
-    fn image_contains_only_committed_facts() {
-        let mut facts = Facts::default();
-        assert!(facts.advance(&CommittedMetadata::formed(3), 1).is_err());
-        assert!(facts.advance(&CommittedMetadata::formed(3), 0).is_ok());
+    fn image_contains_only_committed_records() {
+        let mut records = BrokerRecords::default();
+        assert!(records.advance(&CommittedMetadata::formed(3), 1).is_err());
+        assert!(records.advance(&CommittedMetadata::formed(3), 0).is_ok());
     }
 
     #[test]
     fn image_of_all_facts_is_correct() {
-        let mut all = facts();
+        let mut all = records();
         all.push(MetadataRecord::TopicDeleted { id: TopicId([9; 16]) });
         assert!(same(&fold(&all), &image(&all)).is_ok());
     }

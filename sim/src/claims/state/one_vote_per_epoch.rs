@@ -189,9 +189,12 @@ mod tests {
 
     #[test]
     fn only_voters_may_ask_for_votes() {
-        let tip = OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) };
-        let vote =
-            Vote { pre: true, candidate: Voter { id: BrokerId(4), directory: [0; 16] }, tip };
+        let log_end = OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) };
+        let vote = Vote {
+            pre: true,
+            candidate: Voter { id: BrokerId(4), directory: [0; 16] },
+            tip: log_end,
+        };
         let body = Body::Question(Question::Vote(vote));
         let message = PeerMessage::Quorum(Message { correlation: 1, epoch: LeaderEpoch(1), body });
         let effect = Effect::Send { to: BrokerId(1), message };

@@ -19,7 +19,7 @@ pub(super) type Met = BTreeSet<[(usize, u64); 2]>;
 
 impl Node {
     /// Returns what its broker says of itself in greetings.
-    fn speaker(&self) -> Option<PeerIdentity> {
+    fn identity(&self) -> Option<PeerIdentity> {
         let Me { id, directory, incarnation, runs, .. } = self.broker()?.me();
         let cluster = self.process.as_ref()?.cluster.clone();
         let protocol = self.supports.oldest_protocol();
@@ -33,8 +33,8 @@ impl Cluster {
     pub(super) fn greet(&mut self, letter: &Letter) {
         let (from, to) = (letter.from, letter.to);
         let pair = [from.min(to), from.max(to)].map(|at| (at, self.nodes[at].face));
-        let speakers = [from, to].map(|at| self.nodes[at].speaker());
-        let ([Some(one), Some(other)], Some(met)) = (speakers, &mut self.met) else { return };
+        let identities = [from, to].map(|at| self.nodes[at].identity());
+        let ([Some(one), Some(other)], Some(met)) = (identities, &mut self.met) else { return };
         if !met.insert(pair) {
             return;
         }

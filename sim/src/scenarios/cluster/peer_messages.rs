@@ -128,7 +128,7 @@ fn of_replicas(message: &PeerMessage) -> String {
         }
         PeerMessage::ReplicaFetch(fetch) => {
             let each = fetch.partitions.iter().map(|(log, at)| {
-                format!(": {} in leader epoch {}, {}", place(log), at.epoch, tip(at.tip))
+                format!(": {} in leader epoch {}, {}", place(log), at.epoch, log_end(at.tip))
             });
             each.collect()
         }
@@ -148,9 +148,9 @@ fn of_replicas(message: &PeerMessage) -> String {
 
 fn quorum(body: &Body) -> String {
     match body {
-        Body::Question(Question::Vote(vote)) => format!(", {}", tip(vote.tip)),
+        Body::Question(Question::Vote(vote)) => format!(", {}", log_end(vote.tip)),
         Body::Question(Question::Fetch(fetch)) => {
-            format!(", {}, flushed {}", tip(fetch.tip), fetch.flushed)
+            format!(", {}, flushed {}", log_end(fetch.tip), fetch.flushed)
         }
         Body::Question(Question::Begin | Question::End { .. })
         | Body::Answer(QuorumAnswer::Heard) => String::new(),
@@ -204,8 +204,8 @@ fn place(log: &LogId) -> String {
     }
 }
 
-fn tip(tip: OffsetAndEpoch) -> String {
-    format!("log up to {} of epoch {}", tip.end, tip.epoch)
+fn log_end(at: OffsetAndEpoch) -> String {
+    format!("log up to {} of epoch {}", at.end, at.epoch)
 }
 
 fn records(batches: &[Batch]) -> String {

@@ -58,7 +58,7 @@ impl Server {
                 process.streams.opened(road, link, &process.greeting);
             }
             Packet::Greeting(by) => {
-                if process.streams.speaker(link) == Some(from) {
+                if process.streams.sender(link) == Some(from) {
                     let answer = Packet::Greeting(process.greeting.clone());
                     around.network.send(around.queue, link, Way::Down, answer);
 
@@ -70,7 +70,7 @@ impl Server {
                 let protocol = by.protocol.min(process.greeting.protocol);
                 self.step(around, [Input::Greeted { by: PeerIdentity { protocol, ..by } }]);
             }
-            Packet::Frame(frame) if process.streams.speaker(link) == Some(from) => {
+            Packet::Frame(frame) if process.streams.sender(link) == Some(from) => {
                 if self.echo_rng.below(1000) < self.echoes_per_mille {
                     self.plan_echo(around, from, frame.clone());
                 }
