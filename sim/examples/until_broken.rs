@@ -1,5 +1,5 @@
-//! Runs seeds until a claim breaks that should detect a planted bug. `quipu-sim mutants` builds this
-//! program from sources that contain the bug.
+//! Runs seeds until a claim breaks that should detect a planted bug. `quipu-sim mutants` builds
+//! this program from sources that contain the bug.
 
 use std::path::Path;
 

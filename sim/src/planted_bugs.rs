@@ -1,5 +1,5 @@
-//! Planted bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources, which
-//! a claim must detect.
+//! Planted bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources,
+//! which a claim must detect.
 //!
 //! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks
 //! without the bug.

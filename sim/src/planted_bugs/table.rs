@@ -60,7 +60,8 @@ impl Table {
         let most = seeds.last().copied().unwrap_or(0);
 
         format!(
-            "{seen} of {rows} planted bugs were seen, half of them within {middle} seeds, all within {most}\n\
+            "{seen} of {rows} planted bugs were seen, half of them within {middle} seeds, all \
+             within {most}\n\
              checks: {seen} passed, {} failed, 0 skipped",
             rows - seen
         )

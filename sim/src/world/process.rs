@@ -106,13 +106,15 @@ impl Process {
         config: BrokerConfig,
         supports: FeatureLevel,
         seed: u64,
-        (store, found): (Store<SimDisk>, Recovered),
+        store: Store<SimDisk>,
+        found: Recovered,
     ) -> Process {
         let addresses = config.voters.clone();
         let layout = LaneLayout::of_broker(config.is_alone());
         let broker = Broker::new(config, seed, found).with_lanes(layout).supporting(supports);
         let Me { cluster, id, directory, incarnation, runs, .. } = broker.me();
         let protocol = supports.oldest_protocol();
+
         Process {
             addresses,
             greeting: PeerIdentity { id, cluster, directory, incarnation, protocol, runs },

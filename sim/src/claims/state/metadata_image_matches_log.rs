@@ -34,8 +34,8 @@ struct BrokerRecords {
     fold: Fold,
     /// Records that are appended and not committed, with their offsets.
     pending: Vec<(i64, MetadataRecord)>,
-    /// The same records by the offset and hash of their batch. Truncated records stay here: if the disk
-    /// had no room for the truncation, the next start finds them.
+    /// The same records by the offset and hash of their batch. Truncated records stay here: if the
+    /// disk had no room for the truncation, the next start finds them.
     written: BTreeMap<(i64, u64), Vec<(i64, MetadataRecord)>>,
     ready: bool,
     /// The offset up to which records are in the fold.
@@ -389,13 +389,13 @@ mod tests {
 
     fn fold(records: &[MetadataRecord]) -> Fold {
         let mut fold = Fold::default();
-        records.iter().for_each(|f| fold.take(f.clone()));
+        records.iter().for_each(|record| fold.take(record.clone()));
         fold
     }
 
     fn image(records: &[MetadataRecord]) -> Fold {
         let mut image = MetadataImage::default();
-        records.iter().for_each(|f| image.apply(f));
+        records.iter().for_each(|record| image.apply(record));
         of_image(&image)
     }
 

@@ -56,7 +56,7 @@ impl Server {
         self.refused = None;
         self.look_for_betrayal(around.watch);
         around.watch.started(self.id, &self.disk, &found);
-        let process = Process::new(config, supports, self.rng.bits(), (store, found));
+        let process = Process::new(config, supports, self.rng.bits(), store, found);
         let broker = process.broker.within(self.limits.bounds);
         let claims = connections::all(quota_window_ms(&configs));
         self.process =
