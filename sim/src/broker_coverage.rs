@@ -13,7 +13,7 @@ use quipu_core::wire::{ApiKey, ErrorCode, Response};
 
 use crate::coverage::{crossed, sometimes};
 use crate::log_model::BrokerModel;
-use crate::watch::Scene;
+use crate::scene::Scene;
 
 /// The number of steps between two checks for rebalancing groups.
 const EVERY: u64 = 32;
@@ -75,7 +75,7 @@ impl BrokerCoverage {
             if let Some((at, ..)) = &log.snapshot {
                 let alone = *at >= log.end;
                 when(alone, "start: from a snapshot alone");
-                when(!alone, "start: from a snapshot and facts after it");
+                when(!alone, "start: from a snapshot and records after it");
                 when(*at > log.end, "start: from a snapshot beyond the log");
             }
         }

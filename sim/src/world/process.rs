@@ -26,11 +26,10 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 use quipu_core::wire::version_flags::VersionFlags;
 
+use super::address::{LinkId, PORT, peer_address};
 use super::event_queue::Moment;
 use super::lane::Lane;
-use super::network::LinkId;
 use super::peer_streams::PeerStreams;
-use super::server::{PORT, peer_address};
 use crate::claims::connections::{ConnectionClaim, Finding, Spot, Traffic};
 use crate::disk::SimDisk;
 use crate::watch::Watch;
@@ -107,13 +106,15 @@ impl Process {
         config: BrokerConfig,
         supports: FeatureLevel,
         seed: u64,
-        (store, found): (Store<SimDisk>, Recovered),
+        store: Store<SimDisk>,
+        found: Recovered,
     ) -> Process {
         let addresses = config.voters.clone();
         let layout = LaneLayout::of_broker(config.is_alone());
         let broker = Broker::new(config, seed, found).with_lanes(layout).supporting(supports);
         let Me { cluster, id, directory, incarnation, runs, .. } = broker.me();
         let protocol = supports.oldest_protocol();
+
         Process {
             addresses,
             greeting: PeerIdentity { id, cluster, directory, incarnation, protocol, runs },
