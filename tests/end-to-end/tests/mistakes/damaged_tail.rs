@@ -1,0 +1,102 @@
+//! A disk damages acknowledged records above the recovery point, and every broker crashes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quipu_end_to_end::fleet::Fleet;
+use quipu_end_to_end::kafka::Admin;
+
+use crate::{THREE, has, three, write, writes_nothing};
+
+pub(crate) const TOPIC: &str = "orders";
+
+#[test]
+fn damaged_replica_waits_for_the_intact_one() {
+    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000"]);
+    let flags = ["--voters", voters.as_str()];
+    let all = fleet.bootstrap(&THREE);
+    Admin::new(&all).create_placed(TOPIC, &[&[1, 2]], &[]).expect("a new topic is created");
+    fleet.in_sync(&THREE);
+    write_one_by_one(&all, 5);
+
+    THREE.iter().for_each(|id| fleet.process(*id).pause());
+    THREE.iter().for_each(|id| fleet.process(*id).kill());
+    damage_second_record(&fleet.home(1));
+
+    [1, 3].iter().for_each(|id| fleet.start(*id, &flags));
+    writes_nothing(&fleet.bootstrap(&[1, 3]), TOPIC);
+
+    fleet.start(2, &flags);
+    fleet.in_sync(&THREE);
+    has(&all, TOPIC, 0..5);
+    fleet.healthy(&THREE);
+}
+
+#[test]
+fn single_broker_names_the_records_that_it_truncates() {
+    let mut fleet = Fleet::new(1, &[]);
+    fleet.start(1, &[]);
+    let bootstrap = fleet.bootstrap(&[1]);
+    Admin::new(&bootstrap).create_placed(TOPIC, &[&[1]], &[]).expect("a new topic is created");
+    write_one_by_one(&bootstrap, 5);
+
+    fleet.process(1).kill();
+    let segment = damage_second_record(&fleet.home(1));
+    fleet.start(1, &[]);
+    has(&bootstrap, TOPIC, 0..1);
+
+    let kept = "00000000000000000001-00000000000000000005.damaged";
+    let bytes = fs::read(segment.with_file_name(kept)).expect("the truncated bytes are kept");
+    assert!(position_of(&bytes, "record 4").is_some());
+
+    let health = fleet.quipu(&[1], &["cluster", "health"]);
+    assert_ne!(health.code, 0, "{health:?}");
+    for told in [health.text, fleet.log(1)] {
+        assert_names_the_lost_records(&told, kept);
+    }
+}
+
+pub(crate) fn in_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+pub(crate) fn assert_names_the_lost_records(told: &str, file: &str) {
+    let words = in_one_line(told);
+
+    assert!(["orders-0", "offsets 1 to 4", file].iter().all(|part| words.contains(part)), "{told}");
+}
+
+/// Writes numbered records, each in a batch of its own.
+pub(crate) fn write_one_by_one(bootstrap: &str, count: usize) {
+    (0..count).for_each(|number| write(bootstrap, TOPIC, number..number + 1));
+}
+
+/// Flips a bit in the value of the second record, and returns the path of its segment.
+pub(crate) fn damage_second_record(home: &Path) -> PathBuf {
+    let segment = first_segment(home);
+
+    let mut bytes = fs::read(&segment).expect("the first segment");
+    let at = position_of(&bytes, "record 1").expect("the second record");
+    bytes[at] ^= 1;
+    fs::write(&segment, bytes).expect("the segment can be written");
+
+    segment
+}
+
+pub(crate) fn first_segment(home: &Path) -> PathBuf {
+    first_segment_of(home, TOPIC)
+}
+
+pub(crate) fn first_segment_of(home: &Path, topic: &str) -> PathBuf {
+    let mut entries =
+        fs::read_dir(home).expect("a data directory").map(|entry| entry.expect("an entry"));
+    let log = entries
+        .find(|entry| entry.file_name().to_string_lossy().starts_with(topic))
+        .expect("the log");
+
+    log.path().join("00000000000000000000.log")
+}
+
+pub(crate) fn position_of(bytes: &[u8], text: &str) -> Option<usize> {
+    bytes.windows(text.len()).position(|window| window == text.as_bytes())
+}

@@ -1,0 +1,66 @@
+//! Operator mistakes, repeated with real processes. None of them may lose an acknowledged record.
+
+mod backups;
+mod damaged_tail;
+mod dead_voter;
+mod empty_controller;
+mod first_start;
+mod forgetful_disks;
+mod forgotten_voters;
+mod missing_volume;
+mod missing_vote;
+mod offline_logs;
+mod old_backup;
+mod old_copy;
+mod paused_majority;
+mod wrong_clock;
+
+use quipu_end_to_end::fleet::Fleet;
+use quipu_end_to_end::kafka::{Delivery, Record, read, send_all};
+use rdkafka::Offset;
+
+/// The ids of the brokers that most of these tests start.
+const THREE: [i32; 3] = [1, 2, 3];
+
+/// Starts three brokers that are all voters, and waits until they form a cluster. Also returns the
+/// value of `--voters`.
+fn three(configs: &[&str]) -> (Fleet, String) {
+    let mut fleet = Fleet::new(3, configs);
+    let voters = fleet.voters(&THREE);
+    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
+    fleet.in_sync(&THREE);
+    fleet.elected_by(&THREE, &THREE);
+    (fleet, voters)
+}
+
+/// Returns numbered records for partition 0.
+fn records(numbers: std::ops::Range<usize>) -> Vec<Record> {
+    numbers.map(|number| Record::of(0, format!("record {number}"))).collect()
+}
+
+/// Writes numbered records to partition 0. All of them must be acknowledged.
+fn write(bootstrap: &str, topic: &str, numbers: std::ops::Range<usize>) {
+    let told = send_all(bootstrap, topic, &[("enable.idempotence", "true")], &records(numbers));
+    let refused: Vec<&Delivery> = told.iter().filter(|delivery| delivery.is_err()).collect();
+    assert!(refused.is_empty(), "{topic}: {} records are refused: {:?}", refused.len(), refused[0]);
+}
+
+/// Tries for some seconds to write one record. Panics if it is acknowledged.
+fn writes_nothing(bootstrap: &str, topic: &str) {
+    let patience = [("message.timeout.ms", "8000"), ("request.timeout.ms", "4000")];
+    let told = send_all(bootstrap, topic, &patience, &[Record::of(0, "must not be acknowledged")]);
+    assert!(told[0].is_err(), "{topic}: a record was acknowledged: {:?}", told[0]);
+}
+
+/// Panics unless partition 0 begins with these numbered records.
+fn has(bootstrap: &str, topic: &str, numbers: std::ops::Range<usize>) {
+    let wanted = records(numbers);
+    let found = read(bootstrap, topic, 0, Offset::Beginning, wanted.len());
+    let (first, count) = (found.first().map(|(offset, _)| *offset), found.len());
+    let found: Vec<Record> = found.into_iter().map(|(_, record)| record).collect();
+    assert!(
+        found == wanted && first == Some(0),
+        "{topic}: {} records were acknowledged, {count} were read, the first at {first:?}",
+        wanted.len()
+    );
+}

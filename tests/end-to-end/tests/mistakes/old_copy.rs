@@ -1,0 +1,65 @@
+//! A broker comes back with a copy of its data directory that is older than what it has
+//! acknowledged.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use quipu_end_to_end::fleet::copy_over;
+use quipu_end_to_end::kafka::Admin;
+
+use crate::{THREE, has, three, write, writes_nothing};
+
+const TOPIC: &str = "orders";
+
+/// How long brokers 1 and 3 must leave the partition without a leader.
+const WITHOUT_LEADER: Duration = Duration::from_secs(10);
+
+#[test]
+fn old_copy_is_not_elected_before_the_newer_replica_returns() {
+    come_back_with_copy(&["min.insync.replicas=2"]);
+}
+
+#[test]
+fn old_copy_is_not_elected_without_min_insync_replicas() {
+    come_back_with_copy(&[]);
+}
+
+fn come_back_with_copy(configs: &[&str]) {
+    let (mut fleet, voters) = three(configs);
+    let flags = ["--voters", voters.as_str()];
+    let all = fleet.bootstrap(&THREE);
+    Admin::new(&all).create_placed(TOPIC, &[&[2, 1, 3]], &[]).expect("a new topic is created");
+    fleet.in_sync(&THREE);
+
+    fleet.stop(1);
+    let copy = fleet.home(1).with_extension("copy");
+    copy_over(&fleet.home(1), &copy);
+    fleet.start(1, &flags);
+    fleet.in_sync(&THREE);
+
+    fleet.stop(3);
+    fleet.agree("broker 3 is out of sync", &[1, 2], |view| {
+        view.brokers == [1, 2]
+            && view.partitions.values().all(|at| at.leader == 2 && at.isr == [1, 2])
+    });
+    write(&all, TOPIC, 0..100);
+    [1, 2].iter().for_each(|id| fleet.process(*id).kill());
+
+    fs::remove_dir_all(fleet.home(1)).expect("a data directory can be removed");
+    fs::rename(&copy, fleet.home(1)).expect("a copy can be moved");
+    [1, 3].iter().for_each(|id| fleet.start(*id, &flags));
+    writes_nothing(&fleet.bootstrap(&[1, 3]), TOPIC);
+    let started = Instant::now();
+    while started.elapsed() < WITHOUT_LEADER {
+        for id in [1, 3] {
+            let view = fleet.view(id).unwrap_or_default();
+            let led: Vec<i32> = view.partitions.values().map(|at| at.leader).collect();
+            assert!(!led.contains(&1) && !led.contains(&3), "broker {id} tells of leaders {led:?}");
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+
+    fleet.start(2, &flags);
+    fleet.in_sync(&THREE);
+    has(&all, TOPIC, 0..100);
+}

@@ -1,0 +1,75 @@
+//! The clock of one broker is ten days ahead, and records are kept for an hour.
+
+use std::process::Command;
+use std::time::Duration;
+
+use quipu_end_to_end::kafka::Admin;
+
+use crate::{THREE, has, three, write};
+
+const CONFIGS: [&str; 5] = [
+    "log.retention.ms=3600000",
+    "log.retention.check.interval.ms=500",
+    "log.roll.ms=500",
+    "log.segment.bytes=1048576",
+    "leader.imbalance.check.interval.seconds=1",
+];
+
+/// How long the broker runs with the wrong clock: long enough for many retention checks.
+const LONG: Duration = Duration::from_secs(10);
+
+#[test]
+fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
+    let Some(library) = library() else {
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "faketime is missing; install Debian's package faketime"
+        );
+        eprintln!("skipped: faketime is missing; install Debian's package faketime");
+        return;
+    };
+    let (mut fleet, voters) = three(&CONFIGS);
+    let all = fleet.bootstrap(&THREE);
+    let admin = Admin::new(&all);
+    for (topic, on) in [("shared", &[2, 1, 3][..]), ("alone", &[2])] {
+        admin.create_placed(topic, &[on], &[]).expect("a new topic is created");
+        for first in [0, 50] {
+            write(&all, topic, first..first + 50);
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    }
+    fleet.in_sync(&THREE);
+
+    fleet.stop(2);
+    let ahead = [
+        ("LD_PRELOAD", library.as_str()),
+        ("FAKETIME", "+10d"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
+    let ahead = ahead.map(|(name, value)| (name.to_string(), value.to_string()));
+    fleet.start_in(2, &["--voters", &voters], &ahead);
+    fleet.agree("broker 2 is back", &[1, 3], |view| view.brokers == THREE);
+    std::thread::sleep(LONG);
+    has(&all, "shared", 0..100);
+    has(&all, "alone", 0..100);
+    fleet.agree("others lead what they can", &[1, 3], |view| view.led_by(2, "shared").is_empty());
+    let health = fleet.quipu(&[1, 3], &["cluster", "health"]).text;
+    assert!(health.contains("clock"), "health does not name the clock:\n{health}");
+
+    fleet.stop(2);
+    fleet.start(2, &["--voters", &voters]);
+    fleet.in_sync(&THREE);
+    has(&all, "shared", 0..100);
+    has(&all, "alone", 0..100);
+    fleet.healthy(&THREE);
+}
+
+/// Returns the library that changes the clock of processes with threads, or `None` if `faketime` is
+/// not installed.
+fn library() -> Option<String> {
+    let asked = Command::new("faketime")
+        .args(["-m", "-f", "+10d", "printenv", "LD_PRELOAD"])
+        .output()
+        .ok()?;
+    asked.status.success().then(|| String::from_utf8_lossy(&asked.stdout).trim().to_string())
+}

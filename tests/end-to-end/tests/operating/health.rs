@@ -1,0 +1,84 @@
+//! `cluster health` and `doctor` after brokers were killed: both report what is wrong and what to
+//! do.
+
+use std::time::{Duration, Instant};
+
+use quipu_end_to_end::fleet::{Fleet, Told};
+
+use crate::THREE;
+
+/// The timeout until the brokers notice that one is down and the commands report it.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Runs both commands, which must report a problem, and returns their output.
+fn told(fleet: &Fleet, asked: &[i32]) -> [String; 2] {
+    let health = fleet.quipu(asked, &["cluster", "health"]);
+    assert_eq!(health.code, 3, "{health:?}");
+    let doctor = fleet.quipu(asked, &["doctor"]);
+    assert_eq!(doctor.code, 1, "{doctor:?}");
+    [health.text, doctor.text]
+}
+
+/// Waits until the output of both commands contains all these words.
+fn say(fleet: &Fleet, asked: &[i32], words: &[&str]) {
+    let started = Instant::now();
+    loop {
+        let last = told(fleet, asked);
+        if last.iter().all(|text| words.iter().all(|word| text.contains(word))) {
+            // The addresses that the brokers advertise are correct, so `doctor` must not report
+            // them.
+            return assert!(!last[1].contains("sends clients to"), "{}", last[1]);
+        }
+        let [health, doctor] = last;
+        assert!(started.elapsed() < PATIENCE, "not {words:?}, but\n{health}\n{doctor}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
+#[test]
+fn health_and_doctor_report_dead_brokers_with_a_remedy() {
+    let mut fleet = Fleet::new(3, &["default.replication.factor=3"]);
+    let voters = fleet.voters(&THREE);
+    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
+    fleet.in_sync(&THREE);
+    for words in [&["topic", "create", "whole"][..], &["topic", "create", "alone", "-r", "1"]] {
+        let made = fleet.quipu(&THREE, words);
+        assert_eq!(made.code, 0, "{made:?}");
+    }
+    let moved = ["cluster", "reassign", "-t", "alone", "-p", "0", "--to", "3", "--wait"];
+    let Told { code, text } = fleet.quipu(&THREE, &moved);
+    assert_eq!(code, 0, "{text}");
+    fleet.healthy(&THREE);
+    let well = fleet.quipu(&THREE, &["doctor"]);
+    assert_eq!(well.code, 0, "{well:?}");
+
+    fleet.process(3).kill();
+    say(
+        &fleet,
+        &[1, 2],
+        &[
+            "broker 3 (",
+            ") is down: connection refused",
+            "Start it",
+            "alone-0",
+            "Start its brokers 3",
+        ],
+    );
+
+    fleet.process(2).kill();
+    let lost = "the metadata quorum has no leader";
+    say(
+        &fleet,
+        &[1],
+        &[
+            lost,
+            "2 of the voters 1,2,3 must run; 2,3 do not answer: start them",
+            "--recover-quorum",
+        ],
+    );
+
+    for id in [2, 3] {
+        fleet.start(id, &["--voters", &voters]);
+    }
+    fleet.healthy(&THREE);
+}

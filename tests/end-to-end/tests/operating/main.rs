@@ -1,0 +1,19 @@
+//! The command line with real brokers: the daily work of operators, and what the commands report
+//! when something is wrong.
+
+mod health;
+mod moving;
+mod retiring;
+mod transactions;
+
+use quipu_end_to_end::fleet::{Fleet, Told};
+
+/// The ids of the brokers that most of these tests start.
+const THREE: [i32; 3] = [1, 2, 3];
+
+/// Runs a command that must succeed, and returns its output.
+fn done(fleet: &Fleet, words: &[&str]) -> String {
+    let Told { code, text } = fleet.quipu(&[1, 2], words);
+    assert_eq!(code, 0, "{words:?}: {text}");
+    text
+}

@@ -1,9 +1,0 @@
-//! Measures how a broker handles thousands of connections. `CROWD_SILENT` sets how many are idle,
-//! besides those that write (100 by default).
-
-use quipu_tests::environment::number;
-
-#[test]
-fn broker_serves_thousands_of_connections_and_recovers_from_overload() {
-    quipu_tests::crowd::run(number("CROWD_SILENT").unwrap_or(100) as usize);
-}
