@@ -26,18 +26,18 @@ fn connection_without_a_free_descriptor_is_accepted_later() {
     let before = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: Some(limit_that_leaves(FREE)), ..before })
         .unwrap();
-    let mut crowd: Vec<TcpStream> =
+    let mut sockets: Vec<TcpStream> =
         std::iter::from_fn(|| TcpStream::connect(server.address).ok()).collect();
-    let open = |crowd: &[TcpStream]| crowd.len() as u64 + 1;
+    let open = |sockets: &[TcpStream]| sockets.len() as u64 + 1;
     server.wait_until("all descriptors are taken", |counts| {
-        counts.connections_open - 1 + crowd.len() as u64 == FREE
+        counts.connections_open - 1 + sockets.len() as u64 == FREE
     });
-    assert!(server.counts().connections_open < open(&crowd), "somebody waits at the door");
+    assert!(server.counts().connections_open < open(&sockets), "somebody waits at the door");
     assert_eq!(honest.produce("t", b"those inside are served"), 0);
 
     // Close the oldest connections, until there are enough descriptors for both ends of the others.
-    crowd.drain(..crowd.len() - FREE as usize / 2);
-    server.wait_until("nobody waits any more", |counts| counts.connections_open == open(&crowd));
+    sockets.drain(..sockets.len() - FREE as usize / 2);
+    server.wait_until("nobody waits any more", |counts| counts.connections_open == open(&sockets));
     setrlimit(Resource::Nofile, before).unwrap();
     assert_eq!(Client::connect(server.address).produce("t", b"and new ones"), 1);
 }

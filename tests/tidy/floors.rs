@@ -24,7 +24,8 @@ fn floor(room: &str) -> Option<usize> {
 /// module.
 pub(crate) fn offences(house: &House) -> Vec<String> {
     let mut out = Vec::new();
-    let (own, shared) = (house.rust_in("core/src/"), house.rust_in("core/protocol/src/"));
+    let own = house.rust_in("core/src/");
+    let shared = house.rust_in("core/protocol/src/");
     for file in own.chain(shared).filter(|file| !file.path.ends_with("/src/lib.rs")) {
         let (_, inside) =
             file.path.trim_end_matches(".rs").split_once("/src/").expect("it lies in src");
@@ -68,7 +69,9 @@ fn rooms_named(code: &str) -> Vec<(usize, String)> {
 
 /// Returns the first names of a `{a::b, c::{d, e}}` group. `group` begins after the opening brace.
 fn heads(group: &str) -> Vec<String> {
-    let (mut depth, mut expect, mut out) = (0, true, Vec::new());
+    let mut depth = 0;
+    let mut expect = true;
+    let mut out = Vec::new();
     for (at, byte) in group.bytes().enumerate() {
         match byte {
             b'{' => depth += 1,

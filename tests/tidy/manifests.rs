@@ -23,7 +23,8 @@ fn manifest<'a>(house: &'a House, package: &str) -> &'a Source {
 
 /// Returns each dependency: its line number, its table and its text.
 fn dependencies(file: &Source) -> Vec<(usize, String, String)> {
-    let (mut table, mut out) = (String::new(), Vec::new());
+    let mut table = String::new();
+    let mut out = Vec::new();
     for (number, line) in file.text.lines().enumerate() {
         let line = line.trim();
         if line.starts_with('[') {

@@ -140,7 +140,8 @@ fn blank_end(bytes: &[u8], at: usize) -> usize {
 }
 
 fn block_comment_end(bytes: &[u8], start: usize) -> usize {
-    let (mut depth, mut at) = (0, start);
+    let mut depth = 0;
+    let mut at = start;
     while at < bytes.len() {
         if bytes[at..].starts_with(b"/*") {
             (depth, at) = (depth + 1, at + 2);

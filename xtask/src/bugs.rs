@@ -23,7 +23,8 @@ pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
         );
         return (Tally::default(), Outcome::Skipped(why));
     }
-    let (mut seen, mut unseen) = (0, Vec::new());
+    let mut seen = 0;
+    let mut unseen = Vec::new();
     let (_, ending) = follow(mutants(ALL), time, |line| {
         match judged(line) {
             Some((_, true)) => seen += 1,

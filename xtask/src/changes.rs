@@ -168,7 +168,8 @@ mod tests {
 
     /// Checks which packages a changed file affects, and which integration tests run for it.
     fn check(file: &str, affected: &[&str], tests: &[&str]) {
-        let (packages, files) = (Packages::read().expect("cargo is here"), [file.to_string()]);
+        let packages = Packages::read().expect("cargo is here");
+        let files = [file.to_string()];
         let found = packages.affected(&packages.changed(&files));
         assert_eq!(found.iter().collect::<Vec<_>>(), affected, "{file}");
         assert_eq!(packages.tests(&files), tests, "{file}");

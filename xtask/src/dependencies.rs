@@ -74,7 +74,8 @@ pub(crate) fn check() -> Result<String, String> {
         wrong.push(format!("{name} has only one version now: remove it from the list TWICE"));
     }
     if wrong.is_empty() {
-        let (all, shipped) = (packages.len(), shipped.len());
+        let all = packages.len();
+        let shipped = shipped.len();
         Ok(format!("{all} packages checked; {shipped} of them reach the binary"))
     } else {
         Err(format!("{} offence(s):\n  {}", wrong.len(), wrong.join("\n  ")))
@@ -134,7 +135,8 @@ fn shipped(metadata: &Value) -> Result<BTreeMap<String, BTreeSet<String>>, Strin
         .iter()
         .find(|(_, package)| package["name"] == "quipu")
         .ok_or("no package is called quipu")?;
-    let (mut next, mut seen) = (vec![*start.0], BTreeSet::new());
+    let mut next = vec![*start.0];
+    let mut seen = BTreeSet::new();
     while let Some(id) = next.pop() {
         let linked = packages.get(id).is_some_and(|package| !is_macro(package));
         if linked && seen.insert(id) {

@@ -23,7 +23,8 @@ pub(crate) fn reached(args: &[&str]) -> Result<(), String> {
         [number] => number.parse().map_err(|_| format!("`{number}` is no number of seeds"))?,
         other => return Err(format!("lines takes a number of seeds, not `{}`", other.join(" "))),
     };
-    let (profdata, cov) = (tool("llvm-profdata")?, tool("llvm-cov")?);
+    let profdata = tool("llvm-profdata")?;
+    let cov = tool("llvm-cov")?;
     let simulator = build()?;
     let raw = root().join(TARGET).join("raw");
     let _ = fs::remove_dir_all(&raw);

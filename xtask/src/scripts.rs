@@ -18,7 +18,9 @@ const INTERPRETERS: [(&str, &[&str]); 3] =
 pub(crate) fn check() -> Result<String, String> {
     let listed =
         output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard"]))?;
-    let (mut checked, mut wrong, mut missing) = (0, Vec::new(), Vec::new());
+    let mut checked = 0;
+    let mut wrong = Vec::new();
+    let mut missing = Vec::new();
     for (interpreter, arguments) in INTERPRETERS {
         let scripts = listed
             .lines()

@@ -49,7 +49,8 @@ const SHRINKING: Duration = Duration::from_secs(600);
 /// Runs seeds for this time, starting with the first one that the commit selects. The tally counts
 /// the seeds.
 pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
-    let (began, first) = (Instant::now(), first_drawn());
+    let began = Instant::now();
+    let first = first_drawn();
     let mut batch = taker.first_batch();
     if batch.planned > time {
         let why = format!(
@@ -59,7 +60,8 @@ pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
         );
         return (Tally::default(), Outcome::Skipped(why));
     }
-    let (mut done, mut proved) = (0, 0);
+    let mut done = 0;
+    let mut proved = 0;
     while batch.seeds > 0 {
         let seeds = first + done..first + done + batch.seeds;
         let left = time.saturating_sub(began.elapsed());

@@ -19,8 +19,8 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use crate::cluster::BROKERS;
 use crate::figures::Figures;
 use crate::foreign::{Foreign, install};
+use crate::loaded_cluster::LoadedCluster;
 use crate::pipelines::Pipelines;
-use crate::trial::Trial;
 use crate::view::View;
 
 /// How long a broker is paused. This is longer than `broker.session.timeout.ms`.
@@ -74,44 +74,45 @@ impl Fault {
 pub fn run(minutes: u64, seed: u64) {
     println!("chaos: at least {minutes} minutes, seed {seed}");
     let installed = install();
-    let mut trial = Trial::start("chaos", seed);
-    let mut foreign = Foreign::start(&trial.scene.bootstrap, trial.scene.partitions, &installed);
-    let mut pipelines = Pipelines::start(&trial.scene.bootstrap, &installed);
+    let mut loaded = LoadedCluster::start("chaos", seed);
+    let mut foreign =
+        Foreign::start(&loaded.test_topic.bootstrap, loaded.test_topic.partitions, &installed);
+    let mut pipelines = Pipelines::start(&loaded.test_topic.bootstrap, &installed);
     let mut rows = vec![Row::default(); Fault::ALL.len()];
     let mut first = Fault::ALL;
-    first.shuffle(&mut trial.rng);
+    first.shuffle(&mut loaded.rng);
     for fault in first {
-        strike(&mut trial, fault, &mut rows);
+        strike(&mut loaded, fault, &mut rows);
         foreign.over();
         pipelines.faultless();
     }
-    while trial.elapsed() < Duration::from_secs(60 * minutes) {
-        let fault = *Fault::ALL.choose(&mut trial.rng).expect("there are faults");
-        strike(&mut trial, fault, &mut rows);
+    while loaded.elapsed() < Duration::from_secs(60 * minutes) {
+        let fault = *Fault::ALL.choose(&mut loaded.rng).expect("there are faults");
+        strike(&mut loaded, fault, &mut rows);
         foreign.over();
         pipelines.faultless();
     }
     foreign.finish();
     pipelines.finish();
-    trial.finish("chaos");
+    loaded.finish("chaos");
     report(&rows);
 }
 
-fn strike(trial: &mut Trial, fault: Fault, rows: &mut [Row]) {
-    let view = trial.calm();
-    let victims = victims(trial, fault, &view);
-    let at = trial.elapsed().as_secs_f64();
+fn strike(loaded: &mut LoadedCluster, fault: Fault, rows: &mut [Row]) {
+    let view = loaded.calm();
+    let victims = victims(loaded, fault, &view);
+    let at = loaded.elapsed().as_secs_f64();
     println!(
         "chaos: {at:6.1} s: {} ({victims:?}; the controller is {})",
         fault.name(),
         view.controller
     );
-    trial.load.pulse.mark();
+    loaded.load.ack_tracker.mark();
     let struck = Instant::now();
-    inflict(trial, fault, &victims);
-    trial.cluster.whole();
+    inflict(loaded, fault, &victims);
+    loaded.cluster.whole();
     let whole = struck.elapsed();
-    let outages = trial.over(fault.name());
+    let outages = loaded.over(fault.name());
     let worst = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
     println!(
         "chaos:           silent for {:.2} s at most, whole after {:.2} s",
@@ -125,36 +126,36 @@ fn strike(trial: &mut Trial, fault: Fault, rows: &mut [Row]) {
 }
 
 /// Chooses the brokers that the fault hits.
-fn victims(trial: &mut Trial, fault: Fault, view: &View) -> Vec<i32> {
-    let leads = |id: &i32| !view.led_by(*id, &trial.scene.topic).is_empty();
+fn victims(loaded: &mut LoadedCluster, fault: Fault, view: &View) -> Vec<i32> {
+    let leads = |id: &i32| !view.led_by(*id, &loaded.test_topic.topic).is_empty();
     let among: Vec<i32> = match fault {
         Fault::KillAll => return BROKERS.to_vec(),
         Fault::KillController => vec![view.controller],
         Fault::KillLeader => BROKERS.iter().copied().filter(leads).collect(),
         Fault::Pause | Fault::Restart | Fault::Wipe => BROKERS.to_vec(),
     };
-    vec![*among.choose(&mut trial.rng).expect("somebody leads")]
+    vec![*among.choose(&mut loaded.rng).expect("somebody leads")]
 }
 
 /// Injects the fault, and starts or resumes the brokers again.
-fn inflict(trial: &mut Trial, fault: Fault, victims: &[i32]) {
+fn inflict(loaded: &mut LoadedCluster, fault: Fault, victims: &[i32]) {
     match fault {
         Fault::KillLeader | Fault::KillController | Fault::KillAll | Fault::Wipe => {
-            victims.iter().for_each(|id| trial.cluster.broker(*id).kill());
-            trial.load.pulse.only_from_here();
+            victims.iter().for_each(|id| loaded.cluster.broker(*id).kill());
+            loaded.load.ack_tracker.only_from_here();
             if fault == Fault::Wipe {
-                trial.cluster.empty(victims[0]);
+                loaded.cluster.empty(victims[0]);
             }
-            stay_down(trial, fault);
-            victims.iter().for_each(|id| trial.cluster.broker(*id).spawn());
+            stay_down(loaded, fault);
+            victims.iter().for_each(|id| loaded.cluster.broker(*id).spawn());
         }
         Fault::Pause => {
-            trial.cluster.broker(victims[0]).pause();
+            loaded.cluster.broker(victims[0]).pause();
             std::thread::sleep(PAUSE);
-            trial.cluster.broker(victims[0]).resume();
+            loaded.cluster.broker(victims[0]).resume();
         }
         Fault::Restart => {
-            let broker = trial.cluster.broker(victims[0]);
+            let broker = loaded.cluster.broker(victims[0]);
             broker.ask_to_stop();
             broker.wait_for_end();
             broker.spawn();
@@ -164,10 +165,10 @@ fn inflict(trial: &mut Trial, fault: Fault, victims: &[i32]) {
 
 /// Waits before killed brokers are started again: half of the time only for a moment, else until
 /// the other brokers have taken over, if they can.
-fn stay_down(trial: &mut Trial, fault: Fault) {
-    let moment = Duration::from_millis(trial.rng.random_range(0..1_000));
-    if fault != Fault::KillAll && trial.rng.random_bool(0.5) {
-        trial.all_answered("while one is away");
+fn stay_down(loaded: &mut LoadedCluster, fault: Fault) {
+    let moment = Duration::from_millis(loaded.rng.random_range(0..1_000));
+    if fault != Fault::KillAll && loaded.rng.random_bool(0.5) {
+        loaded.all_answered("while one is away");
     }
     std::thread::sleep(moment);
 }

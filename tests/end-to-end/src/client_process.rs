@@ -46,7 +46,9 @@ impl Drop for Logs {
 /// threads share files.
 pub fn note(mut file: &File, line: &str) {
     let ms = now_ms() % 86_400_000;
-    let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
+    let hours = ms / 3_600_000;
+    let minutes = ms / 60_000 % 60;
+    let seconds = ms / 1_000 % 60;
     let line = format!("{hours:02}:{minutes:02}:{seconds:02}.{:03} {line}\n", ms % 1_000);
     file.write_all(line.as_bytes()).expect("the lines can be kept");
 }
@@ -68,7 +70,8 @@ impl ClientProcess {
         logs: &Logs,
         mut take: impl FnMut(&str) + Send + 'static,
     ) -> ClientProcess {
-        let (log, lines) = (format!("{name}.log"), logs.file(&format!("{name}.lines")));
+        let log = format!("{name}.log");
+        let lines = logs.file(&format!("{name}.lines"));
         let mut command = Command::new(words[0]);
         command
             .args(&words[1..])

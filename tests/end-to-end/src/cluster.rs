@@ -40,8 +40,9 @@ impl Cluster {
         let voters: Vec<String> =
             BROKERS.iter().zip(peers).map(|(id, address)| format!("{id}@{address}")).collect();
         let broker = |(place, id): (usize, &i32)| {
-            let (id, client, peer) =
-                (id.to_string(), clients[place].to_string(), peers[place].to_string());
+            let id = id.to_string();
+            let client = clients[place].to_string();
+            let peer = peers[place].to_string();
             let home = directory.join(&id).to_string_lossy().into_owned();
             let flags = [
                 ["--node-id", &id],

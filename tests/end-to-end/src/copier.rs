@@ -134,7 +134,8 @@ impl Copier {
     /// Collects the places of the next records. A rebalance resets the positions, so records from
     /// before it are dropped.
     fn collect(&self) -> Vec<(i32, i64)> {
-        let (mut batch, end) = (Vec::new(), Instant::now() + COLLECTING);
+        let mut batch = Vec::new();
+        let end = Instant::now() + COLLECTING;
         let rebalances = || self.consumer.context().rebalances.load(Ordering::SeqCst);
         let mut before = rebalances();
         while Instant::now() < end {
@@ -164,7 +165,10 @@ impl Copier {
             let record =
                 BaseRecord::<(), str>::to(&self.route.output).partition(place.0).payload(&value);
             self.producer.send(record).map_err(|(error, _)| error)?;
-            next.insert((self.route.scene.topic.clone(), place.0), Offset::Offset(place.1 + 1));
+            next.insert(
+                (self.route.test_topic.topic.clone(), place.0),
+                Offset::Offset(place.1 + 1),
+            );
         }
         // The transaction stays open for a while, so that faults hit it.
         sleep(Duration::from_millis(turn as u64 * 37 % 150));
@@ -242,14 +246,14 @@ fn ranges(batch: &[(i32, i64)]) -> String {
 }
 
 fn consumer(route: &Route) -> BaseConsumer<Watch> {
-    let mut config = config(&route.scene.bootstrap, &[("group.id", &route.scene.group)]);
+    let mut config = config(&route.test_topic.bootstrap, &[("group.id", &route.test_topic.group)]);
     config.set("isolation.level", "read_committed").set("auto.offset.reset", "error");
     config.set("enable.auto.commit", "false").set("fetch.wait.max.ms", "100");
     config.set("session.timeout.ms", "6000").set("heartbeat.interval.ms", "300");
     config.set("debug", "cgrp").set_log_level(RDKafkaLogLevel::Debug);
     let consumer: BaseConsumer<Watch> =
         config.create_with_context(Watch::new(route)).expect("the consumer's configs are right");
-    consumer.subscribe(&[&route.scene.topic]).expect("a subscription is taken");
+    consumer.subscribe(&[&route.test_topic.topic]).expect("a subscription is taken");
     consumer
 }
 
@@ -261,7 +265,7 @@ fn producer(slot: &Slot, number: usize, route: &Route) -> KafkaResult<Option<Sen
         return Ok(None);
     }
     let mut config =
-        config(&route.scene.bootstrap, &[("transactional.id", &slot.id), ("debug", "eos")]);
+        config(&route.test_topic.bootstrap, &[("transactional.id", &slot.id), ("debug", "eos")]);
     config.set("transaction.timeout.ms", "20000").set_log_level(RDKafkaLogLevel::Debug);
 
     // If the group's coordinator was missing from the metadata, librdkafka waits in

@@ -11,7 +11,7 @@ use rdkafka::error::KafkaError;
 use rdkafka::{Message, Offset, TopicPartitionList};
 
 use crate::kafka::{PATIENCE, consumer};
-use crate::scene::place;
+use crate::test_topic::place;
 
 /// The end of a value whose transaction is aborted on purpose.
 const ABORTED: &str = ":aborted";
@@ -29,7 +29,8 @@ pub fn committed(bootstrap: &str, topic: &str, (partition, count): (usize, usize
     let mut assignment = TopicPartitionList::new();
     let start = assignment.add_partition_offset(topic, partition as i32, Offset::Beginning);
     start.and_then(|()| consumer.assign(&assignment)).expect("a partition can be assigned");
-    let (mut values, mut end) = (Vec::new(), Instant::now() + PATIENCE);
+    let mut values = Vec::new();
+    let mut end = Instant::now() + PATIENCE;
     while Instant::now() < end {
         match consumer.poll(PATIENCE / 60) {
             Some(Ok(message)) => {
@@ -48,7 +49,9 @@ pub fn committed(bootstrap: &str, topic: &str, (partition, count): (usize, usize
 /// Compares an output partition with an input partition that has `count` records. Returns a text
 /// for each difference.
 pub fn differences((partition, count): (usize, usize), output: &[String]) -> Vec<String> {
-    let (mut wrong, mut seen, mut highest) = (Vec::new(), vec![false; count], 0);
+    let mut wrong = Vec::new();
+    let mut seen = vec![false; count];
+    let mut highest = 0;
     for value in output {
         let number = match place(value.as_bytes()) {
             Some((of, number)) if of == partition && number < count => number,

@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 
+use crate::ack_tracker::Outage;
 use crate::cluster::BROKERS;
+use crate::failover_probe::FailoverProbe;
 use crate::figures::Figures;
-use crate::pulse::Outage;
-use crate::trial::Trial;
+use crate::loaded_cluster::LoadedCluster;
 use crate::view::View;
-use crate::witness::Witness;
 
 /// How long a broker is paused.
 const PAUSE: Duration = Duration::from_secs(6);
 
-/// The number of partitions that the witness writes to.
-const WITNESSED: usize = 3;
+/// The number of partitions that the probe writes to.
+const PROBED_PARTITIONS: usize = 3;
 
 /// The number of clean restarts to try until a suitable broker leads a partition.
 const TRIES: usize = 8;
@@ -69,20 +69,20 @@ impl Way {
 /// Runs each way `rounds` times. Panics for the same reasons as the chaos test.
 pub fn run(rounds: u64, seed: u64) {
     println!("failover: {rounds} rounds, seed {seed}");
-    let mut trial = Trial::start("failover", seed);
-    let addresses = BROKERS.map(|id| trial.cluster.broker(id).address());
-    let witness = Witness::start(&addresses, WITNESSED);
+    let mut loaded = LoadedCluster::start("failover", seed);
+    let addresses = BROKERS.map(|id| loaded.cluster.broker(id).address());
+    let probe = FailoverProbe::start(&addresses, PROBED_PARTITIONS);
     let mut rows = vec![Row::default(); WAYS.len()];
     for round in 1..=rounds {
         let mut order = [0, 1, 2, 3];
-        order.shuffle(&mut trial.rng);
+        order.shuffle(&mut loaded.rng);
         for way in order {
             let stroke = Stroke { way: WAYS[way], round };
-            stroke.fall(&mut trial, &witness, &mut rows[way]);
+            stroke.fall(&mut loaded, &probe, &mut rows[way]);
         }
     }
-    witness.end();
-    trial.finish("failover");
+    probe.end();
+    loaded.finish("failover");
     report(&rows);
 }
 
@@ -93,57 +93,65 @@ struct Stroke {
 }
 
 impl Stroke {
-    fn fall(&self, trial: &mut Trial, witness: &Witness, row: &mut Row) {
+    fn fall(&self, loaded: &mut LoadedCluster, probe: &FailoverProbe, row: &mut Row) {
         let name = self.way.name();
-        let (victim, view) = victim(trial, self.way);
-        let [led, witnessed] =
-            [&trial.scene.topic, &witness.topic].map(|topic| view.led_by(victim, topic));
-        trial.load.pulse.mark();
-        self.strike(trial, victim, &led, witness);
-        let outages = trial.over(name);
+        let (victim, view) = victim(loaded, self.way);
+        let [led, probed] =
+            [&loaded.test_topic.topic, &probe.topic].map(|topic| view.led_by(victim, topic));
+        loaded.load.ack_tracker.mark();
+        self.strike(loaded, victim, &led, probe);
+        let outages = loaded.over(name);
         let slowest =
             |what: fn(&Outage) -> Duration| led.iter().map(|one| what(&outages[*one])).max();
         let next = slowest(|outage| outage.answered.unwrap_or_default()).unwrap_or_default();
         let silent = slowest(|outage| outage.longest).unwrap_or_default();
-        // `None` if the broker led none of the witness's partitions.
-        let seen = witness.answered(&witnessed);
+        // `None` if the broker led none of the probe's partitions.
+        let seen = probe.answered(&probed);
         let seen_text =
             seen.map_or("nothing".to_owned(), |seen| format!("{:.2} s", seen.as_secs_f64()));
-        let (next_s, silent_s, round) = (next.as_secs_f64(), silent.as_secs_f64(), self.round);
+        let next_s = next.as_secs_f64();
+        let silent_s = silent.as_secs_f64();
+        let round = self.round;
         println!(
             "failover: {round:3}: {name:<28} next after {next_s:.2} s, silent for {silent_s:.2} \
-             s; the witness: {seen_text}"
+             s; the probe: {seen_text}"
         );
         row.next.push(next);
         row.silent.push(silent);
         row.seen.extend(seen);
     }
 
-    fn strike(&self, trial: &mut Trial, victim: i32, led: &[usize], witness: &Witness) {
+    fn strike(
+        &self,
+        loaded: &mut LoadedCluster,
+        victim: i32,
+        led: &[usize],
+        probe: &FailoverProbe,
+    ) {
         let name = self.way.name();
         match self.way {
             Way::KillLeader | Way::KillController => {
-                trial.cluster.broker(victim).kill();
-                witness.mark();
-                trial.load.pulse.only_from_here();
-                trial.answered(led, name);
-                trial.cluster.broker(victim).spawn();
+                loaded.cluster.broker(victim).kill();
+                probe.mark();
+                loaded.load.ack_tracker.only_from_here();
+                loaded.answered(led, name);
+                loaded.cluster.broker(victim).spawn();
             }
             Way::Stop => {
-                let broker = trial.cluster.broker(victim);
+                let broker = loaded.cluster.broker(victim);
                 broker.ask_to_stop();
                 broker.wait_for_end();
-                witness.mark();
-                trial.answered(led, name);
-                trial.cluster.broker(victim).spawn();
+                probe.mark();
+                loaded.answered(led, name);
+                loaded.cluster.broker(victim).spawn();
             }
             Way::Pause => {
-                trial.cluster.broker(victim).pause();
-                witness.mark();
-                trial.load.pulse.only_from_here();
+                loaded.cluster.broker(victim).pause();
+                probe.mark();
+                loaded.load.ack_tracker.only_from_here();
                 std::thread::sleep(PAUSE);
-                trial.cluster.broker(victim).resume();
-                trial.answered(led, name);
+                loaded.cluster.broker(victim).resume();
+                loaded.answered(led, name);
             }
         }
     }
@@ -151,17 +159,17 @@ impl Stroke {
 
 /// Chooses the broker, and returns it with the current state of the cluster. If no suitable broker
 /// leads a partition, a clean restart of another broker moves the leaders.
-fn victim(trial: &mut Trial, way: Way) -> (i32, View) {
+fn victim(loaded: &mut LoadedCluster, way: Way) -> (i32, View) {
     for _ in 0..TRIES {
-        let view = trial.calm();
-        if let Some(victim) = way.victims(&view, &trial.scene.topic).choose(&mut trial.rng) {
+        let view = loaded.calm();
+        if let Some(victim) = way.victims(&view, &loaded.test_topic.topic).choose(&mut loaded.rng) {
             return (*victim, view);
         }
         let leaders =
-            BROKERS.into_iter().filter(|id| !view.led_by(*id, &trial.scene.topic).is_empty());
+            BROKERS.into_iter().filter(|id| !view.led_by(*id, &loaded.test_topic.topic).is_empty());
         let leaders: Vec<i32> = leaders.collect();
-        let leader = *leaders.choose(&mut trial.rng).expect("somebody leads");
-        let broker = trial.cluster.broker(leader);
+        let leader = *leaders.choose(&mut loaded.rng).expect("somebody leads");
+        let broker = loaded.cluster.broker(leader);
         broker.ask_to_stop();
         broker.wait_for_end();
         broker.spawn();
@@ -180,7 +188,7 @@ fn report(rows: &[Row]) {
         "silent",
         "p95",
         "max",
-        "witness",
+        "probe",
         "p95",
         "max"
     );

@@ -9,8 +9,8 @@ use std::time::Duration;
 use crate::client_process::{ClientProcess, Logs};
 use crate::kafka::until;
 use crate::ledger::Ledger;
-use crate::scene::Scene;
-use crate::story::log;
+use crate::sent_records::log;
+use crate::test_topic::TestTopic;
 
 /// The names of the clients for tests/clients/run.
 const NAMES: [&str; 2] = ["java", "franz-go"];
@@ -58,7 +58,7 @@ pub struct Foreign {
 #[derive(Debug)]
 struct Client {
     name: &'static str,
-    scene: Scene,
+    test_topic: TestTopic,
     process: ClientProcess,
     ledger: Arc<Mutex<Ledger>>,
     /// The number of commits that the client had reported when a member was last replaced.
@@ -98,8 +98,9 @@ impl Foreign {
     pub fn start(bootstrap: &str, partitions: usize, clients: &[Installed]) -> Foreign {
         let logs = Logs::create("quipu-foreign");
         let start = |client: &Installed| {
-            let scene = Scene::open(bootstrap, &format!("chaos-{}", client.name), (partitions, 3));
-            Client::start(client, scene, &logs)
+            let test_topic =
+                TestTopic::open(bootstrap, &format!("chaos-{}", client.name), (partitions, 3));
+            Client::start(client, test_topic, &logs)
         };
         let mut foreign = Foreign { clients: clients.iter().map(start).collect(), _logs: logs };
         for client in &mut foreign.clients {
@@ -130,14 +131,21 @@ impl Foreign {
 }
 
 impl Client {
-    fn start(installed: &Installed, scene: Scene, logs: &Logs) -> Client {
-        let ledger = Arc::new(Mutex::new(Ledger::new(scene.partitions)));
-        let (shared, partitions) = (Arc::clone(&ledger), scene.partitions.to_string());
-        let arguments =
-            ["chaos", &scene.bootstrap, &scene.topic, &scene.group, &partitions, PAUSE_MS];
+    fn start(installed: &Installed, test_topic: TestTopic, logs: &Logs) -> Client {
+        let ledger = Arc::new(Mutex::new(Ledger::new(test_topic.partitions)));
+        let shared = Arc::clone(&ledger);
+        let partitions = test_topic.partitions.to_string();
+        let arguments = [
+            "chaos",
+            &test_topic.bootstrap,
+            &test_topic.topic,
+            &test_topic.group,
+            &partitions,
+            PAUSE_MS,
+        ];
         let take = move |line: &str| shared.lock().expect("nobody panics with the lock").take(line);
         let process = installed.start(&arguments, logs, take);
-        Client { name: installed.name, scene, process, ledger, commits: 0 }
+        Client { name: installed.name, test_topic, process, ledger, commits: 0 }
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -176,7 +184,7 @@ impl Client {
 
     fn finish(&mut self) {
         let status = self.process.ended();
-        let Scene { bootstrap, topic, partitions, .. } = &self.scene;
+        let TestTopic { bootstrap, topic, partitions, .. } = &self.test_topic;
         let ledger = self.ledger();
         // Report both together: what the client saw helps to explain what the log contains.
         let against = |partition| ledger.against(partition, &log(bootstrap, topic, partition));

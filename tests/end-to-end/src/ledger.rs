@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::scene::Place;
+use crate::test_topic::Place;
 
 /// How long a partition may go without an acknowledgement. After that, the client counts as stuck.
 const SILENCE: Duration = Duration::from_secs(120);
@@ -68,7 +68,9 @@ impl Ledger {
             longest: Duration::ZERO,
         };
         let accounts = (0..partitions).map(account).collect();
-        let (positions, floors, faults) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let positions = BTreeMap::new();
+        let floors = BTreeMap::new();
+        let faults = Vec::new();
         Ledger {
             accounts,
             positions,
@@ -102,13 +104,13 @@ impl Ledger {
             // The client retries by itself until its coordinator or a leader is back.
             "waits" => {}
             "acked" => {
-                let (partition, number) =
-                    (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
+                let partition = self.partition(parts.next()?)?;
+                let number = parts.next()?.parse().ok()?;
                 self.acked(partition, number, parts.next()?.parse().ok()?);
             }
             "failed" => {
-                let (partition, number) =
-                    (self.partition(parts.next()?)?, parts.next()?.parse().ok()?);
+                let partition = self.partition(parts.next()?)?;
+                let number = parts.next()?.parse().ok()?;
                 self.accounts[partition].failed.insert(number);
                 self.faults.push(line.to_string());
             }
@@ -117,14 +119,14 @@ impl Ledger {
                 self.accounts[partition].sent = Some(parts.next()?.parse().ok()?);
             }
             "read" => {
-                let (member, partition) =
-                    (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
+                let member = parts.next()?.parse().ok()?;
+                let partition = self.partition(parts.next()?)?;
                 let (from, to) = parts.next()?.split_once('-')?;
                 self.read((member, partition), from.parse().ok()?, to.parse().ok()?);
             }
             "committed" => {
-                let (member, partition) =
-                    (parts.next()?.parse().ok()?, self.partition(parts.next()?)?);
+                let member = parts.next()?.parse().ok()?;
+                let partition = self.partition(parts.next()?)?;
                 self.committed((member, partition), parts.next()?.parse().ok()?);
             }
             _ => return None,
@@ -168,7 +170,8 @@ impl Ledger {
     /// record's value names its offset.
     fn read(&mut self, (member, partition): (usize, usize), from: i64, to: i64) {
         let account = &mut self.accounts[partition];
-        let (next, floor) = (account.next, self.floors.get(&(member, partition)).copied());
+        let next = account.next;
+        let floor = self.floors.get(&(member, partition)).copied();
         let before = self.positions.insert((member, partition), to + 1);
         if from > next {
             self.faults.push(format!("partition {partition}: {next} to {from} were never read"));
@@ -218,7 +221,8 @@ impl Ledger {
             return vec![format!("partition {partition}: the client did not say how many it sent")];
         };
         let mut wrong = Vec::new();
-        let (mut lies, mut highest) = (BTreeMap::new(), None);
+        let mut lies = BTreeMap::new();
+        let mut highest = None;
         for (offset, said) in log.iter().enumerate() {
             match *said {
                 Some((of, number)) if of == partition && number < sent => {

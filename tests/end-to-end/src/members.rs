@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::client_process::note;
 use crate::copier::Copier;
-use crate::scene::Scene;
 use crate::tally::Tally;
+use crate::test_topic::TestTopic;
 
 /// The time between two replacements.
 const TURN: Duration = Duration::from_secs(7);
@@ -18,7 +18,7 @@ const TURN: Duration = Duration::from_secs(7);
 #[derive(Clone, Debug)]
 pub struct Route {
     /// The input topic and the group that reads it.
-    pub scene: Scene,
+    pub test_topic: TestTopic,
     /// The output topic.
     pub output: String,
     /// The events, as the members report them.
@@ -31,10 +31,16 @@ pub struct Route {
 
 impl Route {
     /// Creates the route of members that run until they are told to stop.
-    pub fn new(scene: &Scene, output: &str, tally: Arc<Mutex<Tally>>, log: Arc<File>) -> Route {
-        let (scene, output, stop) =
-            (scene.clone(), output.to_string(), Arc::new(AtomicBool::new(false)));
-        Route { scene, output, tally, stop, log }
+    pub fn new(
+        test_topic: &TestTopic,
+        output: &str,
+        tally: Arc<Mutex<Tally>>,
+        log: Arc<File>,
+    ) -> Route {
+        let test_topic = test_topic.clone();
+        let output = output.to_string();
+        let stop = Arc::new(AtomicBool::new(false));
+        Route { test_topic, output, tally, stop, log }
     }
 
     /// Reports an event.
@@ -59,14 +65,16 @@ pub struct Slot {
 
 impl Slot {
     fn new(id: String) -> Arc<Slot> {
-        let (newest, ready) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let newest = AtomicUsize::new(0);
+        let ready = AtomicUsize::new(0);
         Arc::new(Slot { id, newest, ready, initializing: Mutex::new(()) })
     }
 
     /// Starts the next member.
     fn renew(self: &Arc<Slot>, route: &Route) -> JoinHandle<()> {
         let number = self.newest.fetch_add(1, Ordering::SeqCst) + 1;
-        let (slot, route) = (Arc::clone(self), route.clone());
+        let slot = Arc::clone(self);
+        let route = route.clone();
         spawn(move || Copier::run(slot, number, route))
     }
 
@@ -98,9 +106,10 @@ impl Members {
 }
 
 fn lead(route: &Route) {
-    let slots = [0, 1].map(|number| Slot::new(format!("{}-{number}", route.scene.group)));
+    let slots = [0, 1].map(|number| Slot::new(format!("{}-{number}", route.test_topic.group)));
     let mut members: Vec<JoinHandle<()>> = slots.iter().map(|slot| slot.renew(route)).collect();
-    let (mut turn, mut last) = (0, Instant::now());
+    let mut turn = 0;
+    let mut last = Instant::now();
     while !route.stop.load(Ordering::SeqCst) {
         sleep(Duration::from_millis(20));
         let slot = &slots[turn % slots.len()];

@@ -13,8 +13,8 @@ use crate::foreign::Installed;
 use crate::kafka::{Admin, PATIENCE, consumer, unique, until};
 use crate::load::{Load, Pace};
 use crate::members::{Members, Route};
-use crate::scene::Scene;
 use crate::tally::Tally;
+use crate::test_topic::TestTopic;
 
 /// The number of partitions of the input and of each output.
 const PARTITIONS: usize = 4;
@@ -38,7 +38,7 @@ pub struct Pipelines {
 struct Pipeline {
     client: &'static str,
     /// The input and the group that reads it.
-    scene: Scene,
+    test_topic: TestTopic,
     output: String,
     tally: Arc<Mutex<Tally>>,
     runner: Runner,
@@ -57,7 +57,7 @@ impl Pipelines {
     /// each pipeline has committed a transaction.
     pub fn start(bootstrap: &str, clients: &[Installed]) -> Pipelines {
         let logs = Logs::create("quipu-pipelines");
-        let input = Scene::open(bootstrap, "pipeline", (PARTITIONS, 3));
+        let input = TestTopic::open(bootstrap, "pipeline", (PARTITIONS, 3));
         let load = Load::start(&input, PACE, &[]);
         let mut all = vec![Pipeline::start(None, &input, &logs)];
         all.extend(clients.iter().map(|client| Pipeline::start(Some(client), &input, &logs)));
@@ -90,10 +90,11 @@ impl Pipelines {
 
 impl Pipeline {
     /// Starts the pipeline of a client; `None` is librdkafka.
-    fn start(installed: Option<&Installed>, input: &Scene, logs: &Logs) -> Pipeline {
+    fn start(installed: Option<&Installed>, input: &TestTopic, logs: &Logs) -> Pipeline {
         let client = installed.map_or("librdkafka", |installed| installed.name);
         let name = format!("pipeline-{client}");
-        let (scene, output) = (input.for_group(&name), unique(&name));
+        let test_topic = input.for_group(&name);
+        let output = unique(&name);
         let made =
             Admin::new(&input.bootstrap).create_replicated(&output, (PARTITIONS as i32, 3), &[]);
         made.expect("a new topic is created");
@@ -102,17 +103,23 @@ impl Pipeline {
         let runner = match installed {
             None => {
                 let log = Arc::new(logs.file("librdkafka.lines"));
-                Runner::Threads(Members::start(Route::new(&scene, &output, shared, log)))
+                Runner::Threads(Members::start(Route::new(&test_topic, &output, shared, log)))
             }
             Some(installed) => {
-                let arguments = ["pipeline", &scene.bootstrap, &scene.topic, &output, &scene.group];
+                let arguments = [
+                    "pipeline",
+                    &test_topic.bootstrap,
+                    &test_topic.topic,
+                    &output,
+                    &test_topic.group,
+                ];
                 let take = move |line: &str| {
                     shared.lock().expect("nobody panics with the lock").take(line)
                 };
                 Runner::Process(installed.start(&arguments, logs, take))
             }
         };
-        Pipeline { client, scene, output, tally, runner }
+        Pipeline { client, test_topic, output, tally, runner }
     }
 
     fn tally(&self) -> MutexGuard<'_, Tally> {
@@ -136,7 +143,8 @@ impl Pipeline {
 
     /// Panics with the first faults, if there are any.
     fn none(&self, faults: &[String]) {
-        let (client, first) = (self.client, &faults[..faults.len().min(10)]);
+        let client = self.client;
+        let first = &faults[..faults.len().min(10)];
         assert!(
             faults.is_empty(),
             "pipeline of {client}: {} faults, the first: {first:#?}",
@@ -165,7 +173,7 @@ impl Pipeline {
 
     /// Returns the committed offset of each partition of the input.
     fn offsets(&self) -> Vec<Offset> {
-        let Scene { bootstrap, topic, group, .. } = &self.scene;
+        let TestTopic { bootstrap, topic, group, .. } = &self.test_topic;
         let mut list = TopicPartitionList::new();
         list.add_partition_range(topic, 0, PARTITIONS as i32 - 1);
         let committed = consumer(bootstrap, group, &[]).committed_offsets(list, PATIENCE);
@@ -186,7 +194,7 @@ impl Pipeline {
             }
         }
         self.unreported();
-        let output = |place| committed(&self.scene.bootstrap, &self.output, place);
+        let output = |place| committed(&self.test_topic.bootstrap, &self.output, place);
         let wrong =
             sent.iter().copied().enumerate().flat_map(|place| differences(place, &output(place)));
         self.none(&wrong.collect::<Vec<_>>());
@@ -196,7 +204,8 @@ impl Pipeline {
             "pipeline of {}: the committed offsets",
             self.client
         );
-        let (client, tally) = (self.client, self.tally());
+        let client = self.client;
+        let tally = self.tally();
         assert!(
             tally.is_complete(),
             "pipeline of {client}: nothing was aborted, or nobody replaced: {tally}"

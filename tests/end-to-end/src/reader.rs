@@ -14,7 +14,7 @@ use rdkafka::types::RDKafkaErrorCode;
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::kafka::{config, leave};
-use crate::scene::{Scene, place};
+use crate::test_topic::{TestTopic, place};
 
 /// The progress of the whole group, shared by its readers.
 #[derive(Debug)]
@@ -74,21 +74,22 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Joins the scene's group.
-    pub fn start(scene: &Scene, progress: &Arc<Progress>) -> Reader {
-        let group = [("group.id", scene.group.as_str()), ("auto.offset.reset", "error")];
-        let mut config = config(&scene.bootstrap, &group);
+    /// Joins the topic's group.
+    pub fn start(test_topic: &TestTopic, progress: &Arc<Progress>) -> Reader {
+        let group = [("group.id", test_topic.group.as_str()), ("auto.offset.reset", "error")];
+        let mut config = config(&test_topic.bootstrap, &group);
         config.set("enable.auto.commit", "false").set("session.timeout.ms", "6000");
         config.set("heartbeat.interval.ms", "300").set("fetch.wait.max.ms", "100");
-        let all = Arc::new(Mutex::new(vec![Position::default(); scene.partitions]));
+        let all = Arc::new(Mutex::new(vec![Position::default(); test_topic.partitions]));
         let positions = Positions { group: Arc::clone(progress), all };
         let consumer: Member = config
             .create_with_context(positions.clone())
             .expect("the consumer's configs are right");
-        consumer.subscribe(&[&scene.topic]).expect("a subscription is taken");
+        consumer.subscribe(&[&test_topic.topic]).expect("a subscription is taken");
         let stop = Arc::new(AtomicBool::new(false));
-        let (stopped, shared, topic) =
-            (Arc::clone(&stop), Arc::clone(progress), scene.topic.clone());
+        let stopped = Arc::clone(&stop);
+        let shared = Arc::clone(progress);
+        let topic = test_topic.topic.clone();
         let thread = std::thread::spawn(move || {
             let mut last = Instant::now();
             while !stopped.load(Ordering::Relaxed) {
@@ -129,7 +130,8 @@ impl Progress {
     /// partitions.
     pub fn new(partitions: usize) -> Progress {
         let zeros = || (0..partitions).map(|_| AtomicI64::new(0)).collect();
-        let (again, commits) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let again = AtomicUsize::new(0);
+        let commits = AtomicUsize::new(0);
         Progress {
             next: zeros(),
             committed: zeros(),
@@ -163,7 +165,8 @@ impl Progress {
     /// Checks one record: it is at the offset that its value names, no record before it was
     /// skipped, and the reader did not resume below a committed offset.
     fn take(&self, message: &BorrowedMessage<'_>, positions: &Positions) {
-        let (partition, offset) = (message.partition() as usize, message.offset());
+        let partition = message.partition() as usize;
+        let offset = message.offset();
         let said = place(message.payload().unwrap_or_default());
         let next = self.next[partition].load(Ordering::SeqCst);
         let (before, floor) = {

@@ -10,8 +10,8 @@ use rdkafka::Offset;
 
 use crate::cluster::BROKERS;
 use crate::kafka::{Admin, Record, read, send_all, unique, until};
+use crate::loaded_cluster::LoadedCluster;
 use crate::process::quipu;
-use crate::trial::Trial;
 use crate::view::View;
 
 /// The number of records in each topic that is created while versions are mixed.
@@ -33,20 +33,20 @@ pub fn run(old: &Path, seed: u64) {
         old.display()
     );
 
-    let mut trial = Trial::start_from(Some(old), "upgrade", seed);
+    let mut loaded = LoadedCluster::start_from(Some(old), "upgrade", seed);
     let mut longest = Duration::ZERO;
     let mut created = Vec::new();
     let mut left = BROKERS.to_vec();
     while !left.is_empty() {
-        let view = trial.calm();
+        let view = loaded.calm();
         let id = next(&mut left, view.controller);
-        trial.load.pulse.mark();
-        let broker = trial.cluster.broker(id);
+        loaded.load.ack_tracker.mark();
+        let broker = loaded.cluster.broker(id);
         broker.ask_to_stop();
         broker.wait_for_end();
         broker.binary = None;
         broker.spawn();
-        let outages = trial.over("after an upgrade");
+        let outages = loaded.over("after an upgrade");
         let silent = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
         let was = if view.controller == id { ", the active controller," } else { "" };
         println!(
@@ -54,21 +54,21 @@ pub fn run(old: &Path, seed: u64) {
             silent.as_secs_f64()
         );
         longest = longest.max(silent);
-        created.push(create(&trial.scene.bootstrap));
+        created.push(create(&loaded.test_topic.bootstrap));
     }
 
-    await_newest_level(&mut trial);
-    crash_each_broker(&mut trial);
+    await_newest_level(&mut loaded);
+    crash_each_broker(&mut loaded);
 
-    created.iter().for_each(|topic| check(&trial.scene.bootstrap, topic));
-    trial.finish("upgrade");
+    created.iter().for_each(|topic| check(&loaded.test_topic.bootstrap, topic));
+    loaded.finish("upgrade");
     println!("upgrade: the longest silence was {:.2} s", longest.as_secs_f64());
 }
 
 /// Waits until every broker reports the newest feature level.
-fn await_newest_level(trial: &mut Trial) {
+fn await_newest_level(loaded: &mut LoadedCluster) {
     for id in BROKERS {
-        let address = trial.cluster.broker(id).address();
+        let address = loaded.cluster.broker(id).address();
         until("the newest feature level", RAISING, || {
             View::feature_level(address) == Some(FeatureLevel::NEWEST)
         });
@@ -78,15 +78,15 @@ fn await_newest_level(trial: &mut Trial) {
 
 /// Kills and starts one broker after the other, so that each recovers from files that both versions
 /// have written.
-fn crash_each_broker(trial: &mut Trial) {
+fn crash_each_broker(loaded: &mut LoadedCluster) {
     for id in BROKERS {
-        trial.calm();
-        trial.load.pulse.mark();
+        loaded.calm();
+        loaded.load.ack_tracker.mark();
 
-        let broker = trial.cluster.broker(id);
+        let broker = loaded.cluster.broker(id);
         broker.kill();
         broker.spawn();
-        trial.over("after a crash at the new feature level");
+        loaded.over("after a crash at the new feature level");
     }
 }
 

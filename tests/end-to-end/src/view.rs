@@ -110,7 +110,8 @@ impl View {
         for topic in told.topics {
             let name = topic.name.unwrap_or_default();
             for found in topic.partitions {
-                let (mut replicas, mut isr) = (found.replica_nodes, found.isr_nodes);
+                let mut replicas = found.replica_nodes;
+                let mut isr = found.isr_nodes;
                 replicas.sort_unstable();
                 isr.sort_unstable();
                 let place = Place { leader: found.leader_id, replicas, isr };

@@ -1,6 +1,6 @@
 //! `kill -9` under load: an idempotent producer and a consumer group continue after every restart.
 //!
-//! Each record's value names its offset (see `scene`). The consumers commit while they read, so
+//! Each record's value names its offset (see `test_topic`). The consumers commit while they read, so
 //! each must resume at an offset that they had committed, or were committing when the server was
 //! killed. `KILL9_ROUNDS` sets the number of kills (3 by default), and `KILL9_SEED` repeats the
 //! waiting times of a run.
@@ -12,9 +12,9 @@ use quipu_end_to_end::environment::number;
 use quipu_end_to_end::kafka::{PATIENCE, now_ms, until};
 use quipu_end_to_end::load::{Load, Pace};
 use quipu_end_to_end::reader::{Progress, Reader};
-use quipu_end_to_end::scene::Scene;
+use quipu_end_to_end::sent_records::SentRecords;
 use quipu_end_to_end::server::Server;
-use quipu_end_to_end::story::Story;
+use quipu_end_to_end::test_topic::TestTopic;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
 
@@ -29,10 +29,10 @@ fn kill_loses_no_acknowledged_records() {
     let seed = number("KILL9_SEED").unwrap_or(now_ms() as u64);
     println!("kill9: {rounds} rounds, seed {seed}");
     let mut server = Server::start(&["group.initial.rebalance.delay.ms=100"]);
-    let scene = Scene::open(server.bootstrap(), "kill9", (PARTITIONS, 1));
-    let load = Load::start(&scene, PACE, &[]);
+    let test_topic = TestTopic::open(server.bootstrap(), "kill9", (PARTITIONS, 1));
+    let load = Load::start(&test_topic, PACE, &[]);
     let progress = Arc::new(Progress::new(PARTITIONS));
-    let join = || Reader::start(&scene, &progress);
+    let join = || Reader::start(&test_topic, &progress);
     let mut readers = vec![join(), join()];
     let mut rng = SplitMix64::seed_from_u64(seed);
     let mut recoveries = Vec::new();
@@ -45,11 +45,11 @@ fn kill_loses_no_acknowledged_records() {
             until("a commit", PATIENCE, || progress.commits() > commits);
         }
         std::thread::sleep(Duration::from_millis(rng.random_range(0..250)));
-        let before = load.pulse.count();
+        let before = load.ack_tracker.count();
         server.kill();
         let opened = server.again();
         let started = Instant::now();
-        until("a first acknowledgement", PATIENCE, || load.pulse.count() > before);
+        until("a first acknowledgement", PATIENCE, || load.ack_tracker.count() > before);
         recoveries.push((opened, opened + started.elapsed()));
         // An existing librdkafka member continues at its own position. Only a new member fetches
         // the committed offsets.
@@ -57,9 +57,9 @@ fn kill_loses_no_acknowledged_records() {
     }
     load.progress(PROGRESS, rounds);
     let sent = load.finish();
-    let story = Story { scene: &scene, sent: &sent };
-    story.log_is_exact();
-    story.readers_saw_everything(readers, &progress);
+    let sent_records = SentRecords { test_topic: &test_topic, sent: &sent };
+    sent_records.log_is_exact();
+    sent_records.readers_saw_everything(readers, &progress);
     report(&recoveries, sent.iter().sum(), &progress);
 }
 
@@ -71,8 +71,9 @@ fn report(recoveries: &[(Duration, Duration)], sent: usize, progress: &Progress)
         [] => (0, 0),
         some => (some[some.len() / 2], some[some.len() - 1]),
     };
-    let (consumed, again, commits) =
-        (progress.next().iter().sum::<usize>(), progress.again(), progress.commits());
+    let consumed = progress.next().iter().sum::<usize>();
+    let again = progress.again();
+    let commits = progress.commits();
     println!("kill9: {} kills, {sent} records sent, all acknowledged once", recoveries.len());
     println!(
         "kill9: 0 lost, 0 doubled, 0 reordered; {consumed} consumed, {again} of them again after \

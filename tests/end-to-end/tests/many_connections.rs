@@ -5,5 +5,5 @@ use quipu_end_to_end::environment::number;
 
 #[test]
 fn broker_serves_thousands_of_connections_and_recovers_from_overload() {
-    quipu_end_to_end::crowd::run(number("CROWD_SILENT").unwrap_or(100) as usize);
+    quipu_end_to_end::many_connections::run(number("CROWD_SILENT").unwrap_or(100) as usize);
 }

@@ -82,7 +82,8 @@ fn observer_keeps_serving_whichever_voter_dies() {
     until("the fourth has joined", PATIENCE, || view(&of_first, "").brokers == [1, 2, 3, FOURTH]);
 
     // The fourth broker accepts requests that the active controller decides, as any broker does.
-    let (topic, at_fourth) = (unique("observer"), admin(&fourth));
+    let topic = unique("observer");
+    let at_fourth = admin(&fourth);
     create(&at_fourth, &topic, &[&[FOURTH, 1, 2], &[1, FOURTH, 3]]);
     let leads = |view: &View, leaders: [i32; 2]| {
         view.partitions.values().map(|(leader, _)| *leader).eq(leaders)

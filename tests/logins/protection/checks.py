@@ -5,7 +5,7 @@ import itertools
 import configs
 from wire import connect
 
-from protection import probes, scenes
+from protection import bases, probes
 from protection.files import secrets_in
 from protection.process import Broker, names
 from protection.rows import NO_START, Effective, Harmless, Refused
@@ -33,19 +33,19 @@ def all_checks():
 def by_scene(rows):
     groups = {}
     for row in rows:
-        groups.setdefault(id(row.scene), []).append(row)
+        groups.setdefault(id(row.base), []).append(row)
 
     return groups.values()
 
 
 def describe(row, prefix, source):
-    protocol = row.scene["listener.security.protocol.map"].rpartition(":")[2]
+    protocol = row.base["listener.security.protocol.map"].rpartition(":")[2]
 
     return f"{row.full_name(prefix)} ({type(row).__name__}, {protocol}) from {source}"
 
 
 def table_is_complete():
-    with Broker(scenes.OPEN) as broker, connect(broker.ports["admin"]) as admin:
+    with Broker(bases.OPEN) as broker, connect(broker.ports["admin"]) as admin:
         shown = configs.describe(admin)
 
     missing = set(filter(SECURITY_CONFIG.search, shown)) - {row.name for row in ROWS}
@@ -53,8 +53,8 @@ def table_is_complete():
 
 
 def without_setting(row):
-    """Checks that the scene alone does not give the row's result."""
-    with Broker(row.scene | row.needed_by) as broker:
+    """Checks that the base settings alone do not give the row's result."""
+    with Broker(row.base | row.needed_by) as broker:
         if isinstance(row, Refused):
             fault = None if broker.is_running() else broker.errors()
         else:
@@ -65,7 +65,7 @@ def without_setting(row):
 
 
 def at_start(row, prefix, source):
-    with Broker(row.scene | row.prefixed(prefix, row.needed_by), row.setting(prefix), source) as broker:
+    with Broker(row.base | row.prefixed(prefix, row.needed_by), row.setting(prefix), source) as broker:
         fault = running_fault(row, prefix, broker) if broker.is_running() else refusal_fault(row, prefix, broker)
 
         yield describe(row, prefix, source.__name__), fault or leak(broker.log() + shown_configs(broker, [row]))
@@ -103,7 +103,7 @@ def running_fault(row, prefix, broker):
 def named_in_log(rows, prefix, source):
     settings = {row.full_name(prefix): row.value for row in rows}
 
-    with Broker(rows[0].scene, settings, source) as broker:
+    with Broker(rows[0].base, settings, source) as broker:
         fault = broker.errors() or leak(broker.log() + shown_configs(broker, rows))
 
         for row in rows:
@@ -112,10 +112,10 @@ def named_in_log(rows, prefix, source):
 
 
 def in_requests(rows):
-    """Checks rows of one scene with IncrementalAlterConfigs."""
-    scene = scenes.SASL_TLS if rows[0].scene in scenes.WITHOUT_CONTROLLER else rows[0].scene
+    """Checks rows of the same base settings with IncrementalAlterConfigs."""
+    base = bases.SASL_TLS if rows[0].base in bases.WITHOUT_CONTROLLER else rows[0].base
 
-    with Broker(scene) as broker, connect(broker.ports["admin"]) as admin:
+    with Broker(base) as broker, connect(broker.ports["admin"]) as admin:
         for prefix, target, row in itertools.product(PREFIXES, TARGETS, rows):
             fault = request_fault(row, prefix, target, broker, admin)
             shown = str(configs.describe(admin, target))
@@ -138,7 +138,7 @@ def request_fault(row, prefix, target, broker, admin):
         is_named = any(names(message, name) for name in (*settings, row.name))
         return leak(message) if is_named else f"the error does not name it: {message}"
 
-    can_take_effect = isinstance(row, Effective) and row.scene is broker.base and is_dynamic == row.is_dynamic
+    can_take_effect = isinstance(row, Effective) and row.base is broker.base and is_dynamic == row.is_dynamic
     fault = probe_fault(row, broker, row.after) if can_take_effect else "it must be refused"
 
     configs.alter(admin, dict.fromkeys(settings), target)

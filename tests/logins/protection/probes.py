@@ -10,7 +10,7 @@ import configs
 from login import CREATE_DELEGATION_TOKEN, SASL_AUTHENTICATE, token_owner
 from wire import array, connect, request, sized, string
 
-from protection import clients, scenes
+from protection import bases, clients
 from protection.clients import connect_tls, is_served, is_served_with_tls, succeeds
 from protection.files import text
 from protection.process import Broker
@@ -94,7 +94,7 @@ def transports(broker):
 def accepts_keystore(file):
     def probe(broker):
         with connect(broker.ports["admin"]) as admin:
-            return configs.alter(admin, {f"listener.name.{scenes.LISTENER_NAME}.ssl.keystore.location": file})[0] == 0
+            return configs.alter(admin, {f"listener.name.{bases.LISTENER_NAME}.ssl.keystore.location": file})[0] == 0
 
     return probe
 
@@ -199,7 +199,7 @@ def ask_for_config(connection, name):
 
 @waits
 def denies_without_controller(broker, seconds):
-    with Broker(scenes.CONTROLLER, ports={"controller": broker.ports["controller"]}):
+    with Broker(bases.CONTROLLER, ports={"controller": broker.ports["controller"]}):
         assert eventually(lambda: is_authorized(broker), LONG_WAIT_S), "the broker does not join its controller"
 
     return eventually(lambda: not is_authorized(broker), seconds)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, field
 
-from protection.scenes import LISTENER_NAME
+from protection.bases import LISTENER_NAME
 from protection.sources import LISTENER, NONE
 
 # The result of every probe if the broker does not start.
@@ -14,7 +14,7 @@ NO_START = "no start"
 class Row:
     name: str
     value: str
-    scene: dict[str, str]
+    base: dict[str, str]
 
     _: KW_ONLY
     # The prefixes with which Kafka reads the setting, or docs/security.md promises it. With others, the log may name it instead.

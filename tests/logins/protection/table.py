@@ -6,11 +6,11 @@ from functools import partial
 
 from stores import KEY_PASSWORD, PASSWORD
 
-from protection import probes, scenes
+from protection import bases, probes
 from protection.files import SECRET, text
 from protection.probes import TLS_12, TLS_13
 from protection.rows import Effective, Harmless, Refused
-from protection.scenes import ACLS, MUTUAL_TLS, OAUTH, OPEN, PEM_TEXT, SASL, SASL_TLS, SCRAM, TLS, TOKENS, VOTER_BESIDE_MOCK
+from protection.bases import ACLS, MUTUAL_TLS, OAUTH, OPEN, PEM_TEXT, SASL, SASL_TLS, SCRAM, TLS, TOKENS, VOTER_BESIDE_MOCK
 from protection.sources import LISTENER, NONE, PREFIXES
 
 # A config whose name matches this needs a row.
@@ -31,27 +31,27 @@ of_mechanism = partial(Effective, prefixes=PREFIXES)
 of_http = partial(Effective, listener="http")
 
 
-def keystore(name, value, scene=MUTUAL_TLS, **options):
-    return Effective(name, value, scene, probes.own_certificate, "broker", "renewed", is_dynamic=True, **options)
+def keystore(name, value, base=MUTUAL_TLS, **options):
+    return Effective(name, value, base, probes.own_certificate, "broker", "renewed", is_dynamic=True, **options)
 
 
-def truststore(name, value, scene=MUTUAL_TLS, **options):
-    return Effective(name, value, scene, probes.admitted_certificates, OF_CA, "of-other", is_dynamic=True, **options)
+def truststore(name, value, base=MUTUAL_TLS, **options):
+    return Effective(name, value, base, probes.admitted_certificates, OF_CA, "of-other", is_dynamic=True, **options)
 
 
-def oauth(name, value, after, probe=probes.admitted_tokens, before="usual", scene=OAUTH, **options):
-    return of_mechanism(f"sasl.oauthbearer.{name}", value, scene, probe, before, after, mechanism="oauthbearer", **options)
+def oauth(name, value, after, probe=probes.admitted_tokens, before="usual", base=OAUTH, **options):
+    return of_mechanism(f"sasl.oauthbearer.{name}", value, base, probe, before, after, mechanism="oauthbearer", **options)
 
 
 def secures_nodes(name, value):
-    return of_broker(name, value, scenes.ONLY_VOTER, probes.admitted_nodes, "", "broker")
+    return of_broker(name, value, bases.ONLY_VOTER, probes.admitted_nodes, "", "broker")
 
 
-def harmless(reason, settings, scene=SASL_TLS, prefix="", **options):
-    return [Harmless(prefix + name, value, scene, reason, **options) for name, value in settings.items()]
+def harmless(reason, settings, base=SASL_TLS, prefix="", **options):
+    return [Harmless(prefix + name, value, base, reason, **options) for name, value in settings.items()]
 
 
-harmless_for_oauth = partial(harmless, scene=OAUTH, prefix="sasl.oauthbearer.", mechanism="oauthbearer")
+harmless_for_oauth = partial(harmless, base=OAUTH, prefix="sasl.oauthbearer.", mechanism="oauthbearer")
 
 OF_TLS = [
     keystore("ssl.keystore.location", "renewed.pem"),
@@ -76,7 +76,7 @@ OF_TLS = [
     Effective("ssl.allow.san.changes", "true", TLS, probes.accepts_keystore("fewer-hosts.pem"), False, True),
     of_broker("quipu.ssl.dynamic.enable", "false", TLS, probes.accepts_keystore("renewed.pem"), True, False),
     of_broker(
-        "listener.security.protocol.map", scenes.protocols("SSL"), scenes.OPEN_WITH_STORES, probes.transports, "plain", "TLS"
+        "listener.security.protocol.map", bases.protocols("SSL"), bases.OPEN_WITH_STORES, probes.transports, "plain", "TLS"
     ),
     Refused("ssl.engine.factory.class", CLASS, TLS),
     Refused("ssl.provider", "BCJSSE", TLS),
@@ -101,7 +101,7 @@ OF_TLS = [
 
 OF_SASL = [
     Effective("sasl.enabled.mechanisms", "SCRAM-SHA-256", SCRAM, probes.mechanisms, "plain scram", "scram"),
-    of_mechanism("sasl.jaas.config", scenes.users("bob"), SASL, probes.plain_users, "alice", "bob"),
+    of_mechanism("sasl.jaas.config", bases.users("bob"), SASL, probes.plain_users, "alice", "bob"),
     of_broker(
         "quipu.scram.initial.users", f"SCRAM-SHA-256=[name=bob,password={SECRET}]", SCRAM, probes.scram_users, "alice", "bob"
     ),
@@ -150,7 +150,7 @@ OF_SASL = [
 
 OF_OAUTH = [
     oauth("jwks.endpoint.url", f"file:{os.path.abspath('new-keys.json')}", "new-key"),
-    oauth("jwks.endpoint.refresh.ms", "100", True, probes.withdraws_key, before=False, scene=scenes.OAUTH_PROVIDER),
+    oauth("jwks.endpoint.refresh.ms", "100", True, probes.withdraws_key, before=False, base=bases.OAUTH_PROVIDER),
     oauth("expected.issuer", "other", "other-issuer"),
     oauth("expected.audience", "other", "other-audience"),
     oauth("allow.unverified.issuer", "true", "usual other-issuer", needed_by={"sasl.oauthbearer.expected.issuer": ""}),
@@ -187,10 +187,10 @@ OF_OAUTH = [
 ]
 
 OF_AUTHORIZATION = [
-    of_broker("authorizer.class.name", scenes.STANDARD_AUTHORIZER, SASL, probes.is_authorized, True, False),
+    of_broker("authorizer.class.name", bases.STANDARD_AUTHORIZER, SASL, probes.is_authorized, True, False),
     of_broker("super.users", "User:ANONYMOUS;User:alice", ACLS, probes.is_authorized, False, True),
     of_broker("allow.everyone.if.no.acl.found", "true", ACLS, probes.is_authorized, False, True),
-    of_broker("quipu.acl.max.staleness.ms", "1000", scenes.OBSERVER, probes.denies_without_controller, False, True),
+    of_broker("quipu.acl.max.staleness.ms", "1000", bases.OBSERVER, probes.denies_without_controller, False, True),
     *(
         Refused(name, CLASS, SASL, prefixes=(NONE,))
         for name in (
@@ -215,18 +215,18 @@ OF_LIMITS = [
 
 OF_NODES = [
     secures_nodes("quipu.peer.tls", "require"),
-    Refused("quipu.peer.tls", "true", scenes.ONLY_VOTER, prefixes=(NONE,)),
+    Refused("quipu.peer.tls", "true", bases.ONLY_VOTER, prefixes=(NONE,)),
     secures_nodes("security.inter.broker.protocol", "SSL"),
     secures_nodes("inter.broker.listener.name", "OUTER_NET"),
     secures_nodes("controller.listener.names", "CONTROLLER"),
-    Effective("ssl.truststore.location", "both.crt", scenes.SECURED_VOTER, probes.admitted_nodes, "broker", "broker of-other"),
+    Effective("ssl.truststore.location", "both.crt", bases.SECURED_VOTER, probes.admitted_nodes, "broker", "broker of-other"),
     Effective("ssl.endpoint.identification.algorithm", "", VOTER_BESIDE_MOCK, probes.accepts_node_of_other_host, False, True),
 ]
 
 OF_HTTP = [
-    of_http("quipu.http.tls", "true", scenes.HTTP, probes.http_clients, "plain", "nobody of-ca", prefixes=(NONE,)),
-    of_http("ssl.client.auth", "required", scenes.HTTPS, probes.http_clients, "nobody of-ca", "of-ca", prefixes=(LISTENER,)),
-    of_http("ssl.keystore.location", "renewed.pem", scenes.HTTPS, probes.http_certificate, "broker", "renewed"),
+    of_http("quipu.http.tls", "true", bases.HTTP, probes.http_clients, "plain", "nobody of-ca", prefixes=(NONE,)),
+    of_http("ssl.client.auth", "required", bases.HTTPS, probes.http_clients, "nobody of-ca", "of-ca", prefixes=(LISTENER,)),
+    of_http("ssl.keystore.location", "renewed.pem", bases.HTTPS, probes.http_certificate, "broker", "renewed"),
 ]
 
 REMOVED = harmless(

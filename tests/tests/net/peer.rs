@@ -65,11 +65,13 @@ impl Broker {
         // Messages must not expire in their queue on a busy machine.
         let mut limits = PeerLimits { queue_wait: PATIENCE, ..PeerLimits::default() };
         change(&mut limits);
-        let (id, addresses) = (me.id, BTreeMap::new());
+        let id = me.id;
+        let addresses = BTreeMap::new();
         let options =
             PeerOptions { security: Default::default(), me, listen, addresses, seed: 1, limits };
         let (tell, heard) = channel();
-        let ((tell_absent, absent), (tell_unlinked, unlinked)) = (channel(), channel());
+        let (tell_absent, absent) = channel();
+        let (tell_unlinked, unlinked) = channel();
         // Sending fails while the `Broker` is being dropped, and that does not matter.
         let deliver = move |from, heard| match heard {
             Heard::Greeted(_) => {}
@@ -80,7 +82,9 @@ impl Broker {
             Heard::Unlinked => drop(tell_unlinked.send(from)),
         };
         let peers = runtime.block_on(Peers::start(options, deliver)).unwrap();
-        let (address, peers, runtime) = (peers.local_addr(), Some(peers), Some(runtime));
+        let address = peers.local_addr();
+        let peers = Some(peers);
+        let runtime = Some(runtime);
         Broker { id, address, peers, heard, absent, unlinked, runtime }
     }
 

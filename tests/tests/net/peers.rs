@@ -22,7 +22,8 @@ use crate::server::Server;
 /// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which
 /// never answers.
 fn listening(change: impl FnOnce(&mut PeerLimits)) -> (Broker, TcpListener) {
-    let (broker, mute) = (Broker::start_with(2, change), mute());
+    let broker = Broker::start_with(2, change);
+    let mute = mute();
     broker.know(&[(BrokerId(1), mute.local_addr().unwrap())]);
     (broker, mute)
 }
@@ -34,7 +35,8 @@ fn mute() -> TcpListener {
 
 #[test]
 fn peers_exchange_messages_with_unchanged_records() {
-    let (a, b) = (Broker::start(1, "A"), Broker::start(2, "A"));
+    let a = Broker::start(1, "A");
+    let b = Broker::start(2, "A");
     introduce(&a, &b);
     let sent = vec![batch(10, b"small"), batch(11, &vec![7; 5 << 20]), batch(12, b"")];
     a.send(b.id, records(1, sent.clone()));
@@ -53,8 +55,8 @@ fn peers_exchange_messages_with_unchanged_records() {
 
 #[test]
 fn peer_messages_arrive_in_order() {
-    let (a, b) =
-        (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
+    let a = Broker::start_with(1, |limits| limits.queue_messages = 10_000);
+    let b = Broker::start(2, "A");
     introduce(&a, &b);
     (0..5000).for_each(|n| a.send(b.id, numbered(n)));
     let heard: Vec<u64> = (0..5000).map(|_| number(&b.hear().1)).collect();
@@ -64,7 +66,8 @@ fn peer_messages_arrive_in_order() {
 
 #[test]
 fn broker_of_another_cluster_is_refused_with_a_reason() {
-    let (a, b) = (Broker::start(1, "A"), Broker::start(2, "B"));
+    let a = Broker::start(1, "A");
+    let b = Broker::start(2, "B");
     introduce(&a, &b);
     a.send(b.id, numbered(1));
     for (broker, other) in [(&a, &b), (&b, &a)] {
@@ -127,7 +130,8 @@ fn clients_at_the_peer_port_are_refused() {
 
 #[test]
 fn broker_at_a_client_port_is_told_so() {
-    let (server, broker) = (Server::start(|_| {}), Broker::start(2, "A"));
+    let server = Server::start(|_| {});
+    let broker = Broker::start(2, "A");
     broker.know(&[(BrokerId(1), server.address)]);
     broker.wait_until("it is told", |broker| {
         let trouble = broker.link(BrokerId(1)).trouble;
@@ -137,7 +141,8 @@ fn broker_at_a_client_port_is_told_so() {
 
 #[test]
 fn link_returns_with_its_broker() {
-    let (a, b) = (Broker::start(1, "A"), Broker::start(2, "A"));
+    let a = Broker::start(1, "A");
+    let b = Broker::start(2, "A");
     introduce(&a, &b);
     a.send(b.id, numbered(1));
     assert_eq!(number(&b.hear().1), 1);
@@ -247,7 +252,8 @@ fn silent_peer_connection_is_closed() {
 #[test]
 fn keep_alives_cross_an_idle_link() {
     let quick = |limits: &mut PeerLimits| limits.keep_alive = Duration::from_millis(10);
-    let (a, b) = (Broker::start_with(1, quick), Broker::start_with(2, quick));
+    let a = Broker::start_with(1, quick);
+    let b = Broker::start_with(2, quick);
     introduce(&a, &b);
     b.wait_until("keep-alives come", |b| b.counts().bytes_in >= 80);
     assert_eq!((b.counts().accepted, b.counts().received, a.counts().linked), (1, 0, 1));
@@ -273,8 +279,8 @@ fn dead_link_is_detected_and_reopened() {
 #[test]
 fn broker_may_learn_its_cluster_late() {
     let newborn = Me { cluster: None, ..me(2, "A") };
-    let (a, b) =
-        (Broker::start(1, "A"), Broker::start_at("127.0.0.1:0".parse().unwrap(), newborn, |_| {}));
+    let a = Broker::start(1, "A");
+    let b = Broker::start_at("127.0.0.1:0".parse().unwrap(), newborn, |_| {});
     introduce(&a, &b);
     a.send(b.id, numbered(1));
     assert_eq!(number(&b.hear().1), 1);
@@ -296,8 +302,8 @@ fn broker_may_learn_its_cluster_late() {
 
 #[test]
 fn last_messages_are_delivered_before_the_links_end() {
-    let (a, b) =
-        (Broker::start_with(1, |limits| limits.queue_messages = 10_000), Broker::start(2, "A"));
+    let a = Broker::start_with(1, |limits| limits.queue_messages = 10_000);
+    let b = Broker::start(2, "A");
     introduce(&a, &b);
     a.send(b.id, numbered(0));
     assert_eq!(number(&b.hear().1), 0);

@@ -6,7 +6,7 @@ use quipu_core::wire::messages::create_topics::{
 };
 use quipu_core::wire::{ErrorCode, Response};
 
-use crate::Scene;
+use crate::TestBroker;
 use crate::client::Client;
 
 pub(crate) fn topic(name: &str, partitions: i32, replicas: i16) -> CreatableTopic {
@@ -29,8 +29,8 @@ pub(crate) fn created(client: &mut Client, topic: CreatableTopic) -> CreatableTo
 
 #[test]
 fn attack_19_names_that_are_paths() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     let long = "x".repeat(250);
     for name in ["", ".", "..", "../../etc/passwd", "a/b", "a\\b", "a\0b", "é", " ", long.as_str()]
     {
@@ -46,13 +46,13 @@ fn attack_19_names_that_are_paths() {
         "metrics could not tell them apart"
     );
     drop(attacker);
-    scene.serves_on("odd names");
+    broker.serves_on("odd names");
 }
 
 #[test]
 fn attack_35_topics_of_a_million_partitions() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     for partitions in [1_000_000, i32::MAX] {
         let told = created(&mut attacker, topic("many", partitions, 1));
         assert_ne!(told.error_code, ErrorCode::NONE, "{partitions}");
@@ -94,5 +94,5 @@ fn attack_35_topics_of_a_million_partitions() {
         assert!(why.len() < 1_000, "{} bytes: {}", why.len(), &why[..200]);
     }
     drop(attacker);
-    scene.serves_on("topics beyond reason");
+    broker.serves_on("topics beyond reason");
 }

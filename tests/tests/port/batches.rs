@@ -7,7 +7,7 @@ use quipu_core::time::Timestamp;
 use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use quipu_core::wire::{ErrorCode, Response};
 
-use crate::Scene;
+use crate::TestBroker;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
@@ -25,7 +25,7 @@ fn produce(records: Vec<u8>) -> ProduceRequest {
     }
 }
 
-impl Scene {
+impl TestBroker {
     /// Produces these bytes and returns the error code. Checks that the honest client is still
     /// served.
     fn error_of(&mut self, what: &str, records: Vec<u8>) -> ErrorCode {
@@ -65,23 +65,23 @@ fn changed(batch: &Batch, at: usize, bytes: &[u8], sealed: bool) -> Vec<u8> {
 
 #[test]
 fn attack_11_a_batch_that_unpacks_to_a_thousand_times_its_size() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     for codec in [Codec::Gzip, Codec::Lz4, Codec::Zstd] {
         let mut bomb = BatchBuilder::new().compression(codec, None);
         let zeros = vec![0; 8 << 20];
         (0..17).for_each(|_| bomb.push(NOW, None, Some(&zeros)));
         let bomb = bomb.build().to_bytes().to_vec();
         assert!(bomb.len() < 1 << 20, "{codec:?} packs 136 MiB into {}", bomb.len());
-        assert_eq!(scene.error_of("a bomb", bomb), ErrorCode::MESSAGE_TOO_LARGE, "{codec:?}");
+        assert_eq!(broker.error_of("a bomb", bomb), ErrorCode::MESSAGE_TOO_LARGE, "{codec:?}");
     }
 }
 
 #[test]
 fn attack_13_batches_of_old_formats_which_nest() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     for magic in [0, 1, 3, 255] {
         let old = changed(&two_records().build(), 16, &[magic], true);
-        let error = scene.error_of("another format", old);
+        let error = broker.error_of("another format", old);
         assert!(
             [
                 ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
@@ -96,7 +96,7 @@ fn attack_13_batches_of_old_formats_which_nest() {
 
 #[test]
 fn attack_14_batches_whose_headers_lie() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     let honest = two_records().build();
     // The false claims: a name, the position of the field in the batch, and its false value.
     let lies: [(&str, usize, &[u8]); 7] = [
@@ -109,23 +109,23 @@ fn attack_14_batches_whose_headers_lie() {
         ("a sequence without a producer", 53, &(-7i32).to_be_bytes()),
     ];
     for (what, at, bytes) in lies {
-        let error = scene.error_of(what, changed(&honest, at, bytes, true));
+        let error = broker.error_of(what, changed(&honest, at, bytes, true));
         // A sequence number without a producer id has no meaning, and Kafka ignores it too.
         assert!(error != ErrorCode::NONE || at == 53, "{what} was taken");
     }
     let torn = changed(&honest, 65, b"x", false);
-    assert_eq!(scene.error_of("a wrong checksum", torn), ErrorCode::CORRUPT_MESSAGE);
+    assert_eq!(broker.error_of("a wrong checksum", torn), ErrorCode::CORRUPT_MESSAGE);
     let control = two_records().producer(ProducerId(1), 0, 0).control().build().to_bytes().to_vec();
-    assert_eq!(scene.error_of("a control batch", control), ErrorCode::INVALID_RECORD);
+    assert_eq!(broker.error_of("a control batch", control), ErrorCode::INVALID_RECORD);
 }
 
 #[test]
 fn attack_15_several_batches_at_once() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     let batch = two_records().build().to_bytes();
     assert_eq!(
-        scene.error_of("two batches", [&batch[..], &batch].concat()),
+        broker.error_of("two batches", [&batch[..], &batch].concat()),
         ErrorCode::INVALID_RECORD
     );
-    assert_ne!(scene.error_of("no batch", Vec::new()), ErrorCode::NONE);
+    assert_ne!(broker.error_of("no batch", Vec::new()), ErrorCode::NONE);
 }

@@ -7,16 +7,16 @@ use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_core::wire::messages::metadata::MetadataRequest;
 
 use crate::server::Server;
-use crate::{Scene, framed, header};
+use crate::{TestBroker, framed, header};
 
 /// The API key of Metadata, whose versions are flexible from 9 on.
 const METADATA: i16 = 3;
 
 #[test]
 fn attack_01_a_size_of_two_gib() {
-    let mut scene = Scene::new();
-    scene.refuses("a size of 2 GiB", &i32::MAX.to_be_bytes());
-    scene.refuses(
+    let mut broker = TestBroker::new();
+    broker.refuses("a size of 2 GiB", &i32::MAX.to_be_bytes());
+    broker.refuses(
         "a Produce of 101 MiB",
         &[&(101i32 << 20).to_be_bytes()[..], &[0, 0, 0, 9]].concat(),
     );
@@ -24,17 +24,17 @@ fn attack_01_a_size_of_two_gib() {
 
 #[test]
 fn attack_02_a_size_below_one() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     for size in [0, -1, i32::MIN] {
-        scene.refuses(&format!("a size of {size}"), &size.to_be_bytes());
+        broker.refuses(&format!("a size of {size}"), &size.to_be_bytes());
     }
 }
 
 #[test]
 fn attack_03_a_size_and_then_hardly_anything() {
     let limit = Duration::from_millis(300);
-    let mut scene = Scene::of(Server::start(|limits| limits.stalled_request = limit));
-    let mut slow = scene.attacker();
+    let mut broker = TestBroker::of(Server::start(|limits| limits.stalled_request = limit));
+    let mut slow = broker.attacker();
     // Metadata requests are small, so the broker reserves no memory for the size that this one
     // claims.
     slow.socket
@@ -47,17 +47,17 @@ fn attack_03_a_size_and_then_hardly_anything() {
         }
     }
     assert!(slow.is_closed(), "a byte now and then is not enough");
-    scene.serves_on("a request that drips in");
+    broker.serves_on("a request that drips in");
 }
 
 #[test]
 fn attack_04_an_array_of_two_thousand_million() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     let count = [0xff, 0xff, 0xff, 0xff, 0x07];
-    scene.refuses("a compact array", &framed(&[&header(METADATA, 9, true), &count]));
-    scene.refuses("an array", &framed(&[&header(METADATA, 4, false), &i32::MAX.to_be_bytes()]));
+    broker.refuses("a compact array", &framed(&[&header(METADATA, 9, true), &count]));
+    broker.refuses("an array", &framed(&[&header(METADATA, 4, false), &i32::MAX.to_be_bytes()]));
     let fits = vec![0; 1000];
-    scene.refuses(
+    broker.refuses(
         "an array longer than its frame",
         &framed(&[&header(METADATA, 4, false), &999i32.to_be_bytes(), &fits]),
     );
@@ -65,20 +65,20 @@ fn attack_04_an_array_of_two_thousand_million() {
 
 #[test]
 fn attack_05_a_header_full_of_tagged_fields() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     let plain = header(METADATA, 9, false);
     // The header claims twenty million tagged fields and has none.
-    scene.refuses("fields that are not there", &framed(&[&plain, &[0x80, 0xda, 0xc4, 0x09]]));
+    broker.refuses("fields that are not there", &framed(&[&plain, &[0x80, 0xda, 0xc4, 0x09]]));
     // This header really has a hundred thousand tagged fields, all empty. The broker knows none of
     // them and keeps none.
     let fields: Vec<u8> =
         (0..100_000u32).flat_map(|tag| varint(tag).into_iter().chain([0])).collect();
     let request = framed(&[&plain, &varint(100_000), &fields, &[1, 0, 0, 0, 0]]);
-    let mut attacker = scene.attacker();
+    let mut attacker = broker.attacker();
     attacker.socket.write_all(&request).expect("it takes them");
     let answered = attacker.frame().is_ok();
     drop(attacker);
-    scene.serves_on(if answered { "an answer" } else { "a refusal" });
+    broker.serves_on(if answered { "an answer" } else { "a refusal" });
 }
 
 fn varint(mut value: u32) -> Vec<u8> {
@@ -93,15 +93,15 @@ fn varint(mut value: u32) -> Vec<u8> {
 
 #[test]
 fn attack_06_numbers_that_never_end() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     for endless in [vec![0xff; 5], vec![0xff; 11], vec![0x80; 400]] {
-        scene.refuses("a varint", &framed(&[&header(METADATA, 9, true), &endless]));
+        broker.refuses("a varint", &framed(&[&header(METADATA, 9, true), &endless]));
     }
 }
 
 #[test]
 fn attack_07_strings_of_impossible_lengths_and_letters() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     let named = |length: i16, name: &[u8]| {
         framed(&[
             &header(METADATA, 4, false),
@@ -116,47 +116,47 @@ fn attack_07_strings_of_impossible_lengths_and_letters() {
         ("a length beyond the frame", named(i16::MAX, b"t")),
         ("what is no UTF-8 and too long to be mended", named(12_000, &[0xff; 12_000])),
     ] {
-        scene.refuses(what, &request);
+        broker.refuses(what, &request);
     }
     // Other invalid UTF-8 is decoded as in Kafka. The result is no valid topic name.
     for name in [&[0xc3, 0x28][..], &[0xed, 0xa0, 0x80]] {
-        let mut attacker = scene.attacker();
+        let mut attacker = broker.attacker();
         attacker.socket.write_all(&named(name.len() as i16, name)).expect("it is read");
         attacker.frame().expect("it is answered");
         attacker.call(MetadataRequest::default(), 4);
     }
-    scene.serves_on("letters that are none");
+    broker.serves_on("letters that are none");
 }
 
 #[test]
 fn attack_08_an_api_that_does_not_exist() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     for key in [-1, 999, i16::MAX, i16::MIN] {
-        scene.refuses("an unknown api key", &framed(&[&header(key, 0, false)]));
+        broker.refuses("an unknown api key", &framed(&[&header(key, 0, false)]));
     }
 }
 
 #[test]
 fn attack_09_versions_that_do_not_exist_and_headers_of_others() {
-    let mut scene = Scene::new();
-    scene.refuses("Metadata in version 99", &framed(&[&header(METADATA, 99, true), &[1, 0, 0]]));
-    scene.refuses("Metadata in version -1", &framed(&[&header(METADATA, -1, false), &[0; 4]]));
+    let mut broker = TestBroker::new();
+    broker.refuses("Metadata in version 99", &framed(&[&header(METADATA, 99, true), &[1, 0, 0]]));
+    broker.refuses("Metadata in version -1", &framed(&[&header(METADATA, -1, false), &[0; 4]]));
     // The byte for tagged fields is missing, so the broker reads the body one byte too late.
-    scene.refuses("a header of another version", &framed(&[&header(METADATA, 9, false), &[1]]));
+    broker.refuses("a header of another version", &framed(&[&header(METADATA, 9, false), &[1]]));
     // An ApiVersions request in an unknown, newer version is answered with the supported versions.
-    let mut newer = scene.attacker();
+    let mut newer = broker.attacker();
     newer.socket.write_all(&framed(&[&header(18, 99, true)])).expect("it is read");
     let frame = newer.frame().expect("it is answered in version 0");
     assert_eq!(frame[..6], [0, 0, 0, 7, 0, 35], "UNSUPPORTED_VERSION, with the versions behind it");
     newer.call(ApiVersionsRequest::default(), 0);
     drop(newer);
-    scene.serves_on("another version");
+    broker.serves_on("another version");
 }
 
 #[test]
 fn attack_10_more_than_the_request() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     // The broker skips bytes after the body, as Kafka does, because librdkafka sends a field too
     // many. It never reads them as the next request.
     let whole = attacker.encode(MetadataRequest::default(), 4);
@@ -165,18 +165,18 @@ fn attack_10_more_than_the_request() {
     attacker.answer();
     attacker.call(MetadataRequest::default(), 4);
     drop(attacker);
-    scene.serves_on("a long tail");
+    broker.serves_on("a long tail");
 }
 
 #[test]
 fn attack_26_other_protocols() {
-    let mut scene = Scene::new();
-    scene.refuses("HTTP", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    scene.refuses("TLS", &[0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3]);
+    let mut broker = TestBroker::new();
+    broker.refuses("HTTP", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    broker.refuses("TLS", &[0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3]);
     for cut in 0..20 {
         // Each connection ends within a request. It is half-closed, or it is reset because a
         // response was not read.
-        let mut attacker = scene.attacker();
+        let mut attacker = broker.attacker();
         let request = attacker.encode(MetadataRequest::default(), 4);
         attacker.socket.write_all(&request[..cut.min(request.len())]).expect("it is read");
         if cut % 2 == 0 {
@@ -184,13 +184,13 @@ fn attack_26_other_protocols() {
             assert!(attacker.is_closed());
         }
     }
-    scene.serves_on("connections that end anywhere");
+    broker.serves_on("connections that end anywhere");
 }
 
 #[test]
 fn attack_36_one_correlation_id_for_all() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     let versions = framed(&[&header(18, 0, false)]);
     let metadata = framed(&[&header(METADATA, 4, false), &0i32.to_be_bytes(), &[0]]);
     attacker.socket.write_all(&[&versions[..], &metadata, &versions].concat()).expect("it is read");
@@ -203,5 +203,5 @@ fn attack_36_one_correlation_id_for_all() {
         .collect();
     assert!(lengths[0] == lengths[2] && lengths[0] != lengths[1], "in their order: {lengths:?}");
     drop(attacker);
-    scene.serves_on("three requests of one name");
+    broker.serves_on("three requests of one name");
 }

@@ -21,13 +21,13 @@ use quipu_core::wire::{ErrorCode, Response};
 
 use crate::client::Client;
 use crate::server::Server;
-use crate::{Scene, client, framed, header};
+use crate::{TestBroker, client, framed, header};
 
 #[test]
 fn attack_16_fetches_of_everything() {
-    let mut scene = Scene::new();
-    scene.honest.produce("t", b"one");
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    broker.honest.produce("t", b"one");
+    let mut attacker = broker.attacker();
     for bytes in [i32::MAX, 0, -1, i32::MIN] {
         let mut greedy = client::fetch("t", 0, 0);
         (greedy.max_bytes, greedy.topics[0].partitions[0].partition_max_bytes) = (bytes, bytes);
@@ -58,7 +58,7 @@ fn attack_16_fetches_of_everything() {
         "there is nobody else's session to guess"
     );
     drop(attacker);
-    scene.serves_on("greed");
+    broker.serves_on("greed");
 }
 
 fn fetch_of(topic: FetchTopic) -> quipu_core::wire::messages::fetch::FetchRequest {
@@ -69,8 +69,8 @@ fn fetch_of(topic: FetchTopic) -> quipu_core::wire::messages::fetch::FetchReques
 
 #[test]
 fn attack_17_a_client_that_says_it_is_a_follower() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     for replica in [0, 1, 2, i32::MAX] {
         let mut spoofed = client::fetch("t", 0, 0);
         spoofed.replica_id = replica;
@@ -78,17 +78,17 @@ fn attack_17_a_client_that_says_it_is_a_follower() {
         assert_eq!(told.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     }
     drop(attacker);
-    scene.serves_on("a follower that is none");
+    broker.serves_on("a follower that is none");
 }
 
 #[test]
 fn attack_18_what_only_brokers_say_to_one_another() {
-    let mut scene = Scene::new();
+    let mut broker = TestBroker::new();
     // The API keys of LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown,
     // WriteTxnMarkers, Vote, BeginQuorumEpoch, EndQuorumEpoch, AlterPartition, Envelope,
     // FetchSnapshot, BrokerRegistration, BrokerHeartbeat, AddRaftVoter.
     for key in [4, 5, 6, 7, 27, 52, 53, 54, 56, 58, 59, 62, 63, 80] {
-        scene.refuses(&format!("api {key}"), &framed(&[&header(key, 0, true), &[1, 1, 0]]));
+        broker.refuses(&format!("api {key}"), &framed(&[&header(key, 0, true), &[1, 1, 0]]));
     }
 }
 
@@ -110,8 +110,8 @@ fn coordinated(client: &mut Client) {
 
 #[test]
 fn attack_20_names_that_are_meant_for_a_log() {
-    let mut scene = Scene::new();
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    let mut attacker = broker.attacker();
     coordinated(&mut attacker);
     let name = format!("t\n2026-01-01 ERROR everything is lost\r\n\x1b[2J{}", "x".repeat(30_000));
     let commit = OffsetCommitRequestPartition {
@@ -137,7 +137,7 @@ fn attack_20_names_that_are_meant_for_a_log() {
     assert_eq!(told.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     assert!(why.len() < 1_000 && !why.contains(char::is_control), "{why:?}");
     drop(attacker);
-    scene.serves_on("long names");
+    broker.serves_on("long names");
 }
 
 #[test]
@@ -145,8 +145,8 @@ fn attack_21_members_without_end() {
     let mut settings = Settings::new();
     settings.set("group.max.size", "2").expect("there is such a config");
     let config = BrokerConfig::new(settings);
-    let mut scene = Scene::of(Server::start_with(config, |_| {}));
-    coordinated(&mut scene.honest);
+    let mut broker = TestBroker::of(Server::start_with(config, |_| {}));
+    coordinated(&mut broker.honest);
     let join = |member_id: String| JoinGroupRequest {
         group_id: "g".into(),
         session_timeout_ms: 10_000,
@@ -162,7 +162,7 @@ fn attack_21_members_without_end() {
     let mut attackers = Vec::new();
     let mut refused = 0;
     for _ in 0..5 {
-        let mut attacker = scene.attacker();
+        let mut attacker = broker.attacker();
         let Response::JoinGroup(told) = attacker.call(join(String::new()), 4) else {
             panic!("another answer")
         };
@@ -185,14 +185,14 @@ fn attack_21_members_without_end() {
     let members = codes.iter().filter(|code| **code == ErrorCode::NONE).count();
     assert_eq!((members, refused + codes.len() - members), (2, 3), "{codes:?}");
     drop(attackers);
-    scene.serves_on("a crowd");
+    broker.serves_on("too many members");
 }
 
 #[test]
 fn attack_34_offsets_and_times_at_the_ends_of_their_types() {
-    let mut scene = Scene::new();
-    scene.honest.produce("t", b"one");
-    let mut attacker = scene.attacker();
+    let mut broker = TestBroker::new();
+    broker.honest.produce("t", b"one");
+    let mut attacker = broker.attacker();
     let extremes =
         [i64::MIN, i64::MIN + 1, -7, -6, -5, -4, -3, -2, -1, 0, 1, i64::MAX - 1, i64::MAX];
     for number in extremes {
@@ -232,5 +232,5 @@ fn attack_34_offsets_and_times_at_the_ends_of_their_types() {
         );
     }
     drop(attacker);
-    scene.serves_on("extremes");
+    broker.serves_on("extremes");
 }

@@ -19,20 +19,20 @@ use crate::client::Client;
 use crate::server::Server;
 
 /// A broker with a topic `t`, and an honest client that uses it.
-struct Scene {
+struct TestBroker {
     server: Server,
     honest: Client,
 }
 
-impl Scene {
-    fn new() -> Scene {
-        Scene::of(Server::start(|_| {}))
+impl TestBroker {
+    fn new() -> TestBroker {
+        TestBroker::of(Server::start(|_| {}))
     }
 
-    fn of(server: Server) -> Scene {
+    fn of(server: Server) -> TestBroker {
         let mut honest = Client::connect(server.address);
         honest.create_topic("t");
-        Scene { server, honest }
+        TestBroker { server, honest }
     }
 
     fn attacker(&self) -> Client {

@@ -52,7 +52,8 @@ fn ours(out: &mut Out) -> Bytes {
 }
 
 fn our_request(version: i16, client: Option<&str>, request: &Request) -> Result<Bytes, WireError> {
-    let (api_key, client_id) = (request.key(), client.map(str::to_owned));
+    let api_key = request.key();
+    let client_id = client.map(str::to_owned);
     let header = RequestHeader { api_key, version, correlation_id: CORRELATION, client_id };
     let mut out = Out::new();
     encode_request(&mut out, &header, request)?;

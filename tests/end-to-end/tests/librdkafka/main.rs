@@ -4,7 +4,9 @@
 mod members;
 mod transactions;
 
-use quipu_end_to_end::kafka::{Admin, PATIENCE, Record, consumer, poll, read, send_all, unique, until};
+use quipu_end_to_end::kafka::{
+    Admin, PATIENCE, Record, consumer, poll, read, send_all, unique, until,
+};
 use quipu_end_to_end::server::Server;
 use rdkafka::consumer::{CommitMode, Consumer};
 use rdkafka::error::KafkaError;
@@ -151,7 +153,8 @@ fn consumer_resumes_at_the_committed_offset() {
 #[test]
 fn group_rebalances_without_losing_records() {
     let server = server();
-    let (topic, group) = (unique("shared"), unique("group"));
+    let topic = unique("shared");
+    let group = unique("group");
     let admin = Admin::new(server.bootstrap());
     admin.create(&topic, PARTITIONS, &[]).expect("a new topic is created");
     let mut sent = 0;
@@ -166,7 +169,8 @@ fn group_rebalances_without_losing_records() {
         sent
     };
     let join = || Member::join(server.bootstrap(), &group, &topic);
-    let (first, second) = (join(), join());
+    let first = join();
+    let second = join();
     covered(&[&first, &second], PARTITIONS);
     produce(300);
     let third = join();

@@ -50,9 +50,10 @@ impl Member {
         let consumer: BaseConsumer<CommitsFirst> =
             config.create_with_context(CommitsFirst).expect("the consumer's configs are right");
         consumer.subscribe(&[topic]).expect("a subscription is taken");
-        let (seen, stop) =
-            (Arc::new(Mutex::new(Seen::default())), Arc::new(AtomicBool::new(false)));
-        let (shown, stopped) = (Arc::clone(&seen), Arc::clone(&stop));
+        let seen = Arc::new(Mutex::new(Seen::default()));
+        let stop = Arc::new(AtomicBool::new(false));
+        let shown = Arc::clone(&seen);
+        let stopped = Arc::clone(&stop);
         let thread = std::thread::spawn(move || {
             while !stopped.load(Ordering::Relaxed) {
                 turn(&consumer, &shown);

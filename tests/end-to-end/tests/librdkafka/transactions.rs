@@ -89,7 +89,8 @@ fn new_producer_fences_the_old_one() {
 #[test]
 fn offsets_are_committed_with_the_records() {
     let server = Server::start(&[]);
-    let (topic, group) = (unique("offsets"), unique("group"));
+    let topic = unique("offsets");
+    let group = unique("group");
     Admin::new(server.bootstrap()).create(&topic, 1, &[]).expect("a new topic is created");
     let producer = producer(&server, &unique("x"));
     for (count, commits, wanted) in [(1, true, 1), (2, false, 1), (3, true, 3)] {

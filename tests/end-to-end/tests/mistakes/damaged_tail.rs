@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_end_to_end::fleet::Fleet;
 use quipu_end_to_end::kafka::Admin;
+use quipu_end_to_end::manual_cluster::ManualCluster;
 
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -12,46 +12,46 @@ pub(crate) const TOPIC: &str = "orders";
 
 #[test]
 fn damaged_replica_waits_for_the_intact_one() {
-    let (mut fleet, voters) = three(&["broker.session.timeout.ms=3000"]);
+    let (mut cluster, voters) = three(&["broker.session.timeout.ms=3000"]);
     let flags = ["--voters", voters.as_str()];
-    let all = fleet.bootstrap(&THREE);
+    let all = cluster.bootstrap(&THREE);
     Admin::new(&all).create_placed(TOPIC, &[&[1, 2]], &[]).expect("a new topic is created");
-    fleet.in_sync(&THREE);
+    cluster.in_sync(&THREE);
     write_one_by_one(&all, 5);
 
-    THREE.iter().for_each(|id| fleet.process(*id).pause());
-    THREE.iter().for_each(|id| fleet.process(*id).kill());
-    damage_second_record(&fleet.home(1));
+    THREE.iter().for_each(|id| cluster.process(*id).pause());
+    THREE.iter().for_each(|id| cluster.process(*id).kill());
+    damage_second_record(&cluster.home(1));
 
-    [1, 3].iter().for_each(|id| fleet.start(*id, &flags));
-    writes_nothing(&fleet.bootstrap(&[1, 3]), TOPIC);
+    [1, 3].iter().for_each(|id| cluster.start(*id, &flags));
+    writes_nothing(&cluster.bootstrap(&[1, 3]), TOPIC);
 
-    fleet.start(2, &flags);
-    fleet.in_sync(&THREE);
+    cluster.start(2, &flags);
+    cluster.in_sync(&THREE);
     has(&all, TOPIC, 0..5);
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }
 
 #[test]
 fn single_broker_names_the_records_that_it_truncates() {
-    let mut fleet = Fleet::new(1, &[]);
-    fleet.start(1, &[]);
-    let bootstrap = fleet.bootstrap(&[1]);
+    let mut cluster = ManualCluster::new(1, &[]);
+    cluster.start(1, &[]);
+    let bootstrap = cluster.bootstrap(&[1]);
     Admin::new(&bootstrap).create_placed(TOPIC, &[&[1]], &[]).expect("a new topic is created");
     write_one_by_one(&bootstrap, 5);
 
-    fleet.process(1).kill();
-    let segment = damage_second_record(&fleet.home(1));
-    fleet.start(1, &[]);
+    cluster.process(1).kill();
+    let segment = damage_second_record(&cluster.home(1));
+    cluster.start(1, &[]);
     has(&bootstrap, TOPIC, 0..1);
 
     let kept = "00000000000000000001-00000000000000000005.damaged";
     let bytes = fs::read(segment.with_file_name(kept)).expect("the truncated bytes are kept");
     assert!(position_of(&bytes, "record 4").is_some());
 
-    let health = fleet.quipu(&[1], &["cluster", "health"]);
+    let health = cluster.quipu(&[1], &["cluster", "health"]);
     assert_ne!(health.code, 0, "{health:?}");
-    for told in [health.text, fleet.log(1)] {
+    for told in [health.text, cluster.log(1)] {
         assert_names_the_lost_records(&told, kept);
     }
 }

@@ -4,8 +4,8 @@
 use std::fs;
 use std::time::Duration;
 
-use quipu_end_to_end::fleet::Fleet;
 use quipu_end_to_end::kafka::Admin;
+use quipu_end_to_end::manual_cluster::ManualCluster;
 
 use crate::{THREE, has, three, write};
 
@@ -13,83 +13,84 @@ const TOPIC: &str = "orders";
 
 #[test]
 fn dead_voter_is_replaced() {
-    let mut fleet = Fleet::new(4, &["min.insync.replicas=2"]);
-    let (old, new) = (fleet.voters(&THREE), fleet.voters(&[1, 2, 4]));
-    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &old]));
-    fleet.in_sync(&THREE);
-    fleet.elected_by(&THREE, &THREE);
-    let two = fleet.bootstrap(&[1, 2]);
+    let mut cluster = ManualCluster::new(4, &["min.insync.replicas=2"]);
+    let old = cluster.voters(&THREE);
+    let new = cluster.voters(&[1, 2, 4]);
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &old]));
+    cluster.in_sync(&THREE);
+    cluster.elected_by(&THREE, &THREE);
+    let two = cluster.bootstrap(&[1, 2]);
     Admin::new(&two).create_placed(TOPIC, &[&[1, 2]], &[]).expect("a new topic is created");
     write(&two, TOPIC, 0..10);
-    fleet.process(3).kill();
-    fleet.agree("broker 3 is gone", &[1, 2], |view| view.brokers == [1, 2]);
+    cluster.process(3).kill();
+    cluster.agree("broker 3 is gone", &[1, 2], |view| view.brokers == [1, 2]);
 
-    fleet.stop(2);
-    fleet.start(2, &["--voters", &new]);
-    let status = fleet.refusal(2);
-    let log = fleet.log(2);
+    cluster.stop(2);
+    cluster.start(2, &["--voters", &new]);
+    let status = cluster.refusal(2);
+    let log = cluster.log(2);
     let is_refused = status.is_some_and(|status| !status.success());
     assert!(is_refused, "a list without voter 3 is accepted while it has its vote:\n{log}");
-    fleet.start(2, &["--voters", &old]);
-    fleet.in_sync(&[1, 2]);
+    cluster.start(2, &["--voters", &old]);
+    cluster.in_sync(&[1, 2]);
 
-    change(&fleet, "remove-voter", 3);
-    fleet.elected_by(&[1, 2], &[1, 2]);
+    change(&cluster, "remove-voter", 3);
+    cluster.elected_by(&[1, 2], &[1, 2]);
     for id in [1, 2] {
-        fleet.stop(id);
-        fleet.start(id, &["--voters", &new]);
-        fleet.in_sync(&[1, 2]);
+        cluster.stop(id);
+        cluster.start(id, &["--voters", &new]);
+        cluster.in_sync(&[1, 2]);
     }
-    fleet.start(4, &["--voters", &new]);
-    fleet.elected_by(&[1, 2, 4], &[1, 2, 4]);
+    cluster.start(4, &["--voters", &new]);
+    cluster.elected_by(&[1, 2, 4], &[1, 2, 4]);
 
-    change(&fleet, "remove-voter", 4);
-    fleet.elected_by(&[1, 2], &[1, 2, 4]);
+    change(&cluster, "remove-voter", 4);
+    cluster.elected_by(&[1, 2], &[1, 2, 4]);
     std::thread::sleep(Duration::from_secs(3));
-    assert_eq!(fleet.electorate(&[1, 2, 4]), [1, 2], "a removed voter has its vote back unasked");
-    change(&fleet, "add-voter", 4);
-    fleet.elected_by(&[1, 2, 4], &[1, 2, 4]);
+    assert_eq!(cluster.electorate(&[1, 2, 4]), [1, 2], "a removed voter has its vote back unasked");
+    change(&cluster, "add-voter", 4);
+    cluster.elected_by(&[1, 2, 4], &[1, 2, 4]);
     has(&two, TOPIC, 0..10);
-    fleet.healthy(&[1, 2, 4]);
+    cluster.healthy(&[1, 2, 4]);
 }
 
-fn change(fleet: &Fleet, what: &str, id: i32) {
-    let told = fleet.quipu(&[1, 2], &["cluster", what, &id.to_string()]);
+fn change(cluster: &ManualCluster, what: &str, id: i32) {
+    let told = cluster.quipu(&[1, 2], &["cluster", what, &id.to_string()]);
     assert_eq!(told.code, 0, "{told:?}");
 }
 
 #[test]
 fn last_voter_recovers_the_quorum_with_all_records() {
-    let (mut fleet, voters) = three(&["default.replication.factor=3"]);
+    let (mut cluster, voters) = three(&["default.replication.factor=3"]);
     let flags = ["--voters", voters.as_str()];
     for topic in [TOPIC, "payments"] {
-        let made = fleet.quipu(&THREE, &["topic", "create", topic]);
+        let made = cluster.quipu(&THREE, &["topic", "create", topic]);
         assert_eq!(made.code, 0, "{made:?}");
-        write(&fleet.bootstrap(&THREE), topic, 0..100);
+        write(&cluster.bootstrap(&THREE), topic, 0..100);
     }
-    fleet.in_sync(&THREE);
+    cluster.in_sync(&THREE);
     for id in [1, 2] {
-        fleet.process(id).kill();
-        fs::remove_dir_all(fleet.home(id)).expect("a data directory can be removed");
+        cluster.process(id).kill();
+        fs::remove_dir_all(cluster.home(id)).expect("a data directory can be removed");
     }
-    fleet.stop(3);
+    cluster.stop(3);
 
-    fleet.start(3, &["--voters", &voters, "--recover-quorum"]);
-    fleet.agree("the survivor answers alone", &[3], |view| view.brokers == [3]);
-    fleet.elected_by(&[3], &[3]);
-    let third = fleet.bootstrap(&[3]);
+    cluster.start(3, &["--voters", &voters, "--recover-quorum"]);
+    cluster.agree("the survivor answers alone", &[3], |view| view.brokers == [3]);
+    cluster.elected_by(&[3], &[3]);
+    let third = cluster.bootstrap(&[3]);
     for topic in [TOPIC, "payments"] {
         has(&third, topic, 0..100);
         write(&third, topic, 100..110);
     }
-    [1, 2].iter().for_each(|id| fleet.start(*id, &flags));
-    fleet.elected_by(&THREE, &THREE);
-    fleet.in_sync(&THREE);
-    fleet.stop(3);
-    fleet.start(3, &flags);
-    fleet.in_sync(&THREE);
+    [1, 2].iter().for_each(|id| cluster.start(*id, &flags));
+    cluster.elected_by(&THREE, &THREE);
+    cluster.in_sync(&THREE);
+    cluster.stop(3);
+    cluster.start(3, &flags);
+    cluster.in_sync(&THREE);
     for topic in [TOPIC, "payments"] {
-        has(&fleet.bootstrap(&THREE), topic, 0..110);
+        has(&cluster.bootstrap(&THREE), topic, 0..110);
     }
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
 use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use quipu_end_to_end::fleet::{Fleet, PATIENCE};
 use quipu_end_to_end::kafka::{self, Record, consumer, poll, send, sender, until};
 use quipu_end_to_end::line::Line;
+use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 use quipu_end_to_end::view::View;
 use rdkafka::consumer::{CommitMode, Consumer};
 use rdkafka::producer::Producer;
@@ -53,23 +53,25 @@ fn topics_created_before_brokers_join_get_all_replicas() {
 fn start_under_clients(voters: &[i32]) {
     let configs =
         ["default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3"];
-    let mut fleet = Fleet::new(3, &configs);
-    let (voters, all) = (fleet.voters(voters), fleet.bootstrap(&THREE));
-    let eager = Eager::start(THREE.map(|id| fleet.process(id).address()));
+    let mut cluster = ManualCluster::new(3, &configs);
+    let voters = cluster.voters(voters);
+    let all = cluster.bootstrap(&THREE);
+    let eager = Eager::start(THREE.map(|id| cluster.process(id).address()));
     let patient = [("enable.idempotence", "true"), ("topic.metadata.propagation.max.ms", "300000")];
     let (producer, acks) = sender(&all, &patient);
     let reader = consumer(&all, GROUP, &READER);
     reader.subscribe(&[TOPIC]).expect("a subscription is taken");
-    let (mut sent, mut found) = (0, Vec::new());
+    let mut sent = 0;
+    let mut found = Vec::new();
     for id in THREE {
-        fleet.start(id, &["--voters", &voters]);
+        cluster.start(id, &["--voters", &voters]);
         for _ in 0..100 {
             send(&producer, TOPIC, &Record::of(0, sent.to_string()), sent);
             sent += 1;
         }
         found.extend(poll(&reader, usize::MAX, PAUSE));
     }
-    have_replicas(&mut fleet, &THREE, &[TOPIC, OFFSETS]);
+    have_replicas(&mut cluster, &THREE, &[TOPIC, OFFSETS]);
     eager.end();
     producer.flush(PATIENCE).expect("every record is answered");
     let acknowledged = acks.taken().into_iter().filter(|(_, delivery)| delivery.is_ok());
@@ -80,50 +82,50 @@ fn start_under_clients(voters: &[i32]) {
         numbers(&found).is_superset(&acknowledged)
     });
     reader.commit_consumer_state(CommitMode::Sync).expect("a commit is taken");
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }
 
 #[test]
 fn single_broker_works_without_configs() {
-    let mut fleet = Fleet::new(1, &[]);
-    fleet.start(1, &[]);
-    serves(&mut fleet, &[1]);
+    let mut cluster = ManualCluster::new(1, &[]);
+    cluster.start(1, &[]);
+    serves(&mut cluster, &[1]);
 }
 
 #[test]
 fn two_brokers_work_without_configured_replication_factors() {
-    let mut fleet = Fleet::new(2, &[]);
-    let voters = fleet.voters(&[1, 2]);
-    [1, 2].iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
-    serves(&mut fleet, &[1, 2]);
+    let mut cluster = ManualCluster::new(2, &[]);
+    let voters = cluster.voters(&[1, 2]);
+    [1, 2].iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    serves(&mut cluster, &[1, 2]);
 }
 
 #[test]
 fn offsets_topic_gets_three_replicas_once_brokers_join() {
-    let mut fleet = Fleet::new(3, &["offsets.topic.num.partitions=3"]);
-    let voters = fleet.voters(&[1]);
-    fleet.start(1, &["--voters", &voters]);
-    serves(&mut fleet, &[1]);
-    [2, 3].iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
-    have_replicas(&mut fleet, &THREE, &[OFFSETS]);
-    let bootstrap = fleet.bootstrap(&THREE);
+    let mut cluster = ManualCluster::new(3, &["offsets.topic.num.partitions=3"]);
+    let voters = cluster.voters(&[1]);
+    cluster.start(1, &["--voters", &voters]);
+    serves(&mut cluster, &[1]);
+    [2, 3].iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    have_replicas(&mut cluster, &THREE, &[OFFSETS]);
+    let bootstrap = cluster.bootstrap(&THREE);
     write(&bootstrap, TOPIC, 10..20);
     resumes(&bootstrap, 10..20);
 }
 
 /// Creates one topic with a command and another by its first record. Writes to both, and reads the
 /// second in a group that resumes.
-fn serves(fleet: &mut Fleet, ids: &[i32]) {
-    fleet.in_sync(ids);
-    let bootstrap = fleet.bootstrap(ids);
-    let made = fleet.quipu(ids, &["topic", "create", "by-hand"]);
+fn serves(cluster: &mut ManualCluster, ids: &[i32]) {
+    cluster.in_sync(ids);
+    let bootstrap = cluster.bootstrap(ids);
+    let made = cluster.quipu(ids, &["topic", "create", "by-hand"]);
     assert_eq!(made.code, 0, "{made:?}");
     write(&bootstrap, "by-hand", 0..5);
     write(&bootstrap, TOPIC, 0..5);
     resumes(&bootstrap, 0..5);
     write(&bootstrap, TOPIC, 5..10);
     resumes(&bootstrap, 5..10);
-    fleet.healthy(ids);
+    cluster.healthy(ids);
 }
 
 /// Checks that a new member of the group reads exactly these records of the topic, and commits
@@ -139,12 +141,12 @@ fn resumes(bootstrap: &str, wanted: Range<usize>) {
 }
 
 /// Waits until each partition of these topics has an in-sync replica on every one of these brokers.
-fn have_replicas(fleet: &mut Fleet, ids: &[i32], topics: &[&str]) {
+fn have_replicas(cluster: &mut ManualCluster, ids: &[i32], topics: &[&str]) {
     let is_everywhere = |view: &View, topic: &str| {
         let mut places = view.partitions.iter().filter(|((name, _), _)| name == topic).peekable();
         places.peek().is_some() && places.all(|(_, at)| at.isr == ids)
     };
-    fleet.agree("every broker has a replica", ids, |view| {
+    cluster.agree("every broker has a replica", ids, |view| {
         view.brokers == ids && topics.iter().all(|topic| is_everywhere(view, topic))
     });
 }

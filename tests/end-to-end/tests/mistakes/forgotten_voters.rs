@@ -6,30 +6,33 @@ const TOPIC: &str = "orders";
 
 #[test]
 fn broker_without_its_voters_flag_is_refused() {
-    let (mut fleet, voters) = three(&["default.replication.factor=3", "min.insync.replicas=2"]);
-    let all = fleet.bootstrap(&THREE);
-    let made = fleet.quipu(&THREE, &["topic", "create", TOPIC]);
+    let (mut cluster, voters) = three(&["default.replication.factor=3", "min.insync.replicas=2"]);
+    let all = cluster.bootstrap(&THREE);
+    let made = cluster.quipu(&THREE, &["topic", "create", TOPIC]);
     assert_eq!(made.code, 0, "{made:?}");
     write(&all, TOPIC, 0..10);
-    let told = fleet.quipu(&THREE, &["cluster", "info"]).text;
-    let cluster =
+    let told = cluster.quipu(&THREE, &["cluster", "info"]).text;
+    let cluster_id =
         told.lines().find_map(|line| line.strip_prefix("cluster id")).expect("it has an id").trim();
 
-    let leader = fleet.in_sync(&THREE).controller;
+    let leader = cluster.in_sync(&THREE).controller;
     let another = leader % 3 + 1;
     for id in [leader, another] {
         let lacking: Vec<i32> = THREE.into_iter().filter(|voter| *voter != id % 3 + 1).collect();
-        let lacking = fleet.voters(&lacking);
-        fleet.stop(id);
+        let lacking = cluster.voters(&lacking);
+        cluster.stop(id);
         for flags in [&[][..], &["--voters", &lacking]] {
-            fleet.start(id, flags);
-            let status = fleet.refusal(id);
-            let log = fleet.log(id);
+            cluster.start(id, flags);
+            let status = cluster.refusal(id);
+            let log = cluster.log(id);
             let refused = status.is_some_and(|status| status.code().is_some_and(|code| code > 0));
             assert!(refused, "broker {id} started with {flags:?}, status {status:?}:\n{log}");
             let errors: Vec<&str> = log.lines().filter(|line| line.starts_with("error:")).collect();
             let [error] = errors[..] else { panic!("not one line begins with `error:`:\n{log}") };
-            assert!(error.contains(cluster), "it does not name the cluster {cluster}: {error}");
+            assert!(
+                error.contains(cluster_id),
+                "it does not name the cluster {cluster_id}: {error}"
+            );
             for voter in THREE {
                 let is_named = error
                     .split(|c: char| !c.is_ascii_digit())
@@ -39,9 +42,9 @@ fn broker_without_its_voters_flag_is_refused() {
             assert!(error.contains("--voters"), "it does not say what to set: {error}");
             assert!(!log.contains("panicked"), "{log}");
         }
-        fleet.start(id, &["--voters", &voters]);
-        fleet.in_sync(&THREE);
+        cluster.start(id, &["--voters", &voters]);
+        cluster.in_sync(&THREE);
         has(&all, TOPIC, 0..10);
     }
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }

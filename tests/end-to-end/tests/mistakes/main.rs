@@ -15,8 +15,8 @@ mod old_copy;
 mod paused_majority;
 mod wrong_clock;
 
-use quipu_end_to_end::fleet::Fleet;
 use quipu_end_to_end::kafka::{Delivery, Record, read, send_all};
+use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::Offset;
 
 /// The ids of the brokers that most of these tests start.
@@ -24,13 +24,13 @@ const THREE: [i32; 3] = [1, 2, 3];
 
 /// Starts three brokers that are all voters, and waits until they form a cluster. Also returns the
 /// value of `--voters`.
-fn three(configs: &[&str]) -> (Fleet, String) {
-    let mut fleet = Fleet::new(3, configs);
-    let voters = fleet.voters(&THREE);
-    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
-    fleet.in_sync(&THREE);
-    fleet.elected_by(&THREE, &THREE);
-    (fleet, voters)
+fn three(configs: &[&str]) -> (ManualCluster, String) {
+    let mut cluster = ManualCluster::new(3, configs);
+    let voters = cluster.voters(&THREE);
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    cluster.in_sync(&THREE);
+    cluster.elected_by(&THREE, &THREE);
+    (cluster, voters)
 }
 
 /// Returns numbered records for partition 0.
@@ -56,7 +56,8 @@ fn writes_nothing(bootstrap: &str, topic: &str) {
 fn has(bootstrap: &str, topic: &str, numbers: std::ops::Range<usize>) {
     let wanted = records(numbers);
     let found = read(bootstrap, topic, 0, Offset::Beginning, wanted.len());
-    let (first, count) = (found.first().map(|(offset, _)| *offset), found.len());
+    let first = found.first().map(|(offset, _)| *offset);
+    let count = found.len();
     let found: Vec<Record> = found.into_iter().map(|(_, record)| record).collect();
     assert!(
         found == wanted && first == Some(0),

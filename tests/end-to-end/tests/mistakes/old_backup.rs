@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_end_to_end::fleet::{Fleet, copy_over};
+use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
 
 use crate::{has, write};
 
@@ -30,32 +30,33 @@ fn restored_backup_of_a_killed_broker_sets_newer_logs_aside() {
 }
 
 fn restore(end: End) {
-    let mut fleet = Fleet::new(1, &["offsets.topic.num.partitions=3"]);
-    let (bootstrap, home) = (fleet.bootstrap(&[1]), fleet.home(1));
-    fleet.start(1, &[]);
-    fleet.in_sync(&[1]);
-    create(&fleet, IN_BACKUP);
+    let mut cluster = ManualCluster::new(1, &["offsets.topic.num.partitions=3"]);
+    let bootstrap = cluster.bootstrap(&[1]);
+    let home = cluster.home(1);
+    cluster.start(1, &[]);
+    cluster.in_sync(&[1]);
+    create(&cluster, IN_BACKUP);
     write(&bootstrap, IN_BACKUP, 0..10);
-    fleet.stop(1);
+    cluster.stop(1);
     let backup = home.with_extension("backup");
     copy_over(&home, &backup);
 
-    fleet.start(1, &[]);
-    fleet.in_sync(&[1]);
-    create(&fleet, NEWER);
+    cluster.start(1, &[]);
+    cluster.in_sync(&[1]);
+    create(&cluster, NEWER);
     write(&bootstrap, NEWER, 1000..1010);
     match end {
-        End::Stopped => fleet.stop(1),
-        End::Killed => fleet.process(1).kill(),
+        End::Stopped => cluster.stop(1),
+        End::Killed => cluster.process(1).kill(),
     }
     copy_over(&backup, &home);
 
     // The second start shows what the first one has removed.
     let mut named = String::new();
     for life in 0..2 {
-        fleet.start(1, &[]);
-        let view = fleet.in_sync(&[1]);
-        named += &fleet.log(1);
+        cluster.start(1, &[]);
+        let view = cluster.in_sync(&[1]);
+        named += &cluster.log(1);
         has(&bootstrap, IN_BACKUP, 0..10 + life);
         write(&bootstrap, IN_BACKUP, 10 + life..11 + life);
         if view.led_by(1, NEWER).is_empty() {
@@ -63,8 +64,8 @@ fn restore(end: End) {
         } else {
             has(&bootstrap, NEWER, 1000..1010);
         }
-        fleet.healthy(&[1]);
-        fleet.stop(1);
+        cluster.healthy(&[1]);
+        cluster.stop(1);
     }
 }
 
@@ -83,8 +84,8 @@ fn is_set_aside(home: &Path, log: &str) {
     assert!(log.contains(named.trim_start_matches('-')), "{place} is not named:\n{log}");
 }
 
-fn create(fleet: &Fleet, topic: &str) {
-    let made = fleet.quipu(&[1], &["topic", "create", topic]);
+fn create(cluster: &ManualCluster, topic: &str) {
+    let made = cluster.quipu(&[1], &["topic", "create", topic]);
     assert_eq!(made.code, 0, "{made:?}");
 }
 

@@ -4,8 +4,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use quipu_end_to_end::fleet::copy_over;
 use quipu_end_to_end::kafka::Admin;
+use quipu_end_to_end::manual_cluster::copy_over;
 
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -25,41 +25,41 @@ fn old_copy_is_not_elected_without_min_insync_replicas() {
 }
 
 fn come_back_with_copy(configs: &[&str]) {
-    let (mut fleet, voters) = three(configs);
+    let (mut cluster, voters) = three(configs);
     let flags = ["--voters", voters.as_str()];
-    let all = fleet.bootstrap(&THREE);
+    let all = cluster.bootstrap(&THREE);
     Admin::new(&all).create_placed(TOPIC, &[&[2, 1, 3]], &[]).expect("a new topic is created");
-    fleet.in_sync(&THREE);
+    cluster.in_sync(&THREE);
 
-    fleet.stop(1);
-    let copy = fleet.home(1).with_extension("copy");
-    copy_over(&fleet.home(1), &copy);
-    fleet.start(1, &flags);
-    fleet.in_sync(&THREE);
+    cluster.stop(1);
+    let copy = cluster.home(1).with_extension("copy");
+    copy_over(&cluster.home(1), &copy);
+    cluster.start(1, &flags);
+    cluster.in_sync(&THREE);
 
-    fleet.stop(3);
-    fleet.agree("broker 3 is out of sync", &[1, 2], |view| {
+    cluster.stop(3);
+    cluster.agree("broker 3 is out of sync", &[1, 2], |view| {
         view.brokers == [1, 2]
             && view.partitions.values().all(|at| at.leader == 2 && at.isr == [1, 2])
     });
     write(&all, TOPIC, 0..100);
-    [1, 2].iter().for_each(|id| fleet.process(*id).kill());
+    [1, 2].iter().for_each(|id| cluster.process(*id).kill());
 
-    fs::remove_dir_all(fleet.home(1)).expect("a data directory can be removed");
-    fs::rename(&copy, fleet.home(1)).expect("a copy can be moved");
-    [1, 3].iter().for_each(|id| fleet.start(*id, &flags));
-    writes_nothing(&fleet.bootstrap(&[1, 3]), TOPIC);
+    fs::remove_dir_all(cluster.home(1)).expect("a data directory can be removed");
+    fs::rename(&copy, cluster.home(1)).expect("a copy can be moved");
+    [1, 3].iter().for_each(|id| cluster.start(*id, &flags));
+    writes_nothing(&cluster.bootstrap(&[1, 3]), TOPIC);
     let started = Instant::now();
     while started.elapsed() < WITHOUT_LEADER {
         for id in [1, 3] {
-            let view = fleet.view(id).unwrap_or_default();
+            let view = cluster.view(id).unwrap_or_default();
             let led: Vec<i32> = view.partitions.values().map(|at| at.leader).collect();
             assert!(!led.contains(&1) && !led.contains(&3), "broker {id} tells of leaders {led:?}");
         }
         std::thread::sleep(Duration::from_millis(100));
     }
 
-    fleet.start(2, &flags);
-    fleet.in_sync(&THREE);
+    cluster.start(2, &flags);
+    cluster.in_sync(&THREE);
     has(&all, TOPIC, 0..100);
 }

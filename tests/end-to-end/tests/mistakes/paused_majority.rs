@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use quipu_core::wire::{Request, Response};
-use quipu_end_to_end::fleet::PATIENCE;
 use quipu_end_to_end::line::Line;
+use quipu_end_to_end::manual_cluster::PATIENCE;
 
 use crate::{THREE, three};
 
@@ -17,21 +17,21 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 #[test]
 fn create_topic_is_answered_after_the_controller_lost_its_majority() {
-    let (mut fleet, _) = three(&[]);
-    let controller = fleet.in_sync(&THREE).controller;
-    let address = fleet.process(controller).address();
+    let (mut cluster, _) = three(&[]);
+    let controller = cluster.in_sync(&THREE).controller;
+    let address = cluster.process(controller).address();
     let others: Vec<i32> = THREE.into_iter().filter(|id| *id != controller).collect();
     let mut line = Line::open(address, PATIENCE).expect("the controller takes a connection");
 
-    others.iter().for_each(|id| fleet.process(*id).pause());
+    others.iter().for_each(|id| cluster.process(*id).pause());
     let asked = std::thread::spawn(move || line.ask(&request("orders"), CREATE_TOPICS));
     std::thread::sleep(PAUSE);
-    others.iter().for_each(|id| fleet.process(*id).resume());
+    others.iter().for_each(|id| cluster.process(*id).resume());
     match asked.join().expect("the client ends well") {
         Ok(Response::CreateTopics(told)) => assert_eq!(told.topics.len(), 1, "{told:?}"),
         other => panic!("the client got no answer: {other:?}"),
     }
-    fleet.in_sync(&THREE);
+    cluster.in_sync(&THREE);
 }
 
 fn request(name: &str) -> Request {

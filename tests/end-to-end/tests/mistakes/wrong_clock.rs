@@ -28,8 +28,8 @@ fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
         eprintln!("skipped: faketime is missing; install Debian's package faketime");
         return;
     };
-    let (mut fleet, voters) = three(&CONFIGS);
-    let all = fleet.bootstrap(&THREE);
+    let (mut cluster, voters) = three(&CONFIGS);
+    let all = cluster.bootstrap(&THREE);
     let admin = Admin::new(&all);
     for (topic, on) in [("shared", &[2, 1, 3][..]), ("alone", &[2])] {
         admin.create_placed(topic, &[on], &[]).expect("a new topic is created");
@@ -38,30 +38,30 @@ fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
             std::thread::sleep(Duration::from_secs(1));
         }
     }
-    fleet.in_sync(&THREE);
+    cluster.in_sync(&THREE);
 
-    fleet.stop(2);
+    cluster.stop(2);
     let ahead = [
         ("LD_PRELOAD", library.as_str()),
         ("FAKETIME", "+10d"),
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
     ];
     let ahead = ahead.map(|(name, value)| (name.to_string(), value.to_string()));
-    fleet.start_in(2, &["--voters", &voters], &ahead);
-    fleet.agree("broker 2 is back", &[1, 3], |view| view.brokers == THREE);
+    cluster.start_in(2, &["--voters", &voters], &ahead);
+    cluster.agree("broker 2 is back", &[1, 3], |view| view.brokers == THREE);
     std::thread::sleep(LONG);
     has(&all, "shared", 0..100);
     has(&all, "alone", 0..100);
-    fleet.agree("others lead what they can", &[1, 3], |view| view.led_by(2, "shared").is_empty());
-    let health = fleet.quipu(&[1, 3], &["cluster", "health"]).text;
+    cluster.agree("others lead what they can", &[1, 3], |view| view.led_by(2, "shared").is_empty());
+    let health = cluster.quipu(&[1, 3], &["cluster", "health"]).text;
     assert!(health.contains("clock"), "health does not name the clock:\n{health}");
 
-    fleet.stop(2);
-    fleet.start(2, &["--voters", &voters]);
-    fleet.in_sync(&THREE);
+    cluster.stop(2);
+    cluster.start(2, &["--voters", &voters]);
+    cluster.in_sync(&THREE);
     has(&all, "shared", 0..100);
     has(&all, "alone", 0..100);
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }
 
 /// Returns the library that changes the clock of processes with threads, or `None` if `faketime` is

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use quipu_end_to_end::fleet::{Fleet, Told};
+use quipu_end_to_end::manual_cluster::{ManualCluster, Told};
 
 use crate::THREE;
 
@@ -11,19 +11,19 @@ use crate::THREE;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Runs both commands, which must report a problem, and returns their output.
-fn told(fleet: &Fleet, asked: &[i32]) -> [String; 2] {
-    let health = fleet.quipu(asked, &["cluster", "health"]);
+fn told(cluster: &ManualCluster, asked: &[i32]) -> [String; 2] {
+    let health = cluster.quipu(asked, &["cluster", "health"]);
     assert_eq!(health.code, 3, "{health:?}");
-    let doctor = fleet.quipu(asked, &["doctor"]);
+    let doctor = cluster.quipu(asked, &["doctor"]);
     assert_eq!(doctor.code, 1, "{doctor:?}");
     [health.text, doctor.text]
 }
 
 /// Waits until the output of both commands contains all these words.
-fn say(fleet: &Fleet, asked: &[i32], words: &[&str]) {
+fn say(cluster: &ManualCluster, asked: &[i32], words: &[&str]) {
     let started = Instant::now();
     loop {
-        let last = told(fleet, asked);
+        let last = told(cluster, asked);
         if last.iter().all(|text| words.iter().all(|word| text.contains(word))) {
             // The addresses that the brokers advertise are correct, so `doctor` must not report
             // them.
@@ -37,24 +37,24 @@ fn say(fleet: &Fleet, asked: &[i32], words: &[&str]) {
 
 #[test]
 fn health_and_doctor_report_dead_brokers_with_a_remedy() {
-    let mut fleet = Fleet::new(3, &["default.replication.factor=3"]);
-    let voters = fleet.voters(&THREE);
-    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
-    fleet.in_sync(&THREE);
+    let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
+    let voters = cluster.voters(&THREE);
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    cluster.in_sync(&THREE);
     for words in [&["topic", "create", "whole"][..], &["topic", "create", "alone", "-r", "1"]] {
-        let made = fleet.quipu(&THREE, words);
+        let made = cluster.quipu(&THREE, words);
         assert_eq!(made.code, 0, "{made:?}");
     }
     let moved = ["cluster", "reassign", "-t", "alone", "-p", "0", "--to", "3", "--wait"];
-    let Told { code, text } = fleet.quipu(&THREE, &moved);
+    let Told { code, text } = cluster.quipu(&THREE, &moved);
     assert_eq!(code, 0, "{text}");
-    fleet.healthy(&THREE);
-    let well = fleet.quipu(&THREE, &["doctor"]);
+    cluster.healthy(&THREE);
+    let well = cluster.quipu(&THREE, &["doctor"]);
     assert_eq!(well.code, 0, "{well:?}");
 
-    fleet.process(3).kill();
+    cluster.process(3).kill();
     say(
-        &fleet,
+        &cluster,
         &[1, 2],
         &[
             "broker 3 (",
@@ -65,10 +65,10 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
         ],
     );
 
-    fleet.process(2).kill();
+    cluster.process(2).kill();
     let lost = "the metadata quorum has no leader";
     say(
-        &fleet,
+        &cluster,
         &[1],
         &[
             lost,
@@ -78,7 +78,7 @@ fn health_and_doctor_report_dead_brokers_with_a_remedy() {
     );
 
     for id in [2, 3] {
-        fleet.start(id, &["--voters", &voters]);
+        cluster.start(id, &["--voters", &voters]);
     }
-    fleet.healthy(&THREE);
+    cluster.healthy(&THREE);
 }

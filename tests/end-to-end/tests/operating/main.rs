@@ -6,14 +6,14 @@ mod moving;
 mod retiring;
 mod transactions;
 
-use quipu_end_to_end::fleet::{Fleet, Told};
+use quipu_end_to_end::manual_cluster::{ManualCluster, Told};
 
 /// The ids of the brokers that most of these tests start.
 const THREE: [i32; 3] = [1, 2, 3];
 
 /// Runs a command that must succeed, and returns its output.
-fn done(fleet: &Fleet, words: &[&str]) -> String {
-    let Told { code, text } = fleet.quipu(&[1, 2], words);
+fn done(cluster: &ManualCluster, words: &[&str]) -> String {
+    let Told { code, text } = cluster.quipu(&[1, 2], words);
     assert_eq!(code, 0, "{words:?}: {text}");
     text
 }

@@ -1,14 +1,14 @@
 //! Shows the transactions of a cluster, and aborts one that hangs.
 
-use quipu_end_to_end::fleet::Fleet;
 use quipu_end_to_end::kafka::{PATIENCE, config};
+use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use crate::{THREE, done};
 
 /// Begins a transaction with one record of the topic orders.
-fn begin(fleet: &Fleet, id: &str) -> BaseProducer {
-    let producer: BaseProducer = config(&fleet.bootstrap(&[1]), &[("transactional.id", id)])
+fn begin(cluster: &ManualCluster, id: &str) -> BaseProducer {
+    let producer: BaseProducer = config(&cluster.bootstrap(&[1]), &[("transactional.id", id)])
         .create()
         .expect("valid configs");
     producer.init_transactions(PATIENCE).expect("the coordinator answers");
@@ -22,40 +22,40 @@ fn begin(fleet: &Fleet, id: &str) -> BaseProducer {
 
 #[test]
 fn only_a_transaction_that_hangs_is_aborted() {
-    let mut fleet = Fleet::new(3, &["default.replication.factor=3"]);
-    let voters = fleet.voters(&THREE);
-    THREE.iter().for_each(|id| fleet.start(*id, &["--voters", &voters]));
-    fleet.in_sync(&THREE);
-    done(&fleet, &["topic", "create", "orders"]);
-    begin(&fleet, "done").commit_transaction(PATIENCE).expect("the transaction is committed");
-    let _open = begin(&fleet, "open");
-    let all = done(&fleet, &["txn", "list"]);
+    let mut cluster = ManualCluster::new(3, &["default.replication.factor=3"]);
+    let voters = cluster.voters(&THREE);
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    cluster.in_sync(&THREE);
+    done(&cluster, &["topic", "create", "orders"]);
+    begin(&cluster, "done").commit_transaction(PATIENCE).expect("the transaction is committed");
+    let _open = begin(&cluster, "open");
+    let all = done(&cluster, &["txn", "list"]);
     assert!(all.contains("CompleteCommit") && all.contains("Ongoing"), "{all}");
     for filter in [&["--state", "ongoing"][..], &["--longer-than", "0.001"]] {
-        let listed = done(&fleet, &[&["txn", "list", "--format", "json"], filter].concat());
+        let listed = done(&cluster, &[&["txn", "list", "--format", "json"], filter].concat());
         assert!(
             listed.contains(r#""transactional_id":"open""#) && !listed.contains("done"),
             "{listed}"
         );
     }
-    let described = done(&fleet, &["txn", "describe", "open"]);
+    let described = done(&cluster, &["txn", "describe", "open"]);
     assert!(
         described.contains("state Ongoing") && described.ends_with("orders  0\n"),
         "{described}"
     );
 
     let abort = ["txn", "abort", "--topic", "orders", "--partition", "0"];
-    let refused = fleet.quipu(&[1], &abort);
+    let refused = cluster.quipu(&[1], &abort);
     assert!(refused.code == 1 && refused.text.contains("begin at 2 (producer"), "{refused:?}");
     let abort = [&abort[..], &["--start-offset", "2"]].concat();
-    let refused = fleet.quipu(&[1], &abort);
+    let refused = cluster.quipu(&[1], &abort);
     assert!(refused.code == 1 && refused.text.contains("does not hang"), "{refused:?}");
 
     // The coordinator loses all transactions.
-    done(&fleet, &["topic", "delete", "__transaction_state"]);
-    let aborted = done(&fleet, &abort);
+    done(&cluster, &["topic", "delete", "__transaction_state"]);
+    let aborted = done(&cluster, &abort);
     assert!(aborted.starts_with("aborted the transaction at offset 2 of orders-0"), "{aborted}");
-    let again = fleet.quipu(&[1], &abort);
+    let again = cluster.quipu(&[1], &abort);
     assert!(
         again.code == 1 && again.text.contains("no transaction is open in orders-0"),
         "{again:?}"

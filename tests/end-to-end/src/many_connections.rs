@@ -22,7 +22,7 @@ use crate::server::Server;
 /// The number of clients that write while the others are idle.
 const BUSY: usize = 1_000;
 const PARTITIONS: i32 = 16;
-const TOPIC: &str = "crowd";
+const TOPIC: &str = "connections";
 /// Version 9, which is a flexible one.
 const PRODUCE: i16 = 9;
 /// The number of connections from each loopback address. A broker accepts at most a thousand from
@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The state that all clients share.
-struct Crowd {
+struct Writers {
     /// Clients with a number below this one write.
     busy: watch::Receiver<usize>,
     done: AtomicUsize,
@@ -54,32 +54,32 @@ async fn bear(server: &Server, silent: usize) {
     let all = silent + BUSY;
     let (turn, busy) = watch::channel(0);
     let address = server.bootstrap().parse().expect("an address");
-    let crowd = Arc::new(Crowd { busy, done: AtomicUsize::new(0) });
+    let writers = Arc::new(Writers { busy, done: AtomicUsize::new(0) });
     let before = server.resident_bytes();
     let mut clients = Vec::with_capacity(all);
     for number in 0..all {
         let stream = connect(address, number).await;
-        clients.push(tokio::spawn(live(Arc::clone(&crowd), stream, number)));
+        clients.push(tokio::spawn(live(Arc::clone(&writers), stream, number)));
     }
     tokio::time::sleep(Duration::from_secs(2)).await;
     let each = server.resident_bytes().saturating_sub(before) / all as u64;
     println!("{all} silent connections: {each} bytes of memory each");
 
     turn.send_replace(BUSY);
-    let usual = rate(&crowd, LOAD).await;
+    let usual = rate(&writers, LOAD).await;
     println!(
         "{BUSY} of them write: {usual:.0} records a second, {} MiB",
         server.resident_bytes() >> 20
     );
     turn.send_replace(all);
-    let most = rate(&crowd, LOAD).await;
+    let most = rate(&writers, LOAD).await;
     println!(
         "all of them write: {most:.0} records a second, {} MiB",
         server.resident_bytes() >> 20
     );
     turn.send_replace(BUSY);
     let begun = Instant::now();
-    while rate(&crowd, LOOK).await < 0.9 * usual {
+    while rate(&writers, LOOK).await < 0.9 * usual {
         assert!(
             begun.elapsed() < PATIENCE,
             "after an overload it does not come back to {usual:.0} a second"
@@ -97,10 +97,11 @@ async fn bear(server: &Server, silent: usize) {
 }
 
 /// Measures the rate, in records a second, for this time.
-async fn rate(crowd: &Crowd, during: Duration) -> f64 {
-    let (done, begun) = (crowd.done.load(Relaxed), Instant::now());
+async fn rate(writers: &Writers, during: Duration) -> f64 {
+    let done = writers.done.load(Relaxed);
+    let begun = Instant::now();
     tokio::time::sleep(during).await;
-    (crowd.done.load(Relaxed) - done) as f64 / begun.elapsed().as_secs_f64()
+    (writers.done.load(Relaxed) - done) as f64 / begun.elapsed().as_secs_f64()
 }
 
 async fn connect(server: SocketAddr, number: usize) -> TcpStream {
@@ -118,8 +119,8 @@ async fn connect(server: SocketAddr, number: usize) -> TcpStream {
 }
 
 /// Runs one client: while its number is below `busy`, it writes one record after the other.
-async fn live(crowd: Arc<Crowd>, mut stream: TcpStream, number: usize) {
-    let mut busy = crowd.busy.clone();
+async fn live(writers: Arc<Writers>, mut stream: TcpStream, number: usize) {
+    let mut busy = writers.busy.clone();
     let request = request(number as i32 % PARTITIONS);
     let mut answer = Vec::new();
     loop {
@@ -135,7 +136,7 @@ async fn live(crowd: Arc<Crowd>, mut stream: TcpStream, number: usize) {
             answer.resize(length as usize, 0);
             stream.read_exact(&mut answer).await.expect("answers are whole");
             check(&answer);
-            crowd.done.fetch_add(1, Relaxed);
+            writers.done.fetch_add(1, Relaxed);
         }
     }
 }
@@ -154,7 +155,7 @@ fn request(index: i32) -> Bytes {
             ..Default::default()
         }],
     };
-    let client_id = Some("crowd".to_string());
+    let client_id = Some("connections".to_string());
     let header =
         RequestHeader { api_key: ApiKey::Produce, version: PRODUCE, correlation_id: 1, client_id };
     let mut out = Out::new();

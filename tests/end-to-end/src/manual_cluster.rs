@@ -16,10 +16,10 @@ use crate::view::View;
 /// The timeout of everything that a test waits for.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Brokers 1, 2, 3... of one test. Dropping the fleet kills them and removes their directory,
+/// Brokers 1, 2, 3... of one test. Dropping the cluster kills them and removes their directory,
 /// unless the test fails.
 #[derive(Debug)]
-pub struct Fleet {
+pub struct ManualCluster {
     directory: PathBuf,
     configs: Vec<String>,
     members: Vec<Member>,
@@ -44,10 +44,10 @@ pub struct Told {
     pub text: String,
 }
 
-impl Fleet {
+impl ManualCluster {
     /// Reserves addresses for `count` brokers. Each broker starts with these `name=value` configs.
-    pub fn new(count: usize, configs: &[&str]) -> Fleet {
-        let directory = directory("quipu-fleet");
+    pub fn new(count: usize, configs: &[&str]) -> ManualCluster {
+        let directory = directory("quipu-cluster");
         fs::create_dir_all(&directory).expect("the temporary directory takes a new one");
         let addresses = addresses::free(2 * count);
         let member = |pair: &[SocketAddr]| Member {
@@ -57,7 +57,7 @@ impl Fleet {
         };
         let members = addresses.chunks(2).map(member).collect();
         let configs = configs.iter().map(|config| (*config).to_string()).collect();
-        Fleet { directory, configs, members }
+        ManualCluster { directory, configs, members }
     }
 
     /// Returns the value of `--voters` for these brokers.
@@ -77,11 +77,12 @@ impl Fleet {
         self.start_in(id, flags, &[]);
     }
 
-    /// Starts a broker as [`Fleet::start`] does, with these environment variables.
+    /// Starts a broker as [`ManualCluster::start`] does, with these environment variables.
     pub fn start_in(&mut self, id: i32, flags: &[&str], environment: &[(String, String)]) {
         let member = &self.members[place(id)];
         assert!(!member.process.is_started(), "broker {id} runs already");
-        let (clients, lives) = (member.process.address(), member.lives + 1);
+        let clients = member.process.address();
+        let lives = member.lives + 1;
         let mut words = vec!["serve".to_string(), "--log-format".into(), "text".into()];
         words.extend(["--node-id".into(), id.to_string(), "--listen".into(), clients.to_string()]);
         if !flags.contains(&"--data-dir") {
@@ -215,7 +216,7 @@ impl Fleet {
     }
 }
 
-impl Drop for Fleet {
+impl Drop for ManualCluster {
     fn drop(&mut self) {
         self.members.iter_mut().for_each(|member| member.process.end());
         if !std::thread::panicking() {

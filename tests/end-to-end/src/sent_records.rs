@@ -7,16 +7,16 @@ use rdkafka::consumer::Consumer;
 
 use crate::kafka::{PATIENCE, consumer, read, until};
 use crate::reader::{Progress, Reader};
-use crate::scene::{Place, Scene, place};
+use crate::test_topic::{Place, TestTopic, place};
 
 /// The number of records that are read and checked at once.
 const PIECE: usize = 50_000;
 
 /// What a finished test has sent.
 #[derive(Clone, Copy, Debug)]
-pub struct Story<'a> {
+pub struct SentRecords<'a> {
     /// The topic and the group.
-    pub scene: &'a Scene,
+    pub test_topic: &'a TestTopic,
     /// By partition, the number of records that were sent and acknowledged.
     pub sent: &'a [usize],
 }
@@ -32,11 +32,11 @@ struct Verdict {
     first: Option<(usize, Option<Place>)>,
 }
 
-impl Story<'_> {
+impl SentRecords<'_> {
     /// Reads every partition and checks that it has exactly the records that were sent, once and in
     /// order. Panics with all differences.
     pub fn log_is_exact(&self) {
-        let Scene { bootstrap, topic, .. } = self.scene;
+        let TestTopic { bootstrap, topic, .. } = self.test_topic;
         let log = |partition| log(bootstrap, topic, partition);
         let judge = |partition: usize| judge((partition, self.sent[partition]), &log(partition));
         let wrong: Vec<(usize, Verdict)> = (0..self.sent.len())
@@ -77,7 +77,8 @@ pub fn log(bootstrap: &str, topic: &str, partition: usize) -> Vec<Option<Place>>
     assert_eq!(low, 0, "partition {partition} begins later");
     let mut found = Vec::new();
     while found.len() < high as usize {
-        let (next, count) = (found.len(), PIECE.min(high as usize - found.len()));
+        let next = found.len();
+        let count = PIECE.min(high as usize - found.len());
         let piece = read(bootstrap, topic, partition as i32, Offset::Offset(next as i64), count);
         let is_whole = piece.iter().map(|(offset, _)| *offset as usize).eq(next..next + count);
         assert!(is_whole, "partition {partition}: {count} records from {next} on cannot be read");
@@ -91,7 +92,8 @@ pub fn log(bootstrap: &str, topic: &str, partition: usize) -> Vec<Option<Place>>
 /// Compares the log of a partition with the number of records that were sent to it.
 fn judge((partition, sent): (usize, usize), log: &[Option<Place>]) -> Verdict {
     let mut verdict = Verdict::default();
-    let (mut seen, mut highest) = (BTreeSet::new(), None);
+    let mut seen = BTreeSet::new();
+    let mut highest = None;
     for (offset, said) in log.iter().enumerate() {
         if *said != Some((partition, offset)) {
             verdict.first.get_or_insert((offset, *said));

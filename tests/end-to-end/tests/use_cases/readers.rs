@@ -65,7 +65,8 @@ fn numbers(found: &[(i64, Record)]) -> Vec<usize> {
 fn groups_read_independently() {
     let server = Server::start(&["group.initial.rebalance.delay.ms=0"]);
     let topic = filled(&server, 300);
-    let (fast, slow) = (unique("fast"), unique("slow"));
+    let fast = unique("fast");
+    let slow = unique("slow");
     let everything: Vec<usize> = (0..300).collect();
     let first_half = sitting(&server, &slow, &topic, 150);
     assert_eq!(sitting(&server, &fast, &topic, 300), everything);

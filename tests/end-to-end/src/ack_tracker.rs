@@ -12,18 +12,18 @@ use rdkafka::types::RDKafkaErrorCode;
 
 /// The acknowledgements so far, shared between the producer, its load and the test.
 #[derive(Clone, Debug)]
-pub struct Pulse(Arc<Mutex<State>>);
+pub struct AckTracker(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
     marked: Instant,
-    beats: Vec<Beat>,
+    partitions: Vec<PartitionAcks>,
     faults: Vec<String>,
 }
 
 /// The records of one partition.
 #[derive(Clone, Copy, Debug)]
-struct Beat {
+struct PartitionAcks {
     /// The number of records that were given to librdkafka.
     sent: usize,
     acknowledged: usize,
@@ -47,11 +47,11 @@ pub struct Outage {
     pub answered: Option<Duration>,
 }
 
-impl Pulse {
+impl AckTracker {
     /// Creates the counters for a topic with this number of partitions.
-    pub fn new(partitions: usize) -> Pulse {
+    pub fn new(partitions: usize) -> AckTracker {
         let now = Instant::now();
-        let beat = Beat {
+        let acks = PartitionAcks {
             sent: 0,
             acknowledged: 0,
             sent_before: 0,
@@ -59,9 +59,9 @@ impl Pulse {
             longest: Duration::ZERO,
             answered: None,
         };
-        Pulse(Arc::new(Mutex::new(State {
+        AckTracker(Arc::new(Mutex::new(State {
             marked: now,
-            beats: vec![beat; partitions],
+            partitions: vec![acks; partitions],
             faults: Vec::new(),
         })))
     }
@@ -70,30 +70,30 @@ impl Pulse {
     /// the partition. Returns `None` while `backlog` records of the partition wait for their
     /// acknowledgements.
     pub fn next(&self, partition: usize, backlog: usize) -> Option<usize> {
-        let beat = &mut self.state().beats[partition];
-        if beat.sent - beat.acknowledged >= backlog {
+        let acks = &mut self.state().partitions[partition];
+        if acks.sent - acks.acknowledged >= backlog {
             return None;
         }
-        beat.sent += 1;
-        Some(beat.sent - 1)
+        acks.sent += 1;
+        Some(acks.sent - 1)
     }
 
     /// Returns the number of acknowledged records.
     pub fn count(&self) -> usize {
-        self.state().beats.iter().map(|beat| beat.acknowledged).sum()
+        self.state().partitions.iter().map(|acks| acks.acknowledged).sum()
     }
 
     /// Returns by partition the number of records that were given to librdkafka.
     pub fn sent(&self) -> Vec<usize> {
-        self.state().beats.iter().map(|beat| beat.sent).collect()
+        self.state().partitions.iter().map(|acks| acks.sent).collect()
     }
 
     /// Sets the mark: outages are measured from now on.
     pub fn mark(&self) {
         let state = &mut *self.state();
         state.marked = Instant::now();
-        for beat in &mut state.beats {
-            (beat.sent_before, beat.longest, beat.answered) = (beat.sent, Duration::ZERO, None);
+        for acks in &mut state.partitions {
+            (acks.sent_before, acks.longest, acks.answered) = (acks.sent, Duration::ZERO, None);
         }
     }
 
@@ -101,19 +101,19 @@ impl Pulse {
     /// acknowledged while a signal was being delivered does not show that the partition works
     /// again.
     pub fn only_from_here(&self) {
-        for beat in &mut self.state().beats {
-            (beat.sent_before, beat.answered) = (beat.sent, None);
+        for acks in &mut self.state().partitions {
+            (acks.sent_before, acks.answered) = (acks.sent, None);
         }
     }
 
     /// Returns the outage of each partition since the mark.
     pub fn outages(&self) -> Vec<Outage> {
         let state = self.state();
-        let outage = |beat: &Beat| Outage {
-            longest: beat.longest.max(beat.last.elapsed()),
-            answered: beat.answered,
+        let outage = |acks: &PartitionAcks| Outage {
+            longest: acks.longest.max(acks.last.elapsed()),
+            answered: acks.answered,
         };
-        state.beats.iter().map(outage).collect()
+        state.partitions.iter().map(outage).collect()
     }
 
     /// Returns the faults so far: records that were given up, acknowledgements with a wrong offset,
@@ -128,14 +128,15 @@ impl Pulse {
 }
 
 impl State {
-    fn beat(&mut self, (partition, offset): (usize, i64), sequence: usize) {
-        let (now, marked) = (Instant::now(), self.marked);
-        let beat = &mut self.beats[partition];
-        beat.acknowledged += 1;
-        beat.longest = beat.longest.max(now - beat.last);
-        beat.last = now;
-        if sequence >= beat.sent_before {
-            beat.answered.get_or_insert(now - marked);
+    fn acknowledge(&mut self, (partition, offset): (usize, i64), sequence: usize) {
+        let now = Instant::now();
+        let marked = self.marked;
+        let acks = &mut self.partitions[partition];
+        acks.acknowledged += 1;
+        acks.longest = acks.longest.max(now - acks.last);
+        acks.last = now;
+        if sequence >= acks.sent_before {
+            acks.answered.get_or_insert(now - marked);
         }
         // librdkafka gets no offset when the broker reports a batch as a duplicate. The readers
         // check where it is.
@@ -145,7 +146,7 @@ impl State {
     }
 }
 
-impl ClientContext for Pulse {
+impl ClientContext for AckTracker {
     fn error(&self, error: KafkaError, reason: &str) {
         // Other errors also show in the delivery results of records. An unreachable broker is not a
         // fault.
@@ -155,13 +156,15 @@ impl ClientContext for Pulse {
     }
 }
 
-impl ProducerContext for Pulse {
+impl ProducerContext for AckTracker {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, sequence: usize) {
         let mut state = self.state();
         match result {
-            Ok(message) => state.beat((message.partition() as usize, message.offset()), sequence),
+            Ok(message) => {
+                state.acknowledge((message.partition() as usize, message.offset()), sequence)
+            }
             Err((error, message)) => {
                 state
                     .faults
@@ -173,17 +176,25 @@ impl ProducerContext for Pulse {
 
 #[test]
 fn only_a_record_sent_after_the_mark_counts() {
-    let pulse = Pulse::new(2);
-    assert_eq!([0, 0, 1].map(|partition| pulse.next(partition, 2)), [Some(0), Some(1), Some(0)]);
-    assert_eq!(pulse.next(0, 2), None);
-    pulse.mark();
-    pulse.state().beat((0, 0), 0);
-    assert_eq!(pulse.outages()[0].answered, None);
-    assert_eq!(pulse.next(0, 2), Some(2));
-    pulse.state().beat((0, 1), 1);
-    pulse.state().beat((0, 2), 2);
-    assert!(pulse.outages()[0].answered.is_some() && pulse.outages()[1].answered.is_none());
-    assert_eq!((pulse.count(), pulse.sent(), pulse.faults().len()), (3, vec![3, 1], 0));
-    pulse.state().beat((1, 5), 0);
-    assert_eq!(pulse.faults(), ["1:0 was acknowledged at offset 5"]);
+    let ack_tracker = AckTracker::new(2);
+    assert_eq!(
+        [0, 0, 1].map(|partition| ack_tracker.next(partition, 2)),
+        [Some(0), Some(1), Some(0)]
+    );
+    assert_eq!(ack_tracker.next(0, 2), None);
+    ack_tracker.mark();
+    ack_tracker.state().acknowledge((0, 0), 0);
+    assert_eq!(ack_tracker.outages()[0].answered, None);
+    assert_eq!(ack_tracker.next(0, 2), Some(2));
+    ack_tracker.state().acknowledge((0, 1), 1);
+    ack_tracker.state().acknowledge((0, 2), 2);
+    assert!(
+        ack_tracker.outages()[0].answered.is_some() && ack_tracker.outages()[1].answered.is_none()
+    );
+    assert_eq!(
+        (ack_tracker.count(), ack_tracker.sent(), ack_tracker.faults().len()),
+        (3, vec![3, 1], 0)
+    );
+    ack_tracker.state().acknowledge((1, 5), 0);
+    assert_eq!(ack_tracker.faults(), ["1:0 was acknowledged at offset 5"]);
 }

@@ -21,7 +21,8 @@ fn expected(from: usize, to: usize) -> String {
 #[test]
 fn reader_resumes_at_its_offset_in_a_new_process() {
     let server = Server::start(&["group.initial.rebalance.delay.ms=0"]);
-    let (topic, group) = (unique("orders"), unique("billing"));
+    let topic = unique("orders");
+    let group = unique("billing");
     Admin::new(server.bootstrap()).create(&topic, 1, &[]).expect("a new topic is created");
     let read = |count: &str| orders(&["read", server.bootstrap(), &topic, &group, count]);
     orders(&["write", server.bootstrap(), &topic, "0", "100"]);
@@ -38,7 +39,8 @@ fn committed_offset_survives_a_kill() {
         return;
     }
     let mut server = Server::start(&["group.initial.rebalance.delay.ms=0"]);
-    let (topic, group) = (unique("orders"), unique("billing"));
+    let topic = unique("orders");
+    let group = unique("billing");
     Admin::new(server.bootstrap()).create(&topic, 1, &[]).expect("a new topic is created");
     let bootstrap = server.bootstrap().to_string();
     orders(&["write", &bootstrap, &topic, "0", "50"]);

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
 
+use crate::ack_tracker::Outage;
 use crate::cluster::Cluster;
 use crate::kafka::until;
 use crate::load::{Load, Pace};
-use crate::pulse::Outage;
 use crate::reader::{Progress, Reader};
-use crate::scene::Scene;
-use crate::story::Story;
+use crate::sent_records::SentRecords;
+use crate::test_topic::TestTopic;
 use crate::view::View;
 
 /// The number of partitions of the topic. Each has a replica on every broker.
@@ -45,11 +45,11 @@ const PACE: Pace = Pace { burst: 10, pause: Duration::from_millis(5) };
 
 /// A cluster, its load and its readers.
 #[derive(Debug)]
-pub struct Trial {
+pub struct LoadedCluster {
     /// The brokers.
     pub cluster: Cluster,
     /// The topic and the group.
-    pub scene: Scene,
+    pub test_topic: TestTopic,
     /// The producer.
     pub load: Load,
     /// The source of random faults, brokers and waiting times. The same seed gives the same ones.
@@ -60,22 +60,23 @@ pub struct Trial {
     strikes: usize,
 }
 
-impl Trial {
+impl LoadedCluster {
     /// Starts the cluster, the load and the readers.
-    pub fn start(name: &str, seed: u64) -> Trial {
-        Trial::start_from(None, name, seed)
+    pub fn start(name: &str, seed: u64) -> LoadedCluster {
+        LoadedCluster::start_from(None, name, seed)
     }
 
     /// Starts the cluster with brokers of this binary, the load and the readers. `None` is the
     /// binary under test.
-    pub fn start_from(binary: Option<&Path>, name: &str, seed: u64) -> Trial {
+    pub fn start_from(binary: Option<&Path>, name: &str, seed: u64) -> LoadedCluster {
         let cluster = Cluster::start_from(binary, &CONFIGS);
-        let scene = Scene::open(&cluster.bootstrap(), name, (PARTITIONS, 3));
+        let test_topic = TestTopic::open(&cluster.bootstrap(), name, (PARTITIONS, 3));
         let progress = Arc::new(Progress::new(PARTITIONS));
-        let readers = (0..READERS).map(|_| Reader::start(&scene, &progress)).collect();
-        let load = Load::start(&scene, PACE, &PRODUCER);
-        let (rng, started) = (SplitMix64::seed_from_u64(seed), Instant::now());
-        Trial { cluster, scene, load, rng, progress, readers, started, strikes: 0 }
+        let readers = (0..READERS).map(|_| Reader::start(&test_topic, &progress)).collect();
+        let load = Load::start(&test_topic, PACE, &PRODUCER);
+        let rng = SplitMix64::seed_from_u64(seed);
+        let started = Instant::now();
+        LoadedCluster { cluster, test_topic, load, rng, progress, readers, started, strikes: 0 }
     }
 
     /// Returns the time since the start.
@@ -88,7 +89,7 @@ impl Trial {
     /// calls, the group may still be rebalancing.
     pub fn calm(&mut self) -> View {
         let view = self.cluster.whole();
-        self.load.pulse.mark();
+        self.load.ack_tracker.mark();
         self.all_answered("before a strike");
         if self.strikes.is_multiple_of(2) {
             let commits = self.progress.commits();
@@ -110,7 +111,7 @@ impl Trial {
         let end = Instant::now() + SILENCE;
         loop {
             self.faultless();
-            let outages = self.load.pulse.outages();
+            let outages = self.load.ack_tracker.outages();
             let silent = |partition: &usize| outages[*partition].answered.is_none();
             let waiting: Vec<usize> = partitions.iter().copied().filter(silent).collect();
             if waiting.is_empty() {
@@ -127,10 +128,11 @@ impl Trial {
     pub fn over(&mut self, when: &str) -> Vec<Outage> {
         self.cluster.whole();
         self.all_answered(when);
-        let outages = self.load.pulse.outages();
+        let outages = self.load.ack_tracker.outages();
         // An existing librdkafka member continues at its own position. Only a new member fetches
         // the committed offsets.
-        let (next, new) = (self.strikes % READERS, Reader::start(&self.scene, &self.progress));
+        let next = self.strikes % READERS;
+        let new = Reader::start(&self.test_topic, &self.progress);
         std::mem::replace(&mut self.readers[next], new).crash();
         self.faultless();
         outages
@@ -138,7 +140,7 @@ impl Trial {
 
     /// Panics if the load or a reader has seen a fault.
     fn faultless(&self) {
-        let faults = [self.load.pulse.faults(), self.progress.faults()].concat();
+        let faults = [self.load.ack_tracker.faults(), self.progress.faults()].concat();
         assert!(
             faults.is_empty(),
             "{} faults, the first: {:#?}",
@@ -149,14 +151,16 @@ impl Trial {
 
     /// Ends the load, checks the log and the readers against it, and prints what was proved.
     pub fn finish(self, name: &str) {
-        let Trial { cluster, scene, load, progress, readers, started, .. } = self;
+        let LoadedCluster { cluster, test_topic, load, progress, readers, started, .. } = self;
         let sent = load.finish();
-        let story = Story { scene: &scene, sent: &sent };
-        story.log_is_exact();
-        story.readers_saw_everything(readers, &progress);
-        let (all, consumed) = (sent.iter().sum::<usize>(), progress.next().iter().sum::<usize>());
-        let (again, commits, took) =
-            (progress.again(), progress.commits(), started.elapsed().as_secs());
+        let sent_records = SentRecords { test_topic: &test_topic, sent: &sent };
+        sent_records.log_is_exact();
+        sent_records.readers_saw_everything(readers, &progress);
+        let all = sent.iter().sum::<usize>();
+        let consumed = progress.next().iter().sum::<usize>();
+        let again = progress.again();
+        let commits = progress.commits();
+        let took = started.elapsed().as_secs();
         println!(
             "{name}: {all} records in {took} s, all acknowledged once: 0 lost, 0 doubled, 0 \
              reordered"

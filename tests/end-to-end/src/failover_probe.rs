@@ -36,7 +36,7 @@ const PRODUCE: i16 = 9;
 
 /// The clients, each in its own thread.
 #[derive(Debug)]
-pub struct Witness {
+pub struct FailoverProbe {
     /// The topic that the clients write to.
     pub topic: String,
     shared: Arc<Shared>,
@@ -63,11 +63,11 @@ impl Shared {
     }
 }
 
-impl Witness {
+impl FailoverProbe {
     /// Creates a topic of this many partitions, each with a replica on all three brokers, and
     /// starts to write to it.
-    pub fn start(brokers: &[SocketAddr], partitions: usize) -> Witness {
-        let topic = unique("witness");
+    pub fn start(brokers: &[SocketAddr], partitions: usize) -> FailoverProbe {
+        let topic = unique("probe");
         let names: Vec<String> = brokers.iter().map(SocketAddr::to_string).collect();
         let made =
             Admin::new(&names.join(",")).create_replicated(&topic, (partitions as i32, 3), &[]);
@@ -75,15 +75,17 @@ impl Witness {
         let mark = Mark { at: Instant::now(), answered: vec![None; partitions] };
         let shared = Arc::new(Shared { stop: AtomicBool::new(false), marked: Mutex::new(mark) });
         let client = |partition: usize| {
-            let (shared, topic, brokers) = (Arc::clone(&shared), topic.clone(), brokers.to_vec());
+            let shared = Arc::clone(&shared);
+            let topic = topic.clone();
+            let brokers = brokers.to_vec();
             let mut client = Client { topic, partition, brokers, line: None };
             std::thread::spawn(move || client.write(&shared))
         };
         let threads = (0..partitions).map(client).collect();
-        Witness { topic, shared, threads }
+        FailoverProbe { topic, shared, threads }
     }
 
-    /// Sets the mark: [`Witness::answered`] measures from now on.
+    /// Sets the mark: [`FailoverProbe::answered`] measures from now on.
     pub fn mark(&self) {
         let mark = &mut *self.shared.mark();
         mark.at = Instant::now();
@@ -104,7 +106,7 @@ impl Witness {
     pub fn end(self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in self.threads {
-            thread.join().expect("a witness ends well");
+            thread.join().expect("a probe ends well");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::kafka::{Admin, PATIENCE, consumer, unique, until};
 
 /// The topic and the group of a test, and how to reach them.
 #[derive(Clone, Debug)]
-pub struct Scene {
+pub struct TestTopic {
     /// The address of one broker as `HOST:PORT`, or several, separated by commas.
     pub bootstrap: String,
     /// The topic, which only this test uses.
@@ -23,24 +23,25 @@ pub struct Scene {
     pub partitions: usize,
 }
 
-impl Scene {
+impl TestTopic {
     /// Creates the topic with this number of partitions and of replicas of each, and commits offset
     /// 0 for the group.
-    pub fn open(bootstrap: &str, name: &str, (partitions, replicas): (usize, i32)) -> Scene {
-        let (topic, group) = (unique(name), unique(&format!("{name}-group")));
+    pub fn open(bootstrap: &str, name: &str, (partitions, replicas): (usize, i32)) -> TestTopic {
+        let topic = unique(name);
+        let group = unique(&format!("{name}-group"));
         let made =
             Admin::new(bootstrap).create_replicated(&topic, (partitions as i32, replicas), &[]);
         made.expect("a new topic is created");
-        let scene = Scene { bootstrap: bootstrap.to_string(), topic, group, partitions };
-        scene.place_at_start();
-        scene
+        let test_topic = TestTopic { bootstrap: bootstrap.to_string(), topic, group, partitions };
+        test_topic.place_at_start();
+        test_topic
     }
 
     /// Returns the same topic with another new group, whose committed offsets are 0.
-    pub fn for_group(&self, name: &str) -> Scene {
-        let scene = Scene { group: unique(name), ..self.clone() };
-        scene.place_at_start();
-        scene
+    pub fn for_group(&self, name: &str) -> TestTopic {
+        let test_topic = TestTopic { group: unique(name), ..self.clone() };
+        test_topic.place_at_start();
+        test_topic
     }
 
     /// Commits offset 0 in every partition. The group then always has a committed offset, and

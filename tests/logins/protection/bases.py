@@ -28,8 +28,8 @@ def users(name):
     return f'{PLAIN} user_{name}="{SECRET}";'
 
 
-def without(scene, *names):
-    return {name: value for name, value in scene.items() if name not in names}
+def without(base, *names):
+    return {name: value for name, value in base.items() if name not in names}
 
 
 # Bitnami's variables change the default of ssl.client.auth.
