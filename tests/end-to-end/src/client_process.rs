@@ -1,43 +1,42 @@
 //! A client in a process of its own that reports its events as lines, and the directory that keeps
 //! these lines.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tempfile::TempDir;
+
+use crate::directory;
 use crate::kafka::now_ms;
-use crate::server::directory;
 
 /// The timeout for a client to finish its work and to leave its group.
 const END: Duration = Duration::from_secs(300);
 
 /// A directory for what clients report and log. Dropping it removes it, unless the test fails.
 #[derive(Debug)]
-pub struct Logs(PathBuf);
+pub struct Logs(TempDir);
 
 impl Logs {
     /// Creates the directory.
     pub fn create(name: &str) -> Logs {
-        let directory = directory(name);
-        fs::create_dir_all(&directory).expect("the temporary directory takes a new one");
-        Logs(directory)
+        Logs(directory::create(name))
     }
 
     /// Creates a file.
     pub fn file(&self, name: &str) -> File {
-        File::create(self.0.join(name)).expect("a file can be made")
+        File::create(self.0.path().join(name)).expect("a file can be made")
     }
 }
 
 impl Drop for Logs {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("\nWhat the clients logged is kept in {}", self.0.display());
-        } else {
-            let _ = fs::remove_dir_all(&self.0);
+            self.0.disable_cleanup(true);
+            eprintln!("\nWhat the clients logged is kept in {}", self.0.path().display());
         }
     }
 }
@@ -91,7 +90,7 @@ impl ClientProcess {
             name: name.to_string(),
             child,
             watch: Some(watch),
-            errors: logs.0.join(log),
+            errors: logs.0.path().join(log),
         }
     }
 

@@ -2,12 +2,14 @@
 //! with an empty disk.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use tempfile::TempDir;
+
 use crate::addresses;
+use crate::directory;
 use crate::process::Process;
-use crate::server::directory;
 use crate::view::View;
 
 /// The ids of the brokers.
@@ -20,7 +22,7 @@ const WHOLE: Duration = Duration::from_secs(180);
 /// keeps the directory and prints its path.
 #[derive(Debug)]
 pub struct Cluster {
-    directory: PathBuf,
+    directory: TempDir,
     brokers: Vec<Process>,
 }
 
@@ -33,8 +35,7 @@ impl Cluster {
 
     /// Starts three brokers of this binary. `None` is the binary under test.
     pub fn start_from(binary: Option<&Path>, configs: &[&str]) -> Cluster {
-        let directory = directory("quipu-cluster");
-        fs::create_dir_all(&directory).expect("the temporary directory takes a new one");
+        let directory = directory::create("quipu-cluster");
         let addresses = addresses::free(2 * BROKERS.len());
         let (clients, peers) = addresses.split_at(BROKERS.len());
         let voters: Vec<String> =
@@ -43,7 +44,7 @@ impl Cluster {
             let id = id.to_string();
             let client = clients[place].to_string();
             let peer = peers[place].to_string();
-            let home = directory.join(&id).to_string_lossy().into_owned();
+            let home = directory.path().join(&id).to_string_lossy().into_owned();
             let flags = [
                 ["--node-id", &id],
                 ["--listen", &client],
@@ -54,7 +55,7 @@ impl Cluster {
             ];
             let sets = configs.iter().map(|config| ["--set", config]);
             let words = std::iter::once("serve").chain(flags.into_iter().chain(sets).flatten());
-            let log = directory.join(format!("broker-{id}.log"));
+            let log = directory.path().join(format!("broker-{id}.log"));
             let mut process =
                 Process::new(clients[place], words.map(str::to_string).collect(), log);
             process.binary = binary.map(Path::to_path_buf);
@@ -82,7 +83,7 @@ impl Cluster {
 
     /// Removes the data directory of a broker that is not running.
     pub fn empty(&mut self, id: i32) {
-        fs::remove_dir_all(self.directory.join(id.to_string()))
+        fs::remove_dir_all(self.directory.path().join(id.to_string()))
             .expect("a data directory can be removed");
     }
 
@@ -130,9 +131,10 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.brokers.iter_mut().for_each(Process::end);
         if !std::thread::panicking() {
-            let _ = fs::remove_dir_all(&self.directory);
             return;
         }
+
+        self.directory.disable_cleanup(true);
         for (id, broker) in BROKERS.iter().zip(&self.brokers) {
             eprintln!(
                 "\nbroker {id}, the last lines of {}:\n{}",
@@ -142,7 +144,7 @@ impl Drop for Cluster {
         }
         eprintln!(
             "\nThe logs and the data of all brokers are kept in {}",
-            self.directory.display()
+            self.directory.path().display()
         );
     }
 }

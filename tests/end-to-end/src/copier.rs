@@ -22,8 +22,8 @@ use rdkafka::{ClientContext, Message, Offset, TopicPartitionList};
 use crate::client_process::note;
 use crate::copies::copy;
 use crate::kafka::{config, leave};
-use crate::members::{Route, Slot};
 use crate::reader::is_reset;
+use crate::route::{Route, Slot};
 
 /// The timeout of one call of librdkafka, and the limit for all attempts of a call.
 const CALL: Duration = Duration::from_secs(20);

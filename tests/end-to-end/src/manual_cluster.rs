@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
+use tempfile::TempDir;
+
 use crate::addresses;
+use crate::directory;
 use crate::kafka::until;
 use crate::process::{Process, quipu};
-use crate::server::directory;
 use crate::view::View;
 
 /// The timeout of everything that a test waits for.
@@ -20,7 +22,7 @@ pub const PATIENCE: Duration = Duration::from_secs(120);
 /// unless the test fails.
 #[derive(Debug)]
 pub struct ManualCluster {
-    directory: PathBuf,
+    directory: TempDir,
     configs: Vec<String>,
     members: Vec<Member>,
 }
@@ -47,12 +49,11 @@ pub struct Told {
 impl ManualCluster {
     /// Reserves addresses for `count` brokers. Each broker starts with these `name=value` configs.
     pub fn new(count: usize, configs: &[&str]) -> ManualCluster {
-        let directory = directory("quipu-cluster");
-        fs::create_dir_all(&directory).expect("the temporary directory takes a new one");
+        let directory = directory::create("quipu-cluster");
         let addresses = addresses::free(2 * count);
         let member = |pair: &[SocketAddr]| Member {
             peers: pair[1],
-            process: Process::new(pair[0], Vec::new(), directory.join("never-started.log")),
+            process: Process::new(pair[0], Vec::new(), directory.path().join("never-started.log")),
             lives: 0,
         };
         let members = addresses.chunks(2).map(member).collect();
@@ -68,7 +69,7 @@ impl ManualCluster {
 
     /// Returns the default data directory of a broker.
     pub fn home(&self, id: i32) -> PathBuf {
-        self.directory.join(id.to_string())
+        self.directory.path().join(id.to_string())
     }
 
     /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if it is
@@ -94,7 +95,7 @@ impl ManualCluster {
         }
         words.extend(self.configs.iter().flat_map(|config| ["--set".to_string(), config.clone()]));
         words.extend(flags.iter().map(|flag| (*flag).to_string()));
-        let log = self.directory.join(format!("broker-{id}-life-{lives}.log"));
+        let log = self.directory.path().join(format!("broker-{id}-life-{lives}.log"));
         let mut process = Process::new(clients, words, log);
         process.environment = environment.to_vec();
         process.spawn();
@@ -220,15 +221,16 @@ impl Drop for ManualCluster {
     fn drop(&mut self) {
         self.members.iter_mut().for_each(|member| member.process.end());
         if !std::thread::panicking() {
-            let _ = fs::remove_dir_all(&self.directory);
             return;
         }
+
+        self.directory.disable_cleanup(true);
         for (member, id) in self.members.iter().zip(1..) {
             eprintln!("\nbroker {id}, the end of its last log:\n{}", member.process.last_lines(10));
         }
         eprintln!(
             "\nThe logs and the data of all brokers are kept in {}",
-            self.directory.display()
+            self.directory.path().display()
         );
     }
 }

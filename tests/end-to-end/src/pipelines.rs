@@ -12,7 +12,8 @@ use crate::copies::{committed, differences};
 use crate::foreign::Installed;
 use crate::kafka::{Admin, PATIENCE, consumer, unique, until};
 use crate::load::{Load, Pace};
-use crate::members::{Members, Route};
+use crate::members::Members;
+use crate::route::Route;
 use crate::tally::Tally;
 use crate::test_topic::TestTopic;
 

@@ -1,20 +1,20 @@
 //! A single server for one test, with its own port and data directory. The test can kill it and
 //! start it again.
 
-use std::fs;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use tempfile::TempDir;
+
 use crate::addresses;
+use crate::directory;
 use crate::process::Process;
 
 /// A running server. Dropping it kills the process and removes its directory.
 #[derive(Debug)]
 pub struct Server {
     bootstrap: String,
-    directory: PathBuf,
     process: Process,
+    _directory: TempDir,
 }
 
 impl Server {
@@ -23,21 +23,20 @@ impl Server {
     /// If `TESTS_BOOTSTRAP=HOST:PORT` is set, the tests use the server that is running there, and
     /// `configs` are ignored. This way, the tests can also run against Apache Kafka.
     pub fn start(configs: &[&str]) -> Server {
-        let directory = directory("quipu-test");
+        let directory = directory::create("quipu-test");
         let address = addresses::free(1)[0];
         let own = [
             format!("listeners=PLAINTEXT://{address}"),
-            format!("log.dirs={}/data", directory.display()),
+            format!("log.dirs={}/data", directory.path().display()),
         ];
         let sets = own.into_iter().chain(configs.iter().map(|config| (*config).to_string()));
         let sets = sets.flat_map(|set| ["--set".to_string(), set]);
         let arguments = std::iter::once("serve".to_string()).chain(sets).collect();
-        let process = Process::new(address, arguments, directory.join("server.log"));
+        let process = Process::new(address, arguments, directory.path().join("server.log"));
         if let Ok(bootstrap) = std::env::var("TESTS_BOOTSTRAP") {
-            return Server { bootstrap, directory, process };
+            return Server { bootstrap, process, _directory: directory };
         }
-        fs::create_dir_all(&directory).expect("the temporary directory takes a new one");
-        let mut server = Server { bootstrap: address.to_string(), directory, process };
+        let mut server = Server { bootstrap: address.to_string(), process, _directory: directory };
         server.again();
         server
     }
@@ -75,13 +74,5 @@ impl Drop for Server {
         if std::thread::panicking() {
             eprintln!("The server's last lines:\n{}", self.log());
         }
-        let _ = fs::remove_dir_all(&self.directory);
     }
-}
-
-/// Returns the path of a new directory in the system's temporary directory. The caller creates it.
-pub(crate) fn directory(name: &str) -> PathBuf {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    std::env::temp_dir().join(format!("{name}-{}-{number}", std::process::id()))
 }

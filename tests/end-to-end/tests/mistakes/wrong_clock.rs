@@ -1,5 +1,6 @@
 //! The clock of one broker is ten days ahead, and records are kept for an hour.
 
+use std::io::{Write, stderr};
 use std::process::Command;
 use std::time::Duration;
 
@@ -25,7 +26,10 @@ fn broker_with_a_wrong_clock_deletes_nothing_and_leads_nothing() {
             std::env::var_os("CI").is_none(),
             "faketime is missing; install Debian's package faketime"
         );
-        eprintln!("skipped: faketime is missing; install Debian's package faketime");
+
+        // The test runner would hide the output of `eprintln!`, because the test passes.
+        writeln!(stderr(), "SKIPPED wrong_clock: install Debian's package faketime")
+            .expect("standard error can be written");
         return;
     };
     let (mut cluster, voters) = three(&CONFIGS);
