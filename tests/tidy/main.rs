@@ -1,93 +1,124 @@
-//! The rules for the source code: which module may import which, what core may not use, how long
-//! files may be.
+//! The rules for the source code: which file may import which, what core may not use, how large
+//! files and types may be.
 //!
-//! Each rule returns a list of violations. Each violation is a sentence that begins with
-//! `path:line`. The numbers in `exceptions.rs` may shrink but never grow, and an exception that is
-//! no longer needed must be removed.
+//! Each rule returns a list of violations, and each violation begins with `path:line`. The tests
+//! in this file apply the rules to the repository. The tests beside each rule show that it can
+//! fail. Clippy bans the types that core may not use: see `banned_types.rs`.
 
+mod banned_types;
 mod cycles;
 mod dead;
 mod exceptions;
 mod floors;
 mod manifests;
 mod names;
+mod repository;
 mod sizes;
-mod source;
+mod syntax;
 mod text;
+mod tokens;
+mod tuples;
 
-use source::House;
+use std::sync::LazyLock;
 
-/// Fails with one line for each violation.
-fn none(offences: Vec<String>) {
-    assert!(offences.is_empty(), "{} offence(s):\n  {}\n", offences.len(), offences.join("\n  "));
+use repository::Repository;
+
+static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::read);
+
+/// Applies a rule to the repository, and fails with one line for each violation.
+#[track_caller]
+fn check(rule: fn(&Repository) -> Vec<String>) {
+    let violations = rule(&REPOSITORY);
+
+    assert!(
+        violations.is_empty(),
+        "{} violation(s):\n  {}\n",
+        violations.len(),
+        violations.join("\n  ")
+    );
 }
 
 #[test]
-fn a_room_of_core_imports_only_from_lower_floors() {
-    none(floors::offences(&House::read()));
+fn modules_of_core_import_only_from_lower_floors() {
+    check(floors::upward_imports);
 }
 
 #[test]
-fn files_of_one_module_import_without_cycles() {
-    none(cycles::offences(&House::read()));
+fn files_of_a_package_import_without_cycles() {
+    check(cycles::import_cycles);
 }
 
 #[test]
 fn crates_depend_downwards_only() {
-    none(manifests::upward_dependencies(&House::read()));
+    check(manifests::upward_dependencies);
 }
 
 #[test]
-fn core_names_no_clock_thread_file_socket_runtime_rng_or_hash_map() {
-    none(names::forbidden_in_core(&House::read()));
+fn core_names_no_thread_file_socket_runtime_or_rng() {
+    check(names::forbidden_in_core);
 }
 
 #[test]
-fn net_names_tokio_only_in_its_one_door() {
-    none(names::runtime_in_net(&House::read()));
+fn net_names_tokio_only_in_one_file() {
+    check(names::runtime_in_net);
 }
 
 #[test]
 fn every_select_is_biased() {
-    none(names::unbiased_selects(&House::read()));
+    check(names::unbiased_selects);
 }
 
 #[test]
 fn unsafe_code_stands_only_where_a_reason_is_written() {
-    none(names::unsafe_code(&House::read()));
+    check(names::unsafe_code);
 }
 
 #[test]
 fn nothing_is_left_to_do_and_every_relaxed_lint_has_a_reason() {
-    none(names::leftovers(&House::read()));
+    check(names::leftovers);
 }
 
 #[test]
 fn files_and_types_have_names_that_say_what_they_are() {
-    none(names::vague_names(&House::read()));
+    check(names::vague_names);
 }
 
 #[test]
-fn no_file_is_longer_than_450_lines() {
-    none(sizes::long_files(&House::read()));
+fn no_file_has_more_than_450_lines_of_code() {
+    check(sizes::long_files);
+}
+
+#[test]
+fn no_type_has_methods_in_more_than_12_files() {
+    check(sizes::scattered_types);
+}
+
+#[test]
+fn parameters_and_bindings_are_not_packed_into_tuples() {
+    check(tuples::packed_names);
 }
 
 #[test]
 fn every_file_opens_with_its_caption() {
-    none(text::missing_captions(&House::read()));
+    check(text::missing_captions);
 }
 
 #[test]
 fn nothing_names_a_path_of_one_machine() {
-    none(text::machine_paths(&House::read()));
+    check(text::machine_paths);
 }
 
 #[test]
 fn every_rust_file_is_reached_by_a_module_declaration() {
-    none(dead::unreached(&House::read()));
+    check(dead::unreached);
 }
 
 #[test]
 fn dependencies_and_lints_come_only_from_the_workspace_table() {
-    none(manifests::own_versions(&House::read()));
+    check(manifests::own_versions);
+}
+
+#[test]
+fn plain_cargo_test_selects_every_package() {
+    check(manifests::untested_packages);
 }

@@ -1,81 +1,154 @@
-//! The packages' manifests: dependencies point down, and only the root has versions and lints.
+//! The packages' manifests: dependencies point down, only the root has versions and lints, and
+//! plain `cargo test` selects every package.
 
-use crate::source::{House, Source};
+use crate::repository::{Repository, Source};
 
-/// The packages, lowest first, and the packages of Quipu that each may depend on.
-const LAYERS: [(&str, &[&str]); 10] = [
+/// The packages, lowest first, and the packages `quipu-NAME` that each may depend on.
+const LAYERS: &[(&str, &[&str])] = &[
     ("core/protocol", &[]),
-    ("core/client", &["quipu-protocol"]),
-    ("core", &["quipu-protocol"]),
-    ("net", &["quipu-client", "quipu-core"]),
+    ("core/client", &["protocol"]),
+    ("core", &["protocol"]),
+    ("net", &["client", "core"]),
     ("server/credentials", &[]),
-    ("server", &["quipu-client", "quipu-core", "quipu-credentials", "quipu-net"]),
-    ("sim", &["quipu-client", "quipu-core", "quipu-net"]),
-    ("tests", &["quipu-core", "quipu-net", "quipu-sim", "quipu"]),
-    ("fuzz", &["quipu-core", "quipu-credentials", "quipu-sim"]),
-    ("xtask", &["quipu-core"]),
+    ("server", &["client", "core", "credentials", "net"]),
+    ("sim", &["client", "core", "net"]),
+    ("tests", &["core", "net", "sim"]),
+    ("tests/end-to-end", &["core"]),
+    ("tests/tidy", &[]),
+    ("fuzz", &["core", "credentials", "sim"]),
+    ("xtask", &[]),
 ];
 
-fn manifest<'a>(house: &'a House, package: &str) -> &'a Source {
-    let path = format!("{package}/Cargo.toml");
-    house.files.iter().find(|file| file.path == path).unwrap_or_else(|| panic!("{path} is missing"))
-}
+/// The package that plain `cargo test` leaves out, because librdkafka needs make and C++.
+const NO_DEFAULT_MEMBER: &str = "tests/end-to-end";
 
-/// Returns each dependency: its line number, its table and its text.
-fn dependencies(file: &Source) -> Vec<(usize, String, String)> {
-    let mut table = String::new();
-    let mut out = Vec::new();
-    for (number, line) in file.text.lines().enumerate() {
-        let line = line.trim();
-        if line.starts_with('[') {
-            table = line.trim_matches(['[', ']']).to_string();
-        } else if table.ends_with("dependencies") && !line.is_empty() && !line.starts_with('#') {
-            out.push((number + 1, table.clone(), line.to_string()));
-        }
-    }
-    out
+/// One line of a table of dependencies.
+struct Dependency<'a> {
+    line: usize,
+    table: &'a str,
+    text: &'a str,
 }
 
 /// Returns dependencies on packages of Quipu that are not below the package.
-pub(crate) fn upward_dependencies(house: &House) -> Vec<String> {
-    let mut out = Vec::new();
-    for (package, below) in LAYERS {
-        let file = manifest(house, package);
-        for (number, _, line) in dependencies(file) {
-            let name = line.split(['=', '.', ' ']).next().expect("split gives one part at least");
-            if name.starts_with("quipu") && !below.contains(&name) {
-                out.push(format!("{}:{number}: {package} may not use {name}", file.path));
+pub(crate) fn upward_dependencies(repository: &Repository) -> Vec<String> {
+    let mut violations = Vec::new();
+
+    for (package, manifest) in repository.packages() {
+        let Some((_, below)) = LAYERS.iter().find(|(known, _)| *known == package) else {
+            violations.push(format!("{}: {package} has no place in LAYERS", manifest.at(1)));
+            continue;
+        };
+
+        for dependency in dependencies(manifest) {
+            let name = dependency.text.split(['=', '.', ' ']).next().unwrap_or_default();
+            if name.starts_with("quipu") && !below.contains(&name.trim_start_matches("quipu-")) {
+                let place = manifest.at(dependency.line);
+                violations.push(format!("{place}: {package} may not use {name}"));
             }
         }
     }
-    out
+
+    violations
 }
 
-/// Returns versions, paths and lints that a package sets in its own manifest.
-pub(crate) fn own_versions(house: &House) -> Vec<String> {
-    let mut out = Vec::new();
-    for (package, _) in LAYERS {
-        let file = manifest(house, package);
-        for (number, table, line) in dependencies(file) {
+/// Returns versions, paths and lints that a package sets in its own manifest, and unreleased
+/// versions in the root.
+pub(crate) fn own_versions(repository: &Repository) -> Vec<String> {
+    let mut violations = Vec::new();
+
+    for (_, manifest) in repository.packages() {
+        for Dependency { line, table, text } in dependencies(manifest) {
             // This is the only place where a package may set a version: inheritance cannot rename a
             // dependency, and the simulator's tokio must be called `tokio`.
-            let renamed = table == "target.'cfg(madsim)'.dependencies"
-                && line.contains("package = \"madsim-");
-            let inherited = line.contains("workspace = true");
-            if !inherited && !renamed {
-                out.push(format!("{}:{number}: take `{line}` from the workspace table", file.path));
+            let is_renamed = table == "target.'cfg(madsim)'.dependencies"
+                && text.contains("package = \"madsim-");
+
+            if !is_renamed && !text.contains("workspace = true") {
+                let place = manifest.at(line);
+                violations.push(format!("{place}: take `{text}` from the workspace table"));
             }
         }
-        if !file.text.contains("[lints]\nworkspace = true") {
-            out.push(format!("{}: take the lints from the workspace", file.path));
+
+        if !manifest.text.contains("[lints]\nworkspace = true") {
+            violations.push(format!("{}: take the lints from the workspace", manifest.at(1)));
         }
     }
-    let root =
-        house.files.iter().find(|file| file.path == "Cargo.toml").expect("the root has a manifest");
-    for (number, _, line) in dependencies(root) {
-        if line.contains("git =") || line.contains("= \"*\"") {
-            out.push(format!("Cargo.toml:{number}: only released versions: `{line}`"));
+
+    for Dependency { line, text, .. } in dependencies(root_manifest(repository)) {
+        if text.contains("git =") || text.contains("= \"*\"") {
+            violations.push(format!("Cargo.toml:{line}: only released versions: `{text}`"));
         }
     }
-    out
+
+    violations
+}
+
+/// Returns packages whose tests plain `cargo test` would leave out without saying so.
+pub(crate) fn untested_packages(repository: &Repository) -> Vec<String> {
+    let root = &root_manifest(repository).text;
+    let after = root.split_once("default-members = [").map_or("", |(_, after)| after);
+    let members = after.split(']').next().unwrap_or_default();
+
+    repository
+        .packages()
+        .filter(|(package, _)| *package != NO_DEFAULT_MEMBER)
+        .filter(|(package, _)| !members.contains(&format!("\"{package}\"")))
+        .map(|(package, _)| format!("Cargo.toml: add {package} to `default-members`"))
+        .collect()
+}
+
+fn root_manifest(repository: &Repository) -> &Source {
+    repository.files.iter().find(|file| file.path == "Cargo.toml").expect("the root has a manifest")
+}
+
+fn dependencies(manifest: &Source) -> Vec<Dependency<'_>> {
+    let mut table = "";
+    let mut found = Vec::new();
+
+    for (text, line) in manifest.text.lines().map(str::trim).zip(1..) {
+        if text.starts_with('[') {
+            table = text.trim_matches(['[', ']']);
+        } else if table.ends_with("dependencies") && !text.is_empty() && !text.starts_with('#') {
+            found.push(Dependency { line, table, text });
+        }
+    }
+
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a repository with these lines in the root manifest, and one package.
+    fn repository(root: &str, package: &str, dependency: &str) -> Repository {
+        let manifest = format!("[dependencies]\n{dependency}\n[lints]\nworkspace = true\n");
+        Repository::of(&[("Cargo.toml", root), (&format!("{package}/Cargo.toml"), &manifest)])
+    }
+
+    #[test]
+    fn upward_dependency_is_found() {
+        let count = |package| {
+            upward_dependencies(&repository("", package, "quipu-core.workspace = true")).len()
+        };
+
+        assert_eq!([count("net"), count("core/client"), count("unknown")], [0, 1, 1]);
+    }
+
+    #[test]
+    fn own_and_unreleased_versions_are_found() {
+        let count = |root, dependency| own_versions(&repository(root, "net", dependency)).len();
+
+        assert_eq!(count("", "bytes.workspace = true"), 0);
+        assert_eq!(count("", "bytes = \"1\""), 1);
+        assert_eq!(count("[workspace.dependencies]\nbytes = \"*\"", ""), 1);
+    }
+
+    #[test]
+    fn package_outside_of_the_default_members_is_found() {
+        let root = "members = [\"net\", \"sim\"]\ndefault-members = [\"net\"]";
+        let count = |package| untested_packages(&repository(root, package, "")).len();
+
+        assert_eq!([count("net"), count("sim")], [0, 1]);
+    }
 }

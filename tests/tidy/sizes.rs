@@ -1,58 +1,105 @@
-//! The limit for the length of files.
+//! The limits for the length of a file, and for the number of files with the methods of one type.
 
-use crate::exceptions::{LONG_FILES, Ratchet};
-use crate::source::House;
+use std::collections::{BTreeMap, BTreeSet};
 
-const FILE_LINES: usize = 450;
+use crate::repository::{Repository, Source};
 
-/// Returns files that are too long, and exceptions that could shrink.
-pub(crate) fn long_files(house: &House) -> Vec<String> {
-    let mut seen = Vec::new();
-    for file in house.rust() {
-        seen.push((file.path.clone(), file.text.lines().count(), FILE_LINES));
-    }
-    judge(seen, LONG_FILES)
-}
+const MAX_LINES_OF_CODE: usize = 450;
+const MAX_FILES_OF_A_TYPE: usize = 12;
 
-/// Compares the measured lengths with their limits, and the exceptions with the measured lengths.
-fn judge(seen: Vec<(String, usize, usize)>, exceptions: &[Ratchet]) -> Vec<String> {
-    let mut out = Vec::new();
-    for (name, lines, limit) in &seen {
-        let allowed = exceptions.iter().find(|(exception, ..)| exception == name);
-        if lines > limit && allowed.is_none_or(|(_, most, _)| lines > most) {
-            let limit = allowed.map_or(limit, |(_, most, _)| most);
-            out.push(format!("{name} has {lines} lines, {limit} allowed: cut it"));
+/// Returns files with too many lines of code. Blank lines and comment lines do not count.
+pub(crate) fn long_files(repository: &Repository) -> Vec<String> {
+    let mut violations = Vec::new();
+
+    for file in repository.rust() {
+        let lines = file.text.lines().map(str::trim);
+        let count = lines.filter(|line| !line.is_empty() && !line.starts_with("//")).count();
+
+        if count > MAX_LINES_OF_CODE {
+            violations.push(format!(
+                "{}: {count} lines of code, {MAX_LINES_OF_CODE} allowed; split it by its jobs",
+                file.at(1)
+            ));
         }
     }
-    for (name, most, reason) in exceptions {
-        assert!(!reason.is_empty(), "{name}: an exception needs a reason");
-        match seen.iter().find(|(measured, ..)| measured == name) {
-            None => out.push(format!("exceptions.rs: {name} is gone: remove its exception")),
-            Some((_, lines, limit)) if lines <= limit => {
-                out.push(format!(
-                    "exceptions.rs: {name} has {lines} lines and needs no exception any more"
-                ));
-            }
-            Some((_, lines, _)) if lines < most => {
-                out.push(format!(
-                    "exceptions.rs: {name} has {lines} lines: lower its number from {most}"
-                ));
-            }
-            Some(_) => {}
-        }
-    }
-    out
+
+    violations
 }
 
-#[test]
-fn an_exception_may_only_shrink_and_goes_when_it_is_not_needed() {
-    let seen =
-        vec![("a".to_string(), 44, 40), ("b".to_string(), 30, 40), ("c".to_string(), 41, 40)];
-    let exceptions: &[Ratchet] = &[("a", 50, "why"), ("b", 42, "why"), ("d", 42, "why")];
-    let out = judge(seen, exceptions);
-    assert_eq!(out.len(), 4, "{out:?}");
-    assert!(out[0].starts_with("c has 41 lines"), "{out:?}");
-    assert!(out[1].contains("lower its number from 50"), "{out:?}");
-    assert!(out[2].contains("needs no exception"), "{out:?}");
-    assert!(out[3].contains("is gone"), "{out:?}");
+/// Returns types that have inherent methods in too many files.
+pub(crate) fn scattered_types(repository: &Repository) -> Vec<String> {
+    let mut definitions: BTreeMap<_, Vec<&Source>> = BTreeMap::new();
+    for file in repository.rust_without_tests() {
+        for name in &file.tokens.definitions {
+            definitions.entry((file.package(), &name.text)).or_default().push(file);
+        }
+    }
+
+    // Several types of a package may have the same name. An `impl` belongs to the nearest one.
+    let mut types: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for file in repository.rust_without_tests() {
+        for name in &file.syntax.inherent_impls {
+            let candidates = definitions.get(&(file.package(), &name.text)).into_iter().flatten();
+            let nearest = candidates.max_by_key(|other| shared_directories(file, other));
+
+            // A type that a macro defines has no definition here.
+            let home = nearest.map_or(file.package(), |other| Some(&other.path));
+            types.entry((home.unwrap_or_default(), &name.text)).or_default().insert(&file.path);
+        }
+    }
+
+    let scattered = types.into_iter().filter(|(_, files)| files.len() > MAX_FILES_OF_A_TYPE);
+    scattered
+        .map(|((home, name), files)| {
+            format!(
+                "{home}: `{name}` has methods in {} files, {MAX_FILES_OF_A_TYPE} allowed; give \
+                 its parts types of their own",
+                files.len()
+            )
+        })
+        .collect()
+}
+
+/// Returns how many leading parts the paths of two files have in common.
+fn shared_directories(one: &Source, other: &Source) -> usize {
+    one.path.split('/').zip(other.path.split('/')).take_while(|(a, b)| a == b).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lines_of_code_count() {
+        let count = |lines: usize| {
+            let text = "/// A comment.\nfn f() {}\n\n".repeat(lines);
+            long_files(&Repository::of(&[("core/src/a.rs", &text)])).len()
+        };
+
+        assert_eq!([count(450), count(451)], [0, 1]);
+    }
+
+    /// Checks a package in which each directory defines `A`, and has `text` in `count` files.
+    fn scattered(directories: &[&str], count: usize, text: &str) -> usize {
+        let mut files = Vec::new();
+        for directory in directories {
+            files.push((format!("core/src/{directory}/mod.rs"), "struct A;"));
+            files.extend((0..count).map(|n| (format!("core/src/{directory}/f{n}.rs"), text)));
+        }
+
+        let files: Vec<_> = files.iter().map(|(path, text)| (path.as_str(), *text)).collect();
+        scattered_types(&Repository::of(&files)).len()
+    }
+
+    #[test]
+    fn methods_in_13_files_are_too_many() {
+        assert_eq!(scattered(&["a"], 12, "impl A { fn f() {} }"), 0);
+        assert_eq!(scattered(&["a"], 13, "impl<T> A<T> { fn f() {} }"), 1);
+        assert_eq!(scattered(&["a"], 13, "impl Trait for A { fn f() {} }"), 0);
+    }
+
+    #[test]
+    fn types_of_one_name_are_counted_apart() {
+        assert_eq!(scattered(&["a", "b"], 12, "impl A { fn f() {} }"), 0);
+    }
 }
