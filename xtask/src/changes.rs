@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::process::{cargo, command, output};
 
 /// Directories whose files a package uses at run time. Cargo does not know of this use.
-const USED_BY: [(&str, &str); 2] = [("tests/scenarios", "quipu-sim"), ("server", "quipu-tests")];
+const USED_BY: [(&str, &str); 2] = [("tests/scenarios", "quipu-sim"), ("server", END_TO_END)];
 
 /// Files that affect the build of every package.
 const BUILDS_ALL: [&str; 3] = ["Cargo.toml", "Cargo.lock", ".cargo/config.toml"];
@@ -20,9 +20,12 @@ const WIDE: [&str; 4] = ["tidy", "port", "scenarios", SERVER];
 /// Cargo builds the server together with this test. End-to-end tests need it.
 const SERVER: &str = "serve";
 
-/// The package of the end-to-end tests. Most take longer than ten seconds, so each runs only when
-/// its own files have changed.
-const END_TO_END: &str = "quipu-tests";
+/// The package of the end-to-end tests.
+pub(crate) const END_TO_END: &str = "quipu-end-to-end";
+
+/// Packages of slow integration tests. Each of these tests runs only when its own files have
+/// changed.
+const SLOW: [&str; 2] = [END_TO_END, "quipu-tests"];
 
 /// The changed files, and what they are compared with.
 pub(crate) struct Changes {
@@ -119,7 +122,7 @@ impl Packages {
         let affected = self.affected(&changed);
         let mut chosen = BTreeSet::from(["tidy".to_string()]);
         for (name, package) in self.0.iter().filter(|(name, _)| affected.contains(*name)) {
-            let all = changed.contains(name) && name != END_TO_END;
+            let all = changed.contains(name) && !SLOW.contains(&name.as_str());
             let own = |test: &str| has_any(files, &format!("{}/tests/{test}", package.directory));
             let wanted = package
                 .tests
@@ -131,6 +134,11 @@ impl Packages {
             chosen.insert(SERVER.into());
         }
         chosen.into_iter().collect()
+    }
+
+    /// Returns the integration tests of a package, without those that run only when named.
+    pub(crate) fn tests_of(&self, name: &str) -> &[String] {
+        self.0.get(name).map_or(&[], |package| &package.tests)
     }
 
     /// Returns the name of the package in this directory.
@@ -177,13 +185,21 @@ mod tests {
 
     #[test]
     fn changed_package_affects_its_dependents() {
-        check("xtask/src/main.rs", &["xtask"], &["tidy"]);
+        check("xtask/src/main.rs", &["xtask"], &["left_out", "tidy"]);
         check(
             "server/src/main.rs",
-            &["quipu", "quipu-tests"],
-            &["deployment", "dev", "port", "scripts", "serve", "tidy", "tools"],
+            &["quipu", END_TO_END],
+            &["deployment", "dev", "scripts", "serve", "tidy", "tools"],
         );
-        let all = ["quipu", "quipu-core", "quipu-fuzz", "quipu-net", "quipu-sim", "quipu-tests"];
+        let all = [
+            "quipu",
+            "quipu-core",
+            END_TO_END,
+            "quipu-fuzz",
+            "quipu-net",
+            "quipu-sim",
+            "quipu-tests",
+        ];
         check("core/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
         let all = ["quipu", "quipu-client", "quipu-fuzz", "quipu-net", "quipu-sim", "quipu-tests"];
         check("core/client/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
@@ -191,8 +207,8 @@ mod tests {
 
     #[test]
     fn end_to_end_test_runs_when_its_files_change() {
-        check("tests/tests/storm/frames.rs", &["quipu-tests"], &["port", "serve", "storm", "tidy"]);
-        check("tests/tests/observer.rs", &["quipu-tests"], &["observer", "port", "serve", "tidy"]);
+        check("tests/tests/storm/frames.rs", &["quipu-tests"], &["port", "storm", "tidy"]);
+        check("tests/end-to-end/tests/observer.rs", &[END_TO_END], &["observer", "serve", "tidy"]);
     }
 
     #[test]

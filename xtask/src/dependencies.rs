@@ -1,5 +1,5 @@
-//! The dependency check: licences, sources, banned crates, and crates that the binary contains in
-//! two versions.
+//! The dependency check: licences, sources, banned crates, crates that the binary contains in two
+//! versions, and features that cause a second build.
 //!
 //! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. Security
 //! advisories need a database from outside, and have a step of their own.
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::features;
 use crate::licences::acceptable;
 use crate::process::{cargo, output};
 
@@ -50,7 +51,7 @@ pub(crate) fn check() -> Result<String, String> {
         .find_map(|line| line.strip_prefix("host: "))
         .ok_or("rustc names no host")?;
     let here = metadata(&["--filter-platform", host])?;
-    let mut wrong = Vec::new();
+    let mut wrong = features::violations()?;
     let packages = array(&all, "packages")?;
     for package in packages {
         judge(package, &mut wrong);

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use crate::process::{command, output, root};
-use crate::steps::STEPS;
 
-/// Checks every Markdown file that git knows. The error lists what is wrong.
-pub(crate) fn check() -> Result<String, String> {
+/// Checks every Markdown file that git knows. `steps` are the names of the suite's steps. The error
+/// lists what is wrong.
+pub(crate) fn check(steps: &[&str]) -> Result<String, String> {
     let listed = output(command(
         "git",
         &["ls-files", "--cached", "--others", "--exclude-standard", "*.md"],
@@ -21,7 +21,8 @@ pub(crate) fn check() -> Result<String, String> {
         for (at, line) in text.lines().enumerate() {
             let dead = links(line).filter_map(|link| dead_link(&root().join(name), link));
             wrong.extend(
-                dead.chain(unknown_step(line)).map(|why| format!("{name}:{}: {why}", at + 1)),
+                dead.chain(unknown_step(line, steps))
+                    .map(|why| format!("{name}:{}: {why}", at + 1)),
             );
         }
     }
@@ -65,14 +66,13 @@ fn has_heading(text: &str, anchor: &str) -> bool {
 }
 
 /// Reports a step after `cargo xtask test` that does not exist.
-fn unknown_step(line: &str) -> Option<String> {
-    let rest = line.split_once("cargo xtask test ")?.1;
-    let name = rest.split(|c: char| !c.is_ascii_alphanumeric()).next()?;
+fn unknown_step(line: &str, steps: &[&str]) -> Option<String> {
+    let rest = line.split_once("cargo xtask test ")?.1.trim_start_matches("--except ");
+    let name = rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').next()?;
     // Two or more blanks separate an explanation, and capitals stand for any name.
     let is_name =
         !name.is_empty() && name != "quick" && name.chars().all(|c| !c.is_ascii_uppercase());
-    (is_name && !STEPS.iter().any(|step| step.name == name))
-        .then(|| format!("no step is called `{name}`"))
+    (is_name && !steps.contains(&name)).then(|| format!("no step is called `{name}`"))
 }
 
 #[test]
@@ -101,6 +101,9 @@ fn links_to_missing_files_and_headings_are_found() {
 
 #[test]
 fn named_steps_must_exist() {
+    let unknown_step = |line| unknown_step(line, &["attacks", "end-to-end"]);
+
+    assert_eq!(unknown_step("cargo xtask test --except end-to-end"), None);
     assert_eq!(unknown_step("cargo xtask test attacks       the same"), None);
     assert_eq!(unknown_step("cargo xtask test                  # everything"), None);
     assert!(

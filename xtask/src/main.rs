@@ -1,15 +1,17 @@
 //! One command for everything a developer or CI does: `cargo xtask`.
 
-mod bugs;
 mod builds;
 mod changes;
 mod dependencies;
 mod documents;
+mod features;
 mod floors;
 mod fuzz;
 mod instructions;
 mod licences;
 mod lines;
+mod linters;
+mod planted_bugs;
 mod process;
 mod programs;
 mod progress;
@@ -19,6 +21,7 @@ mod report;
 mod scripts;
 mod seeds;
 mod simulators;
+mod step;
 mod steps;
 mod suite;
 mod tools;
@@ -32,9 +35,10 @@ cargo xtask COMMAND
   test                          builds and tests the product; ends with a table and `N passed, N failed`
   test quick                    only what the changed files affect: since the last commit, or since main if all is committed
   test STEP..                   only the named steps (`cargo xtask steps` lists them)
+  test --except STEP..          all but the named steps
   prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
   steps                         the steps of `test`, in order, and those that run only when named
-  dependencies                  licences, sources and banned crates alone
+  dependencies                  licences, sources, banned crates and features alone
   wire-schema                   the wire tables, field by field: MESSAGE VERSION PATH TYPE NULL TAG
   madsim [--seed N|--seeds A..B] the shell in the deterministic simulator, one run a seed
   lines [SEEDS]                 which lines of core the simulators reach (needs `rustup component add llvm-tools`)
@@ -55,7 +59,9 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
-        ["test", wanted @ ..] => suite::run(wanted),
+        ["test", "quick"] => quick::run(),
+        ["test", "--except", names @ ..] => suite::run_except(names),
+        ["test", names @ ..] => suite::run(names),
         ["prove", rest @ ..] => prove::prove(rest),
         ["steps"] => suite::list(),
         ["instructions"] => instructions::check(),
@@ -70,7 +76,7 @@ fn main() -> ExitCode {
         ["overload", rest @ ..] => tools::script("tests/bench/overload.py", "--binary", rest),
         ["failover", rest @ ..] => tools::FAILOVER.run(rest),
         ["upgrade", rest @ ..] => upgrade::upgrade(rest),
-        ["crowd", rest @ ..] => tools::CROWD.run(rest),
+        ["crowd", rest @ ..] => tools::MANY_CONNECTIONS.run(rest),
         ["package", rest @ ..] => tools::package(rest),
         ["bench", rest @ ..] => tools::script("tests/bench/run", "--binary", rest),
         [] | ["help" | "--help" | "-h"] => {

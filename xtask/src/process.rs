@@ -161,8 +161,9 @@ fn kill_at_limit(group: u32, limit: Duration, extensions: &mpsc::Receiver<Durati
             Err(mpsc::RecvTimeoutError::Disconnected) => return false,
             Err(mpsc::RecvTimeoutError::Timeout) => {
                 // Kill the whole group, so that servers and clients that a script started end with
-                // it.
-                let _ = Command::new("kill").args(["-9", "--", &format!("-{group}")]).status();
+                // it. The shell does that, because a minimal system has no program `kill`.
+                let kill = format!("kill -s KILL -- -{group}");
+                let _ = Command::new("sh").args(["-c", &kill]).status();
                 return true;
             }
         }

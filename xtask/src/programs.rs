@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::process::{cargo, output};
+use crate::process::{cargo, command, output};
 
 /// One test program.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,15 +18,37 @@ pub(crate) struct Program {
     pub(crate) path: PathBuf,
 }
 
-/// Builds these integration tests, and all unit tests if `units` is true. Cargo builds only those
-/// that have changed.
-pub(crate) fn build(units: bool, integration: &[String]) -> Result<Vec<Program>, String> {
+impl Program {
+    /// Returns the command that runs all of its tests, also the ignored ones. End-to-end tests
+    /// start the binary `server`.
+    pub(crate) fn command(&self, server: &Path) -> Command {
+        let mut tests = command(&self.path.to_string_lossy(), &["--include-ignored"]);
+        tests.current_dir(&self.directory).env("TESTS_SERVER", server);
+        set_threads(&mut tests);
+        tests
+    }
+}
+
+/// The test programs to build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Targets {
+    /// Only the integration tests that are named.
+    Named,
+    /// Also the unit tests of all packages.
+    WithUnitTests,
+}
+
+/// Builds test programs and returns them. Cargo builds only those that have changed.
+pub(crate) fn build(targets: Targets, integration: &[String]) -> Result<Vec<Program>, String> {
     // `--workspace` gives the dependencies the same features as in the whole suite, so that they
     // are built only once.
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run"]);
     build.args(["--message-format", "json-render-diagnostics"]);
-    build.args(if units { &["--lib", "--bins"][..] } else { &[] });
+    if targets == Targets::WithUnitTests {
+        build.args(["--lib", "--bins"]);
+    }
     build.args(integration.iter().flat_map(|name| ["--test", name]));
+
     Ok(output(build)?.lines().filter_map(program).collect())
 }
 

@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::bugs;
 use crate::builds;
 use crate::floors;
 use crate::fuzz;
+use crate::planted_bugs;
 use crate::process::{Tally, run};
 use crate::progress::{Progress, words};
 use crate::report::{self, Line, Outcome};
@@ -35,7 +35,7 @@ const SEARCHES: [Search; 8] = [
         |time| seeds::search(Taker::Chaos, time),
     ),
     search("fuzz", "every fuzz target, for equal times", 15, fuzz::search),
-    search("mutants", "known bugs that the simulator must detect", 25, bugs::plant),
+    search("mutants", "planted bugs that the simulator must detect", 25, planted_bugs::plant),
     search("madsim", "seeds of whole nodes on madsim", 10, |time| {
         seeds::search(Taker::Madsim, time)
     }),

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crate::builds::debug_server;
 use crate::changes::{Changes, Packages};
-use crate::process::{command, run as run_command};
-use crate::programs::{self, Program};
+use crate::process::run as run_command;
+use crate::programs::{self, Program, Targets};
 use crate::progress::Progress;
 use crate::report::{self, Line};
 use crate::steps::STEPS;
-use crate::suite::{judged, perform};
+use crate::suite::{judge, perform};
 
 /// The random searches among the unit tests of core's packages, with the sources that each tests.
 /// They take three quarters of the time of these unit tests.
@@ -36,7 +36,9 @@ pub(crate) fn run() -> Result<(), String> {
     checks.extend(files.iter().any(|file| is_manifest(file)).then_some("dependencies"));
     let lints = if files.iter().any(|file| is_test(file)) { "clippy" } else { "warnings" };
     checks.extend((!affected.is_empty()).then_some(lints));
-    let mut tests = programs::build(!affected.is_empty(), &packages.tests(&files))?;
+
+    let targets = if affected.is_empty() { Targets::Named } else { Targets::WithUnitTests };
+    let mut tests = programs::build(targets, &packages.tests(&files))?;
     tests.retain(|program| {
         program.name == "tidy" || affected.contains(packages.at(&program.directory))
     });
@@ -65,11 +67,12 @@ fn is_test(file: &str) -> bool {
 
 fn test(program: &Program, files: &[String], progress: &Progress) -> Line {
     progress.begin(&program.name, &format!("tests in {}", program.directory.display()));
-    let mut tests = command(&program.path.to_string_lossy(), &["--quiet"]);
-    tests.current_dir(&program.directory).env("TESTS_SERVER", debug_server());
-    tests.args(skipped(files).flat_map(|name| ["--skip", name]));
-    programs::set_threads(&mut tests);
-    let (tally, outcome) = judged(run_command(tests, LIMIT), 0);
+
+    let mut tests = program.command(&debug_server());
+    tests.arg("--quiet").args(skipped(files).flat_map(|name| ["--skip", name]));
+    let (tally, result) = run_command(tests, LIMIT);
+
+    let outcome = judge(tally, result, 0);
     Line { name: program.name.clone(), outcome, tally, took: progress.end(&program.name) }
 }
 

@@ -1,4 +1,5 @@
-//! Checks the syntax of scripts in shell, Python and JavaScript without running them.
+//! Finds the files in other languages than Rust, and checks the syntax of the scripts among them
+//! without running them.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -6,40 +7,60 @@ use std::path::Path;
 
 use crate::process::{command, exists, output, root};
 
+/// A language besides Rust.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Language {
+    Go,
+    JavaScript,
+    Python,
+    Shell,
+}
+
 /// Compiles a file in memory. `python3 -m py_compile` would write a file beside it.
 const COMPILE: &str = "import sys; compile(open(sys.argv[1]).read(), sys.argv[1], 'exec')";
 
 /// The interpreters, with the arguments that make each only check the file that follows.
-const INTERPRETERS: [(&str, &[&str]); 3] =
-    [("bash", &["-n"]), ("python3", &["-c", COMPILE]), ("node", &["--check"])];
+const INTERPRETERS: [(Language, &str, &[&str]); 3] = [
+    (Language::Shell, "bash", &["-n"]),
+    (Language::Python, "python3", &["-c", COMPILE]),
+    (Language::JavaScript, "node", &["--check"]),
+];
 
 /// Checks every script that git knows. The interpreters print what is wrong, and the error names
 /// the files.
 pub(crate) fn check() -> Result<String, String> {
-    let listed =
-        output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard"]))?;
     let mut checked = 0;
     let mut wrong = Vec::new();
     let mut missing = Vec::new();
-    for (interpreter, arguments) in INTERPRETERS {
-        let scripts = listed
-            .lines()
-            .filter(|name| interpreter_of(name, &first_line(name)) == Some(interpreter));
+
+    for (language, interpreter, arguments) in INTERPRETERS {
         if !exists(interpreter, &["--version"]) {
             missing.push(interpreter);
             continue;
         }
-        for script in scripts {
+
+        for script in files_in(language)? {
             checked += 1;
-            let check = command(interpreter, &[arguments, &[script]].concat());
+            let check = command(interpreter, &[arguments, &[&script]].concat());
             wrong.extend(output(check).is_err().then_some(script));
         }
     }
+
     match (&wrong[..], &missing[..]) {
         ([], []) => Ok(format!("{checked} scripts checked")),
         ([], _) => Ok(format!("{checked} scripts checked; not installed: {}", missing.join(", "))),
         _ => Err(format!("syntax errors in {}", wrong.join(", "))),
     }
+}
+
+/// Returns the files in a language that are committed or could be.
+pub(crate) fn files_in(language: Language) -> Result<Vec<String>, String> {
+    let listed =
+        output(command("git", &["ls-files", "--cached", "--others", "--exclude-standard"]))?;
+
+    let present = listed.lines().filter(|name| root().join(name).exists());
+    let wanted = present.filter(|name| language_of(name, &first_line(name)) == Some(language));
+    Ok(wanted.map(String::from).collect())
 }
 
 /// Returns the first line of a text file, which may name its interpreter.
@@ -55,28 +76,29 @@ fn first_line(name: &str) -> String {
     line
 }
 
-fn interpreter_of(name: &str, first_line: &str) -> Option<&'static str> {
+fn language_of(name: &str, first_line: &str) -> Option<Language> {
     let extension = Path::new(name).extension().and_then(|extension| extension.to_str());
+
     match extension {
-        Some("sh") => Some("bash"),
-        Some("py") => Some("python3"),
-        Some("js") => Some("node"),
+        Some("go") => Some(Language::Go),
+        Some("js" | "cjs" | "mjs") => Some(Language::JavaScript),
+        Some("py" | "pyi") => Some(Language::Python),
+        Some("sh") => Some(Language::Shell),
         Some(_) => None,
         None if !first_line.starts_with("#!") => None,
         None => INTERPRETERS
             .iter()
-            .map(|(name, _)| *name)
-            .find(|name| first_line.trim_end().ends_with(name)),
+            .find(|(_, interpreter, _)| first_line.trim_end().ends_with(interpreter))
+            .map(|(language, ..)| *language),
     }
 }
 
 #[test]
 fn scripts_are_found_by_extension_or_first_line() {
-    assert_eq!(interpreter_of("tests/clients/server.py", ""), Some("python3"));
-    assert_eq!(interpreter_of("tests/clients/run", "#!/usr/bin/env python3\n"), Some("python3"));
-    assert_eq!(interpreter_of(".ci/run", "#!/usr/bin/env bash\n"), Some("bash"));
-    assert_eq!(
-        [interpreter_of("LICENSE", "Apache\n"), interpreter_of("core/lib.rs", "")],
-        [None, None]
-    );
+    let python = Some(Language::Python);
+
+    assert_eq!(language_of("tests/clients/server.py", ""), python);
+    assert_eq!(language_of("tests/clients/run", "#!/usr/bin/env python3\n"), python);
+    assert_eq!(language_of(".ci/run", "#!/usr/bin/env bash\n"), Some(Language::Shell));
+    assert_eq!([language_of("LICENSE", "Apache\n"), language_of("core/lib.rs", "")], [None, None]);
 }

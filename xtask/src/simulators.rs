@@ -38,7 +38,7 @@ fn written(seeds: &Range<u64>) -> String {
     format!("{}..{}", seeds.start, seeds.end)
 }
 
-/// Plants up to `count` historical bugs that this commit selects, one after the other, in a copy of
+/// Plants up to `count` bugs that this commit selects, one after the other, in a copy of
 /// the sources. A claim of the simulator must detect each.
 pub(crate) fn mutants(count: usize) -> Command {
     let by = commit().unwrap_or_else(|| "no commit".into());

@@ -3,53 +3,18 @@
 use std::process::Command;
 
 use crate::builds::{self, tested_server};
+use crate::changes::{END_TO_END, Packages};
 use crate::dependencies;
 use crate::documents;
 use crate::instructions;
+use crate::linters;
 use crate::process::{cargo, command, exists, output, root};
-use crate::programs;
+use crate::programs::{self, Targets};
 use crate::scripts;
 use crate::simulators::{self, drawn};
+use crate::step::{Phase, Step, Work, step};
 use crate::tools;
 use crate::upgrade;
-
-/// One step.
-pub(crate) struct Step {
-    pub(crate) name: &'static str,
-    /// What it proves, or what it builds.
-    pub(crate) says: &'static str,
-    pub(crate) limit_minutes: u64,
-    /// The fewest tests that must pass. A step that succeeds with fewer has tested nothing, and
-    /// fails.
-    pub(crate) least_tests: usize,
-    pub(crate) work: Work,
-    pub(crate) turn: Turn,
-}
-
-/// What a step does.
-pub(crate) enum Work {
-    /// Runs a command.
-    Command(fn() -> Command),
-    /// Checks something in this process. Returns a summary, or what is wrong.
-    Check(fn() -> Result<String, String>),
-    /// Runs a command that may be impossible on this machine; the error says why.
-    Possible(fn() -> Result<Command, String>),
-}
-
-/// When a step runs, if the whole suite runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
-    /// First: a quick check, or a build that later steps use.
-    Build,
-    /// After the builds, one at a time: these steps run servers, or wait for one build directory.
-    Test,
-    /// At the same time as the steps of `Test`, at the lowest priority: these steps need only
-    /// processors.
-    Beside,
-    /// Never: the step runs only when it is named. It is too slow for every run, or other steps
-    /// cover it.
-    Named,
-}
 
 /// The number of seeds for one, three and five simulated brokers in every run of the suite.
 /// `cargo xtask prove` runs as many as fit into its time.
@@ -73,166 +38,162 @@ const PLANTED_BUGS: usize = 3;
 
 /// The steps, in the order in which they run.
 pub(crate) const STEPS: &[Step] = &[
-    step(Turn::Build, "fmt", "rustfmt would change nothing", Work::Command(fmt)),
+    step(Phase::Build, "fmt", "rustfmt would change nothing", Work::Command(fmt)),
     step(
-        Turn::Build,
+        Phase::Build,
         "dependencies",
-        "licences, sources, banned crates",
+        "licences, sources, banned crates, features",
         Work::Check(dependencies::check),
     ),
     step(
-        Turn::Build,
+        Phase::Build,
         "advisories",
         "no dependency has a known vulnerability",
         Work::Possible(advisories),
     ),
     step(
-        Turn::Build,
+        Phase::Build,
         "documents",
         "links and commands in documents exist",
-        Work::Check(documents::check),
+        Work::Check(check_documents),
     ),
-    step(Turn::Build, "scripts", "scripts have no syntax error", Work::Check(scripts::check)),
-    step(Turn::Build, "workspace", "a build of every test", Work::Command(builds::tests)),
+    step(Phase::Build, "scripts", "scripts have no syntax error", Work::Check(scripts::check)),
+    step(Phase::Build, "workspace", "a build of every test", Work::Command(builds::tests)),
     step(
-        Turn::Build,
+        Phase::Build,
         "simulator",
         "an optimized build of the simulator",
         Work::Command(builds::simulator),
     ),
-    step(Turn::Build, "server", "an optimized build of the server", Work::Command(builds::server)),
+    step(Phase::Build, "server", "an optimized build of the server", Work::Command(builds::server)),
     step(
-        Turn::Build,
+        Phase::Build,
         "nodes",
         "a build of the shell on madsim",
         Work::Command(simulators::madsim_build),
     ),
-    step(Turn::Test, "clippy", "no warning in any target", Work::Command(clippy)),
-    step(Turn::Test, "ruff", "no warning in Python files", Work::Command(ruff)),
-    step(Turn::Named, "warnings", "no warning outside of tests", Work::Command(warnings)),
-    step(Turn::Named, "core", "core's unit tests", Work::Command(core)).counts(1),
-    step(Turn::Named, "tidy", "the house rules", Work::Command(tidy)).counts(10),
-    step(Turn::Test, "tests", "every test of the workspace", Work::Command(tests)).counts(50),
-    step(Turn::Test, "clients", "real clients against the server", Work::Command(clients))
+    step(Phase::Test, "clippy", "no warning in any target", Work::Command(clippy)),
+    step(Phase::Test, "ruff", "no warning in new Python files", Work::Lint(&linters::RUFF)),
+    step(Phase::Test, "mypy", "types of new Python files", Work::Lint(&linters::MYPY)),
+    step(Phase::Test, "vet", "no warning in new Go files", Work::Lint(&linters::GO_VET)),
+    step(Phase::Test, "eslint", "no warning in new JavaScript", Work::Lint(&linters::ESLINT)),
+    step(Phase::Test, "tsc", "types of new JavaScript files", Work::Lint(&linters::TSC)),
+    step(Phase::Named, "warnings", "no warning outside of tests", Work::Command(warnings)),
+    step(Phase::Named, "core", "core's unit tests", Work::Command(core)).counts(1),
+    step(Phase::Named, "tidy", "the rules for the source code", Work::Command(tidy)).counts(10),
+    step(Phase::Test, "tests", "plain `cargo test`", Work::WithoutIgnored(tests)).counts(1_000),
+    step(Phase::Test, "ignored", "tests that need OpenSSL, git or clippy", Work::Command(ignored))
+        .counts(2),
+    step(Phase::Test, "end-to-end", "librdkafka against real brokers", Work::Commands(end_to_end))
+        .counts(50),
+    step(Phase::Test, "clients", "real clients against the server", Work::Command(clients))
         .counts(20),
     step(
-        Turn::Test,
+        Phase::Test,
         "logins",
         "certificates, keystores, mapping rules and JAAS",
         Work::Command(logins),
     )
     .counts(160),
     step(
-        Turn::Named,
+        Phase::Named,
         "kafka-logins",
         "the same cases against Apache Kafka",
         Work::Command(kafka_logins),
     )
     .counts(90),
     step(
-        Turn::Test,
+        Phase::Test,
         "protections",
         "each security config takes effect or is refused",
         Work::Command(protections),
     )
     .counts(3_000),
-    step(Turn::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
+    step(Phase::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
-        Turn::Test,
+        Phase::Test,
         "packages",
         "each package is installed, and a compose file runs",
         Work::Possible(packages),
     )
     .counts(6),
-    step(Turn::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
+    step(Phase::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "seeds",
         "one, three and five simulated brokers, a few seeds",
         Work::Command(seeds),
     )
     .counts(FEW_SEEDS as usize / 2),
-    step(Turn::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell))
+    step(Phase::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell))
         .counts(1),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "attacks",
         "each field of each request at every boundary",
         Work::Command(attacks),
     )
     .counts(80_000),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "pinned",
         "plans that once broke a simulated cluster",
         Work::Command(pinned),
     )
     .counts(5),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "perf",
         "simulated throughput and latency are as recorded",
         Work::Command(perf),
     )
     .counts(10),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "determinism",
         "a seed has one history, in two processes",
         Work::Command(determinism),
     )
     .counts(40),
-    step(Turn::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
+    step(Phase::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "planted",
-        "the sources compile with each known bug",
+        "the sources compile with each planted bug",
         Work::Command(planted),
     )
     .counts(90),
     step(
-        Turn::Beside,
+        Phase::Beside,
         "instructions",
         "a request takes no more instructions than recorded",
         Work::Possible(instructions::step),
     ),
-    step(Turn::Beside, "docs", "documentation builds without a warning", Work::Command(docs)),
-    step(Turn::Named, "acls", "responses under ACLs, next to Apache Kafka's", Work::Command(acls))
+    step(Phase::Beside, "docs", "documentation builds without a warning", Work::Command(docs)),
+    step(Phase::Named, "acls", "responses under ACLs, next to Apache Kafka's", Work::Command(acls))
         .counts(20_000),
-    step(Turn::Named, "sim", "one simulated broker, 600 seeds", Work::Command(sim)).counts(400),
-    step(Turn::Named, "sim3", "three simulated brokers, 300 seeds", Work::Command(sim3))
+    step(Phase::Named, "sim", "one simulated broker, 600 seeds", Work::Command(sim)).counts(400),
+    step(Phase::Named, "sim3", "three simulated brokers, 300 seeds", Work::Command(sim3))
         .counts(200),
-    step(Turn::Named, "sim5", "five simulated brokers, 120 seeds", Work::Command(sim5)).counts(70),
-    step(Turn::Named, "mutants", "three known bugs are detected", Work::Command(mutants))
+    step(Phase::Named, "sim5", "five simulated brokers, 120 seeds", Work::Command(sim5)).counts(70),
+    step(Phase::Named, "mutants", "three planted bugs are detected", Work::Command(mutants))
         .counts(PLANTED_BUGS),
-    step(Turn::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim))
+    step(Phase::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim))
         .counts(1),
     step(
-        Turn::Named,
+        Phase::Named,
         "chaos",
         "three brokers with real clients, one fault of each kind",
         Work::Command(chaos),
     )
     .counts(1),
     step(
-        Turn::Named,
+        Phase::Named,
         "upgrade",
         "a rolling upgrade from the last release",
         Work::Check(upgrade::step),
     ),
 ];
-
-const fn step(turn: Turn, name: &'static str, says: &'static str, work: Work) -> Step {
-    Step { name, says, limit_minutes: 60, least_tests: 0, work, turn }
-}
-
-impl Step {
-    /// Returns the same step with a minimum number of tests.
-    const fn counts(mut self, least: usize) -> Step {
-        self.least_tests = least;
-        self
-    }
-}
 
 fn fmt() -> Command {
     cargo(&["fmt", "--all", "--check"])
@@ -252,15 +213,6 @@ fn advisories() -> Result<Command, String> {
 
 fn clippy() -> Command {
     cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])
-}
-
-/// Installs the linter for Python beside the builds, and runs it as `ruff.toml` says.
-fn ruff() -> Command {
-    let script = "python3 -m venv --clear target/ruff && target/ruff/bin/python -m pip install \
-                  --quiet --disable-pip-version-check ruff==0.14.0 && target/ruff/bin/python -m \
-                  ruff check --no-cache";
-
-    command("bash", &["-c", script])
 }
 
 /// Runs half of the work of `clippy`, for changes that touch no test.
@@ -300,19 +252,40 @@ fn core() -> Command {
 }
 
 fn tidy() -> Command {
-    cargo(&["test", "--workspace", "--test", "tidy", "--locked"])
+    cargo(&["test", "-p", "quipu-tidy", "--locked"])
 }
 
-/// The end-to-end tests run the server that the step `server` has built.
+/// Runs the README's test command.
 fn tests() -> Command {
-    let mut command = cargo(&["test", "--workspace", "--no-fail-fast", "--locked"]);
-    command.env("TESTS_SERVER", tested_server());
+    let mut command = cargo(&["test", "--no-fail-fast", "--locked"]);
     programs::set_threads(&mut command);
     command
 }
 
+/// Runs the tests that plain `cargo test` ignores, because they need other programs.
+fn ignored() -> Command {
+    let mut command = tests();
+    command.args(["--tests", "--", "--ignored"]);
+    command
+}
+
+/// Runs the test programs of the package with librdkafka against the server that the step `server`
+/// has built. `cargo test -p` would select other features, and build core once more.
+fn end_to_end() -> Result<Vec<Command>, String> {
+    let packages = Packages::read()?;
+    let mut programs = programs::build(Targets::WithUnitTests, packages.tests_of(END_TO_END))?;
+    programs.retain(|program| packages.at(&program.directory) == END_TO_END);
+
+    Ok(programs.iter().map(|program| program.command(&tested_server())).collect())
+}
+
+fn check_documents() -> Result<String, String> {
+    documents::check(&STEPS.iter().map(|step| step.name).collect::<Vec<_>>())
+}
+
 fn docs() -> Command {
-    let mut command = cargo(&["doc", "--workspace", "--no-deps", "--locked"]);
+    let mut command =
+        cargo(&["doc", "--workspace", "--no-deps", "--document-private-items", "--locked"]);
     command.env("RUSTDOCFLAGS", "-D warnings");
     command
 }
@@ -370,7 +343,9 @@ fn madsim() -> Command {
 fn wire() -> Result<Command, String> {
     let check = root().join("../shared/check-wire");
     if !check.exists() {
-        return Err("Kafka's message definitions are not beside this repository".into());
+        return Err("the wire tables were not compared with Kafka's message definitions: \
+                    ../shared/check-wire is not part of the repository, and is missing here"
+            .into());
     }
     let script = "set -o pipefail; cargo xtask wire-schema | python3 ../shared/check-wire";
     Ok(command("bash", &["-c", script]))

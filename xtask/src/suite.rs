@@ -6,29 +6,42 @@ use std::time::Duration;
 
 use crate::process::{self, Tally, gently};
 use crate::progress::{Progress, words};
-use crate::quick;
 use crate::report::{self, Line, Outcome};
-use crate::steps::{STEPS, Step, Turn, Work};
+use crate::step::{Phase, Step, Work};
+use crate::steps::STEPS;
 
 /// Prints the steps.
 pub(crate) fn list() -> Result<(), String> {
     for step in STEPS {
-        let named = if step.turn == Turn::Named { " (only when named)" } else { "" };
+        let named = if step.phase == Phase::Named { " (only when named)" } else { "" };
         println!("{:<14} {}{named}", step.name, step.says);
     }
     Ok(())
 }
 
-/// Runs the named steps. Without names, runs the whole suite. With `quick`, runs what the changed
-/// files affect.
+/// Runs the named steps. Without names, runs the whole suite.
 pub(crate) fn run(names: &[&str]) -> Result<(), String> {
-    if names == ["quick"] {
-        return quick::run();
-    }
-    let steps = chosen(names)?;
+    run_steps(&chosen(names)?)
+}
+
+/// Runs the whole suite but for the named steps.
+pub(crate) fn run_except(names: &[&str]) -> Result<(), String> {
+    run_steps(&all_except(names)?)
+}
+
+fn run_steps(steps: &[&Step]) -> Result<(), String> {
     let progress = Progress::of(steps.len());
-    let lines = progress.shown(|| perform_all(&steps, &progress));
+    let lines = progress.shown(|| perform_all(steps, &progress));
     report::finish(&lines, progress.elapsed())
+}
+
+fn all_except(names: &[&str]) -> Result<Vec<&'static Step>, String> {
+    // A misspelt name is an error here too.
+    chosen(names)?;
+
+    let mut steps = chosen(&[])?;
+    steps.retain(|step| !names.contains(&step.name));
+    Ok(steps)
 }
 
 fn chosen(names: &[&str]) -> Result<Vec<&'static Step>, String> {
@@ -36,7 +49,7 @@ fn chosen(names: &[&str]) -> Result<Vec<&'static Step>, String> {
         return Err(format!("no step is called `{name}`; `cargo xtask steps` lists them"));
     }
     let wanted = |step: &&Step| {
-        if names.is_empty() { step.turn != Turn::Named } else { names.contains(&step.name) }
+        if names.is_empty() { step.phase != Phase::Named } else { names.contains(&step.name) }
     };
     Ok(STEPS.iter().filter(wanted).collect())
 }
@@ -44,17 +57,17 @@ fn chosen(names: &[&str]) -> Result<Vec<&'static Step>, String> {
 /// Runs the builds, then the tests one at a time. Steps that need only processors run at the same
 /// time as the tests.
 fn perform_all(steps: &[&Step], progress: &Progress) -> Vec<Line> {
-    let perform_those = |wanted: fn(Turn) -> bool| {
-        let those = steps.iter().filter(|step| wanted(step.turn));
+    let perform_those = |wanted: fn(Phase) -> bool| {
+        let those = steps.iter().filter(|step| wanted(step.phase));
         those.map(|step| perform(step, progress)).collect::<Vec<Line>>()
     };
-    let mut lines = perform_those(|turn| turn == Turn::Build);
+    let mut lines = perform_those(|phase| phase == Phase::Build);
     if !lines.is_empty() && lines.len() < steps.len() {
         println!("\nThe builds took {}. The tests begin.", words(progress.elapsed()));
     }
     std::thread::scope(|scope| {
-        let beside = scope.spawn(|| perform_those(|turn| turn == Turn::Beside));
-        lines.extend(perform_those(|turn| matches!(turn, Turn::Test | Turn::Named)));
+        let beside = scope.spawn(|| perform_those(|phase| phase == Phase::Beside));
+        lines.extend(perform_those(|phase| matches!(phase, Phase::Test | Phase::Named)));
         lines.extend(beside.join().expect("a step does not panic"));
     });
     lines
@@ -63,17 +76,18 @@ fn perform_all(steps: &[&Step], progress: &Progress) -> Vec<Line> {
 /// Runs one step and returns its line in the table.
 pub(crate) fn perform(step: &Step, progress: &Progress) -> Line {
     progress.begin(step.name, step.says);
-    let limit = Duration::from_secs(step.limit_minutes * 60);
-    let run = |command: Command| {
-        let command = if step.turn == Turn::Beside { gently(&command) } else { command };
-        judged(process::run(command, limit), step.least_tests)
-    };
+
     let (tally, outcome) = match &step.work {
-        Work::Command(make) => run(make()),
+        Work::Command(make) | Work::WithoutIgnored(make) => run_commands(step, vec![make()]),
+        Work::Commands(make) => match make() {
+            Ok(commands) => run_commands(step, commands),
+            Err(why) => (Tally::default(), Outcome::Failed(why)),
+        },
         Work::Possible(make) => match make() {
-            Ok(command) => run(command),
+            Ok(command) => run_commands(step, vec![command]),
             Err(why) => (Tally::default(), Outcome::Skipped(why)),
         },
+        Work::Lint(linter) => (Tally::default(), linter.run()),
         Work::Check(check) => match check() {
             Ok(summary) => {
                 println!("{summary}");
@@ -82,20 +96,40 @@ pub(crate) fn perform(step: &Step, progress: &Progress) -> Line {
             Err(why) => (Tally::default(), Outcome::Failed(why)),
         },
     };
-    if let Outcome::Failed(why) | Outcome::Skipped(why) = &outcome {
-        println!("*** {}: {why}", step.name);
+
+    match &outcome {
+        Outcome::Passed => {}
+        Outcome::Failed(why) => println!("*** {}: {why}", step.name),
+        Outcome::Skipped(why) => println!("*** {} is SKIPPED: {why}", step.name),
     }
     Line { name: step.name.into(), outcome, tally, took: progress.end(step.name) }
 }
 
+/// Runs the commands of a step, all of them even if one fails, and adds up their tests.
+fn run_commands(step: &Step, commands: Vec<Command>) -> (Tally, Outcome) {
+    let limit = Duration::from_secs(step.limit_minutes * 60);
+    let mut tally = Tally::default();
+    let mut result = Ok(());
+
+    for command in commands {
+        let command = if step.phase == Phase::Beside { gently(&command) } else { command };
+        let (counted, ended) = process::run(command, limit);
+        tally.add(counted);
+        result = result.and(ended);
+    }
+
+    if matches!(step.work, Work::WithoutIgnored(_)) {
+        tally.skipped = 0;
+    }
+    (tally, judge(tally, result, step.least_tests))
+}
+
 /// Turns a success into a failure if fewer than `least` tests passed, if a test failed, or if a
 /// test was skipped in CI.
-pub(crate) fn judged(
-    (tally, result): (Tally, Result<(), String>),
-    least: usize,
-) -> (Tally, Outcome) {
+pub(crate) fn judge(tally: Tally, result: Result<(), String>, least: usize) -> Outcome {
     let Tally { passed, failed, skipped } = tally;
-    let outcome = match result {
+
+    match result {
         Err(why) => Outcome::Failed(why),
         Ok(()) if failed > 0 => Outcome::Failed(format!("{failed} tests failed")),
         Ok(()) if passed < least => {
@@ -105,8 +139,7 @@ pub(crate) fn judged(
             Outcome::Failed(format!("{skipped} tests were skipped; in CI nothing may be"))
         }
         Ok(()) => Outcome::Passed,
-    };
-    (tally, outcome)
+    }
 }
 
 #[cfg(test)]
@@ -138,11 +171,20 @@ mod tests {
     }
 
     #[test]
+    fn except_leaves_out_only_the_named_steps() {
+        let rest = all_except(&["tests"]).expect("it is a step");
+
+        assert_eq!(rest.len(), named(&[]).len() - 1);
+        assert!(rest.iter().all(|step| step.name != "tests"));
+        assert!(all_except(&["tsets"]).is_err());
+    }
+
+    #[test]
     fn too_few_tests_are_a_failure() {
-        let judge = |passed, failed| {
+        let passes = |passed, failed| {
             let tally = Tally { passed, failed, skipped: 0 };
-            matches!(judged((tally, Ok(())), 5).1, Outcome::Passed)
+            matches!(judge(tally, Ok(()), 5), Outcome::Passed)
         };
-        assert_eq!([judge(5, 0), judge(4, 0), judge(9, 1)], [true, false, false]);
+        assert_eq!([passes(5, 0), passes(4, 0), passes(9, 1)], [true, false, false]);
     }
 }

@@ -73,30 +73,33 @@ pub(crate) fn package(args: &[&str]) -> Result<(), String> {
 
 /// A long test of the server in real processes that is also a command. It takes a number from an
 /// environment variable.
-pub(crate) struct Ordeal {
+pub(crate) struct LongTest {
+    /// The command of `cargo xtask`.
+    name: &'static str,
+    /// The test target.
     test: &'static str,
     variable: &'static str,
-    unless_told: u32,
+    default: u32,
 }
 
 /// Kills one server with `kill -9` again and again. The number is that of the rounds.
-pub(crate) const KILL9: Ordeal =
-    Ordeal { test: "kill9", variable: "KILL9_ROUNDS", unless_told: 50 };
+pub(crate) const KILL9: LongTest =
+    LongTest { name: "kill9", test: "kill9", variable: "KILL9_ROUNDS", default: 50 };
 
 /// Injects every fault into a cluster of three. The number is that of the minutes; 0 is one fault
 /// of each kind.
-pub(crate) const CHAOS: Ordeal =
-    Ordeal { test: "chaos", variable: "CHAOS_MINUTES", unless_told: 10 };
+pub(crate) const CHAOS: LongTest =
+    LongTest { name: "chaos", test: "chaos", variable: "CHAOS_MINUTES", default: 10 };
 
 /// Measures how long failover takes. The number is that of the rounds.
-pub(crate) const FAILOVER: Ordeal =
-    Ordeal { test: "failover", variable: "FAILOVER_ROUNDS", unless_told: 50 };
+pub(crate) const FAILOVER: LongTest =
+    LongTest { name: "failover", test: "failover", variable: "FAILOVER_ROUNDS", default: 50 };
 
 /// Opens thousands of connections. The number is that of the idle ones.
-pub(crate) const CROWD: Ordeal =
-    Ordeal { test: "crowd", variable: "CROWD_SILENT", unless_told: 10_000 };
+pub(crate) const MANY_CONNECTIONS: LongTest =
+    LongTest { name: "crowd", test: "many_connections", variable: "CROWD_SILENT", default: 10_000 };
 
-impl Ordeal {
+impl LongTest {
     /// Returns the command that builds the test without running it. `--workspace` gives the test
     /// the same features as all other tests.
     pub(crate) fn build(&self) -> Command {
@@ -120,9 +123,9 @@ impl Ordeal {
 
     fn number(&self, args: &[&str]) -> Result<u32, String> {
         match args {
-            [] => Ok(self.unless_told),
+            [] => Ok(self.default),
             [number] => number.parse().map_err(|_| format!("`{number}` is no number")),
-            other => Err(format!("{} takes one number, not `{}`", self.test, other.join(" "))),
+            other => Err(format!("{} takes one number, not `{}`", self.name, other.join(" "))),
         }
     }
 }

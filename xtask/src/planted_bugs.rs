@@ -1,4 +1,4 @@
-//! A search of `cargo xtask prove`: plants historical bugs, each of which a claim must detect.
+//! A search of `cargo xtask prove`: a claim of the simulator must detect each planted bug.
 
 use std::time::Duration;
 
