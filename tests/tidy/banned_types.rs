@@ -48,6 +48,11 @@ fn core_has_no_lock_clock_or_hash_map() {
 
 #[test]
 #[ignore = "needs clippy; run `cargo test -- --ignored`"]
-fn shell_may_use_locks() {
-    assert!(!is_banned("net", LOCKS[0]));
+fn storage_may_have_locks_and_keeps_the_other_bans() {
+    for name in LOCKS {
+        assert!(!is_banned("core/storage", name), "storage may not use {name}");
+    }
+    for name in NOT_DETERMINISTIC {
+        assert!(is_banned("core/storage", name), "storage may use {name}");
+    }
 }

@@ -189,10 +189,11 @@ mod tests {
         check(
             "server/src/main.rs",
             &["quipu", END_TO_END],
-            &["deployment", "dev", "scripts", "serve", "tidy", "tools"],
+            &["admin", "deployment", "dev", "scripts", "serve", "tidy", "tools"],
         );
         let all = [
             "quipu",
+            "quipu-admin",
             "quipu-core",
             END_TO_END,
             "quipu-fuzz",
@@ -201,7 +202,15 @@ mod tests {
             "quipu-tests",
         ];
         check("core/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
-        let all = ["quipu", "quipu-client", "quipu-fuzz", "quipu-net", "quipu-sim", "quipu-tests"];
+        let all = [
+            "quipu",
+            "quipu-admin",
+            "quipu-client",
+            "quipu-fuzz",
+            "quipu-net",
+            "quipu-sim",
+            "quipu-tests",
+        ];
         check("core/client/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
     }
 

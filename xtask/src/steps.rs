@@ -245,6 +245,8 @@ fn core() -> Command {
         "-p",
         "quipu-client",
         "-p",
+        "quipu-storage",
+        "-p",
         "quipu-core",
         "--lib",
         "--locked",

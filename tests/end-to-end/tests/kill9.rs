@@ -1,7 +1,7 @@
 //! `kill -9` under load: an idempotent producer and a consumer group continue after every restart.
 //!
-//! Each record's value names its offset (see `test_topic`). The consumers commit while they read, so
-//! each must resume at an offset that they had committed, or were committing when the server was
+//! Each record's value names its offset (see `test_topic`). The consumers commit while they read,
+//! so each must resume at an offset that they had committed, or were committing when the server was
 //! killed. `KILL9_ROUNDS` sets the number of kills (3 by default), and `KILL9_SEED` repeats the
 //! waiting times of a run.
 
