@@ -1,5 +1,5 @@
-//! The dependency check: licences, sources, banned crates, and crates that the binary contains in
-//! two versions.
+//! The dependency check: licences, sources, banned crates, crates that the binary contains in two
+//! versions, and features that cause a second build.
 //!
 //! It reads `cargo metadata` itself, so that it needs no tool that a new machine lacks. Security
 //! advisories need a database from outside, and have a step of their own.
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::features;
 use crate::licences::acceptable;
 use crate::process::{cargo, output};
 
@@ -50,7 +51,7 @@ pub(crate) fn check() -> Result<String, String> {
         .find_map(|line| line.strip_prefix("host: "))
         .ok_or("rustc names no host")?;
     let here = metadata(&["--filter-platform", host])?;
-    let mut wrong = Vec::new();
+    let mut wrong = features::violations()?;
     let packages = array(&all, "packages")?;
     for package in packages {
         judge(package, &mut wrong);
@@ -74,7 +75,8 @@ pub(crate) fn check() -> Result<String, String> {
         wrong.push(format!("{name} has only one version now: remove it from the list TWICE"));
     }
     if wrong.is_empty() {
-        let (all, shipped) = (packages.len(), shipped.len());
+        let all = packages.len();
+        let shipped = shipped.len();
         Ok(format!("{all} packages checked; {shipped} of them reach the binary"))
     } else {
         Err(format!("{} offence(s):\n  {}", wrong.len(), wrong.join("\n  ")))
@@ -134,7 +136,8 @@ fn shipped(metadata: &Value) -> Result<BTreeMap<String, BTreeSet<String>>, Strin
         .iter()
         .find(|(_, package)| package["name"] == "quipu")
         .ok_or("no package is called quipu")?;
-    let (mut next, mut seen) = (vec![*start.0], BTreeSet::new());
+    let mut next = vec![*start.0];
+    let mut seen = BTreeSet::new();
     while let Some(id) = next.pop() {
         let linked = packages.get(id).is_some_and(|package| !is_macro(package));
         if linked && seen.insert(id) {

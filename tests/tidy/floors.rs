@@ -1,0 +1,92 @@
+//! The floors of core: a module imports only from modules below it.
+
+use crate::repository::{Repository, Source};
+use crate::syntax::{Anchor, NamedPath};
+
+/// The modules of `core` and `core/protocol`, lowest floor first. Core re-exports the packages
+/// below it, so their modules are listed too.
+const FLOORS: &[&[&str]] = &[
+    &["ids", "mix", "quoted", "time"],
+    &["caller", "record", "disk"],
+    &["producer_state", "config"],
+    &["wire", "storage"],
+    &["log", "coordinator", "security"],
+    &["replica", "cluster", "group", "share", "transaction"],
+    &["quorum"],
+    &["peer"],
+    &["broker"],
+    &["exchange"],
+];
+
+/// Returns imports that point up or sideways, and modules without a floor.
+pub(crate) fn upward_imports(repository: &Repository) -> Vec<String> {
+    let files = repository.rust_in("core/src/").chain(repository.rust_in("core/protocol/src/"));
+    let mut violations = Vec::new();
+
+    for file in files {
+        let module = file.module();
+        let Some(own) = module.first() else { continue };
+
+        if floor(own).is_none() {
+            violations.push(format!("{}: the module `{own}` has no floor in FLOORS", file.at(1)));
+            continue;
+        }
+        violations.extend(file.syntax.paths.iter().filter_map(|path| check(file, own, path)));
+    }
+
+    violations
+}
+
+/// Checks one path in a file of the module `own`.
+fn check(file: &Source, own: &str, path: &NamedPath) -> Option<String> {
+    let named = path.names.first().map_or("*", String::as_str);
+    if path.anchor == Anchor::Other || named == own {
+        return None;
+    }
+
+    let place = file.at(path.line);
+    if path.anchor == Anchor::Super {
+        return Some(format!("{place}: `super` leaves `{own}`; begin the path with `crate`"));
+    }
+
+    let own_floor = floor(own)?;
+    let other = match floor(named) {
+        Some(other) if other < own_floor => return None,
+        Some(other) => format!("floor {other}"),
+        None => "no floor".to_string(),
+    };
+    Some(format!("{place}: `{own}` (floor {own_floor}) names `{named}` ({other})"))
+}
+
+/// Returns the floor of a module, counted from 1.
+fn floor(module: &str) -> Option<usize> {
+    FLOORS.iter().position(|modules| modules.contains(&module)).map(|index| index + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count(path: &str, text: &str) -> usize {
+        upward_imports(&Repository::of(&[(path, text)])).len()
+    }
+
+    #[test]
+    fn imports_point_only_down() {
+        assert_eq!(count("core/src/log/a.rs", "use crate::{ids::A, log::B, wire};"), 0);
+        assert_eq!(count("core/src/log/a.rs", "use crate::{ids::A, broker::B};"), 1);
+        assert_eq!(count("core/src/log/a.rs", "use crate::security::A;"), 1);
+        assert_eq!(count("core/src/log/a.rs", "fn f() { assert!(crate::peer::g()) }"), 1);
+    }
+
+    #[test]
+    fn new_module_needs_a_floor() {
+        assert_eq!(count("core/src/attic.rs", ""), 1);
+    }
+
+    #[test]
+    fn super_stays_in_its_module() {
+        assert_eq!(count("core/src/log/a.rs", "use super::super::ids::A;"), 1);
+        assert_eq!(count("core/src/log/mod.rs", "pub mod door { pub use super::a::*; }"), 0);
+    }
+}
