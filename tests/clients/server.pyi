@@ -1,0 +1,16 @@
+"""The types of the parts of server.py that annotated scripts use."""
+
+from collections.abc import Iterable
+
+def free_port() -> int: ...
+def make_certificates(parent: str) -> str: ...
+
+class Server:
+    binary: str
+    bootstrap: str
+    configs: list[str]
+    directory: str
+
+    def __init__(self, binary: str, configs: Iterable[str] = ..., directory: str | None = ...) -> None: ...
+    def start(self, seconds: float = ...) -> None: ...
+    def clean(self) -> None: ...
