@@ -279,17 +279,6 @@ pub enum Start {
     Time(Timestamp),
 }
 
-/// What to do if a position does not exist (`auto.offset.reset`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reset {
-    /// Continue at the first record.
-    Earliest,
-    /// Continue at the end of the log.
-    Latest,
-    /// Report an error and stop reading the partition.
-    Fail,
-}
-
 /// The broker that must answer a single request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {

@@ -35,12 +35,12 @@ pub use address::Address;
 pub use cluster::metadata_of;
 pub use interface::{
     Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord,
-    Outcome, Placed, Reset, Start, Target, TopicPartition,
+    Outcome, Placed, Start, Target, TopicPartition,
 };
 pub use machine::Client;
 pub use member::assign::Strategy;
 pub use partitioner::murmur2;
 pub use settings::{
     Acks, ClientSettings, ConsumerSettings, Isolation, MemberSettings, Partitioner,
-    ProducerSettings,
+    ProducerSettings, Reset,
 };

@@ -7,7 +7,6 @@ use quipu_protocol::record::Codec;
 use quipu_protocol::wire::ApiKey;
 
 use super::address::Address;
-use super::interface::Reset;
 use super::member::assign::Strategy;
 
 /// The settings of every client.
@@ -227,4 +226,15 @@ impl MemberSettings {
             auto_commit_ms: Some(5_000),
         }
     }
+}
+
+/// What to do if a position does not exist (`auto.offset.reset`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reset {
+    /// Continue at the first record.
+    Earliest,
+    /// Continue at the end of the log.
+    Latest,
+    /// Report an error and stop reading the partition.
+    Fail,
 }

@@ -13,6 +13,7 @@ use quipu_protocol::ids::{BrokerId, Offset, TopicId};
 use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quipu_protocol::wire::{ErrorCode, Response};
 
+use super::settings::Reset;
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, Start, TopicPartition};
@@ -78,7 +79,7 @@ impl Consumer {
     }
 
     /// Returns what to do if a position does not exist.
-    pub(crate) fn reset_policy(&self) -> super::interface::Reset {
+    pub(crate) fn reset_policy(&self) -> Reset {
         self.settings.reset
     }
 

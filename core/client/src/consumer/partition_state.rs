@@ -3,8 +3,9 @@
 use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::{Instant, Timestamp};
 
-use crate::interface::{Failure, Reset, Start};
+use crate::interface::{Failure, Start};
 use crate::requests::AskId;
+use crate::settings::Reset;
 
 /// The timestamp in ListOffsets for the end of the log.
 pub(crate) const LATEST: i64 = -1;

@@ -26,8 +26,9 @@ use super::assign::{Share, Strategy, Subscriber, assign};
 use super::{Member, Stage, World};
 use crate::cluster::Known;
 use crate::connections::Net;
-use crate::interface::{Assigned, Event, Failure, Reset, Start, TopicPartition};
+use crate::interface::{Assigned, Event, Failure, Start, TopicPartition};
 use crate::requests::Line;
+use crate::settings::Reset;
 
 /// The protocol type of consumer groups.
 const CONSUMER: &str = "consumer";

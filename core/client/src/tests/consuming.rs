@@ -3,7 +3,8 @@
 
 use bytes::Bytes;
 
-use crate::interface::{Command, Event, Reset, Start, TopicPartition};
+use crate::interface::{Command, Event, Start, TopicPartition};
+use crate::settings::Reset;
 use crate::testing::{Bench, Heard, address};
 use crate::{ConsumerSettings, Isolation};
 use quipu_protocol::ids::{LeaderEpoch, Offset, TopicId};

@@ -5,11 +5,12 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use crate::wire::fault::WireError;
-use crate::wire::field::{At, Field};
+use crate::wire::field::Field;
+use crate::wire::field_context::At;
 use crate::wire::messages as m;
 use crate::wire::out::Out;
 use crate::wire::reader::Reader;
-use crate::wire::schema::Rows;
+use crate::wire::schema_rows::Rows;
 
 /// Generates [`ApiKey`], [`Request`] and [`Response`] from the table, and the code that finds the
 /// messages of a key.

@@ -4,7 +4,8 @@
 use bytes::Bytes;
 
 use crate::wire::fault::{Fault, WireError};
-use crate::wire::field::{At, Field};
+use crate::wire::field::Field;
+use crate::wire::field_context::At;
 use crate::wire::messages::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription,
 };

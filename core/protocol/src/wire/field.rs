@@ -6,30 +6,11 @@ use bytes::Bytes;
 use crate::ids::TopicId;
 use crate::wire::error::ErrorCode;
 use crate::wire::fault::{Fault, WireError};
+use crate::wire::field_context::At;
 use crate::wire::out::Out;
 use crate::wire::reader::Reader;
 use crate::wire::records::Records;
-use crate::wire::schema::Rows;
-
-/// The context of a field: the message's version, whether that version is flexible (KIP-482), and
-/// whether the field may be null.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct At {
-    pub(crate) version: i16,
-    pub(crate) flexible: bool,
-    pub(crate) nullable: bool,
-}
-
-impl At {
-    pub(crate) fn new(version: i16, flexible: bool) -> At {
-        At { version, flexible, nullable: false }
-    }
-
-    #[inline]
-    pub(crate) fn null(self, nullable: bool) -> At {
-        At { nullable, ..self }
-    }
-}
+use crate::wire::schema_rows::Rows;
 
 /// A type that a field can have.
 pub(crate) trait Field: Sized {

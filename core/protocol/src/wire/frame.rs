@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use crate::wire::api::{ApiKey, Request, Response};
 use crate::wire::fault::WireError;
-use crate::wire::field::{At, Field};
+use crate::wire::field::Field;
+use crate::wire::field_context::At;
 use crate::wire::messages::header as table;
 use crate::wire::older;
 use crate::wire::out::Out;

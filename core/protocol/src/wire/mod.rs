@@ -8,6 +8,7 @@ pub mod consumer_protocol;
 pub mod error;
 pub mod fault;
 mod field;
+mod field_context;
 pub mod frame;
 #[cfg(test)]
 mod frame_tests;
@@ -19,6 +20,7 @@ mod reader;
 pub mod records;
 pub mod resource_type;
 mod schema;
+mod schema_rows;
 mod table;
 mod throttle_time;
 pub mod version_flags;

@@ -4,8 +4,6 @@
 use bytes::Bytes;
 
 use crate::ids::LogRange;
-use crate::record::control;
-use crate::wire::messages::fetch::AbortedTransaction;
 
 /// Whole record batches, as they are stored in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,17 +31,6 @@ impl Records {
         match self {
             Records::Held(chunks) => chunks.iter().map(Bytes::len).sum(),
             Records::OnDisk(_) => 0,
-        }
-    }
-}
-
-impl From<control::AbortedTransaction> for AbortedTransaction {
-    /// Returns an aborted transaction as a consumer needs it: it skips the records of the producer
-    /// from the first offset to the marker.
-    fn from(aborted: control::AbortedTransaction) -> AbortedTransaction {
-        AbortedTransaction {
-            producer_id: aborted.producer_id.0,
-            first_offset: aborted.first_offset.0,
         }
     }
 }

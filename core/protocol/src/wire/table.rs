@@ -38,7 +38,7 @@ macro_rules! messages {
             const KIND: &'static str = "struct";
 
             #[inline]
-            fn min_size(at: $crate::wire::field::At) -> usize {
+            fn min_size(at: $crate::wire::field_context::At) -> usize {
                 let mut bytes = usize::from(at.flexible);
                 $(
                     if messages!(@tag $($tag)?).is_none() && ($versions).contains(&at.version) {
@@ -50,7 +50,7 @@ macro_rules! messages {
 
             fn read(
                 input: &mut $crate::wire::reader::Reader<'_>,
-                at: $crate::wire::field::At,
+                at: $crate::wire::field_context::At,
             ) -> Result<Self, $crate::wire::fault::WireError> {
                 let mut this = Self::default();
                 $(
@@ -79,7 +79,7 @@ macro_rules! messages {
             fn write(
                 &self,
                 out: &mut $crate::wire::out::Out,
-                at: $crate::wire::field::At,
+                at: $crate::wire::field_context::At,
             ) -> Result<(), $crate::wire::fault::WireError> {
                 $(
                     if ($versions).contains(&at.version) {
@@ -115,10 +115,10 @@ macro_rules! messages {
                 Ok(())
             }
 
-            fn rows(rows: &mut $crate::wire::schema::Rows, at: $crate::wire::field::At) {
+            fn rows(rows: &mut $crate::wire::schema_rows::Rows, at: $crate::wire::field_context::At) {
                 $(
                     if ($versions).contains(&at.version) {
-                        let row = $crate::wire::schema::Row {
+                        let row = $crate::wire::schema_rows::Row {
                             name: stringify!($field),
                             kind: messages!(@kind $ty $(, $kind)?),
                             array: <$ty as $crate::wire::field::Field>::ARRAY,
@@ -132,19 +132,19 @@ macro_rules! messages {
         }
 
         impl $crate::wire::field::Nullable for $name {
-            fn min_size_or_null(_at: $crate::wire::field::At) -> usize {
+            fn min_size_or_null(_at: $crate::wire::field_context::At) -> usize {
                 1
             }
             fn read_or_null(
                 input: &mut $crate::wire::reader::Reader<'_>,
-                at: $crate::wire::field::At,
+                at: $crate::wire::field_context::At,
             ) -> Result<Option<Self>, $crate::wire::fault::WireError> {
                 $crate::wire::field::read_structure(input, at)
             }
             fn write_or_null(
                 value: Option<&Self>,
                 out: &mut $crate::wire::out::Out,
-                at: $crate::wire::field::At,
+                at: $crate::wire::field_context::At,
             ) -> Result<(), $crate::wire::fault::WireError> {
                 $crate::wire::field::write_structure(value, out, at)
             }

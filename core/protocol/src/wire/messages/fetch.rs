@@ -1,6 +1,7 @@
 //! Fetch: reads record batches.
 
 use crate::ids::TopicId;
+use crate::record::control;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::Records;
 use crate::wire::table::messages;
@@ -115,5 +116,16 @@ messages! {
         host: String, 16..;
         port: i32, 16..;
         rack: Option<String>, 16.., null 16..;
+    }
+}
+
+impl From<control::AbortedTransaction> for AbortedTransaction {
+    /// Returns an aborted transaction as a consumer needs it: it skips the records of the producer
+    /// from the first offset to the marker.
+    fn from(aborted: control::AbortedTransaction) -> AbortedTransaction {
+        AbortedTransaction {
+            producer_id: aborted.producer_id.0,
+            first_offset: aborted.first_offset.0,
+        }
     }
 }
