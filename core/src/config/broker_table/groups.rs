@@ -1,0 +1,170 @@
+//! The broker configs of the group coordinator and the share coordinator.
+
+use crate::config::definition::Kind::{Int, List, Long, Short, String};
+use crate::config::definition::{ConfigDef, def};
+
+/// Classic groups and committed offsets.
+pub(super) const CLASSIC: &[ConfigDef] = &[
+    def("group.min.session.timeout.ms", Int, "6000")
+        .at_least(1)
+        .doc("The shortest session a member may ask for."),
+    def("group.max.session.timeout.ms", Int, "1800000")
+        .at_least(1)
+        .doc("The longest session a member may ask for."),
+    def("group.initial.rebalance.delay.ms", Int, "3000")
+        .at_least(0)
+        .doc("How long an empty group waits for more members before its first generation."),
+    def("group.max.size", Int, "2147483647").at_least(1).doc("The most members of one group."),
+    def("offsets.topic.num.partitions", Int, "50")
+        .at_least(1)
+        .at_start()
+        .doc("Partitions of __consumer_offsets."),
+    def("offsets.topic.replication.factor", Short, "3")
+        .at_least(1)
+        .at_start()
+        .doc("Replicas of __consumer_offsets; never more than there are brokers."),
+    def("offsets.topic.segment.bytes", Int, "104857600")
+        .at_least(1)
+        .at_start()
+        .doc("segment.bytes of __consumer_offsets."),
+    def("offsets.retention.minutes", Int, "10080")
+        .at_least(1)
+        .doc("How long committed offsets outlive their group's last member."),
+    def("offsets.retention.check.interval.ms", Long, "600000")
+        .at_least(1)
+        .doc("How often to look for offsets whose time is over."),
+    def("offset.metadata.max.bytes", Int, "4096")
+        .at_least(0)
+        .doc("The most text that may go with a committed offset."),
+    def("offsets.commit.timeout.ms", Int, "5000")
+        .at_least(1)
+        .doc("How long an offset commit may wait for its replicas."),
+];
+
+/// Streams groups (KIP-1071).
+pub(super) const STREAMS: &[ConfigDef] = &[
+    def("group.streams.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("How often a member sends heartbeats."),
+    def("group.streams.initial.rebalance.delay.ms", Int, "3000")
+        .at_start()
+        .doc("How long a new group waits for more members."),
+    def("group.streams.max.heartbeat.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.streams.max.session.timeout.ms", Int, "60000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.streams.max.size", Int, "2147483647").at_start().doc("The most members of a group."),
+    def("group.streams.max.standby.replicas", Int, "2")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.streams.min.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.streams.min.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.streams.num.standby.replicas", Int, "0")
+        .at_start()
+        .doc("Standby tasks for each task with state."),
+    def("group.streams.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("How long a member may be silent."),
+];
+
+/// Share groups and their coordinator (KIP-932).
+pub(super) const SHARE: &[ConfigDef] = &[
+    def("group.share.delivery.count.limit", Int, "5")
+        .at_start()
+        .doc("How often a record is delivered before it is given up."),
+    def("group.share.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("How often a member sends heartbeats."),
+    def("group.share.max.delivery.count.limit", Int, "10")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.share.max.heartbeat.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.share.max.partition.max.record.locks", Int, "4000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.share.max.record.lock.duration.ms", Int, "60000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.share.max.session.timeout.ms", Int, "60000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.share.max.share.sessions", Int, "2000")
+        .at_start()
+        .doc("The most share sessions of a broker."),
+    def("group.share.max.size", Int, "200").at_start().doc("The most members of a group."),
+    def("group.share.min.delivery.count.limit", Int, "2")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.min.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.min.partition.max.record.locks", Int, "100")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.min.record.lock.duration.ms", Int, "15000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.min.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.partition.max.record.locks", Int, "2000")
+        .at_start()
+        .doc("The most unfinished records of a group in a partition."),
+    def("group.share.record.lock.duration.ms", Int, "30000")
+        .at_start()
+        .doc("How long a member holds a record."),
+    def("group.share.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("How long a member may be silent."),
+    def("share.coordinator.state.topic.min.isr", Short, "2")
+        .at_start()
+        .doc("min.insync.replicas of __share_group_state."),
+    def("share.coordinator.state.topic.num.partitions", Int, "50")
+        .at_start()
+        .doc("Partitions of __share_group_state."),
+    def("share.coordinator.state.topic.replication.factor", Short, "3")
+        .at_start()
+        .doc("Replicas of __share_group_state."),
+    def("share.coordinator.state.topic.segment.bytes", Int, "104857600")
+        .at_start()
+        .doc("segment.bytes of __share_group_state."),
+];
+
+/// Groups with the consumer protocol (KIP-848).
+pub(super) const CONSUMER: &[ConfigDef] = &[
+    def("group.consumer.assignors", List, "uniform,range")
+        .at_start()
+        .doc("Any of uniform and range; the first is the default."),
+    def("group.consumer.migration.policy", String, "bidirectional")
+        .at_start()
+        .doc("Or upgrade, downgrade, disabled."),
+    def("group.consumer.max.size", Int, "2147483647")
+        .at_start()
+        .doc("The most members of a group."),
+    def("group.consumer.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("How long a member may be silent."),
+    def("group.consumer.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("How often a member sends heartbeats."),
+    def("group.consumer.min.session.timeout.ms", Int, "45000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.consumer.max.session.timeout.ms", Int, "60000")
+        .at_start()
+        .doc("The most that a group may set."),
+    def("group.consumer.min.heartbeat.interval.ms", Int, "5000")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.consumer.max.heartbeat.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
+];

@@ -1,0 +1,158 @@
+//! The broker configs of a node: its identity, its listeners and the limits of its resources.
+
+use crate::config::definition::Kind::{Boolean, Int, List, Long, String};
+use crate::config::definition::{ConfigDef, Valid, def, unset};
+
+const NOT_ALONE: &[(&str, &str)] = &[(
+    "replicated",
+    "acknowledging what only other brokers' memory holds needs a cluster and a replication factor \
+     of at least 2; use synced",
+)];
+
+/// The id, the listeners, the data directory and the roles.
+pub(super) const IDENTITY: &[ConfigDef] = &[
+    def("node.id", Int, "1").at_least(0).at_start().doc("The id of this broker in its cluster."),
+    def("broker.id", Int, "-1").at_least(-1).at_start().doc("The old name of node.id."),
+    def("listeners", List, "PLAINTEXT://127.0.0.1:9092").valid(Valid::NonEmpty).at_start().doc(
+        "Where clients are served. Kafka's default is every address; Quipu's is this machine \
+         only.",
+    ),
+    unset("advertised.listeners", List)
+        .at_start()
+        .doc("The address that clients are told; that of listeners when unset."),
+    def("log.dir", List, "./quipu-data")
+        .valid(Valid::NonEmpty)
+        .at_start()
+        .doc("The data directory."),
+    unset("log.dirs", List).at_start().doc("The data directory, when log.dir is not used; one."),
+    def("cordoned.log.dirs", List, "")
+        .doc("The data directory, or *: this broker gets no new replicas (KIP-1066)."),
+    unset("process.roles", List)
+        .at_start()
+        .doc("With only 'controller', this node votes and holds no partitions."),
+    unset("controller.listener.names", List)
+        .at_start()
+        .doc("The listener at which other nodes connect."),
+    def("controller.quorum.voters", List, "")
+        .at_start()
+        .doc("The voters as id@host:port, unless quipu.voters is set."),
+    def("controller.quorum.bootstrap.servers", List, "")
+        .at_start()
+        .doc("The voters as host:port, if no other config names them."),
+    unset("quipu.cluster.id", String)
+        .at_start()
+        .doc("The id that the cluster must have. A new cluster gets a random one without it."),
+];
+
+/// Connections, requests and memory.
+pub(super) const REQUESTS: &[ConfigDef] = &[
+    def("socket.request.max.bytes", Int, "104857600")
+        .at_least(1)
+        .at_start()
+        .doc("The largest request."),
+    def("connections.max.idle.ms", Long, "600000")
+        .at_start()
+        .doc("After this silence a connection is closed; negative is never."),
+    def("max.connections", Int, "2147483647")
+        .at_least(1)
+        .at_start()
+        .doc("The most connections in all; never more than the file descriptors allow."),
+    def("max.connections.per.ip", Int, "1000")
+        .at_least(0)
+        .at_start()
+        .doc("The most connections of one address. Kafka's default is no limit."),
+    def("max.connections.per.ip.overrides", String, "")
+        .at_start()
+        .doc("max.connections.per.ip by address: address:limit,..."),
+    def("queued.max.request.bytes", Long, "268435456").at_least(-1).at_start().doc(
+        "The most bytes of requests under way, in all; -1 is no limit, as in Kafka by default.",
+    ),
+    def("fetch.max.bytes", Int, "57671680")
+        .at_least(1024)
+        .doc("The most bytes in the answer to one fetch."),
+    def("max.incremental.fetch.session.cache.slots", Int, "1000")
+        .at_least(0)
+        .doc("Clients at most that need not name all their partitions in each fetch."),
+    def("max.request.partition.size.limit", Int, "2000")
+        .at_least(1)
+        .doc("The most partitions in one page of DescribeTopicPartitions."),
+];
+
+/// Quipu's own configs for durability, validation, the disk and connections.
+pub(super) const RESOURCES: &[ConfigDef] = &[
+    def("quipu.durability", String, "synced")
+        .valid(Valid::OneOf(&["synced", "none"]))
+        .refuse(NOT_ALONE)
+        .at_start()
+        .doc(
+            "synced: records are acknowledged once they are on disk. none: at once; a crash loses \
+             the last ones.",
+        ),
+    def("quipu.validate.records", String, "full")
+        .valid(Valid::OneOf(&["full", "header"]))
+        .at_start()
+        .doc(
+            "full: check every record of a batch, as Kafka. header: trust producers, check header \
+             and checksum only.",
+        ),
+    def("quipu.max.decompressed.bytes", Int, "134217728")
+        .at_least(1)
+        .at_start()
+        .doc("The most bytes that one compressed batch may unpack to."),
+    def("quipu.hot.tail.bytes", Long, "16777216")
+        .at_least(0)
+        .at_start()
+        .doc("Memory for the newest records of all partitions, served without reading the disk."),
+    def("quipu.disk.reserve.bytes", Long, "67108864").at_least(0).at_start().doc(
+        "Below this much free space on the volume, produce requests are refused until there is \
+         more.",
+    ),
+    def("quipu.disk.timeout.ms", Int, "5000")
+        .at_least(100)
+        .at_start()
+        .doc("A disk that hangs or fails for longer is reported, and other brokers take over."),
+    def("quipu.connection.max.requests", Int, "128")
+        .valid(Valid::Between(1, 65_536))
+        .at_start()
+        .doc("The most unanswered requests of one connection; beyond it is not read."),
+    def("quipu.connection.max.bytes", Int, "16777216").at_least(1).at_start().doc(
+        "The most bytes of unanswered requests of one connection; a larger one is taken alone.",
+    ),
+];
+
+/// The HTTP endpoint, TLS and the addresses of the other brokers.
+pub(super) const ENDPOINTS: &[ConfigDef] = &[
+    unset("quipu.http.listen", String)
+        .at_start()
+        .doc("Where /metrics and /health are served, as host:port; nowhere."),
+    def("quipu.http.tls", Boolean, "false")
+        .at_start()
+        .doc("Whether /metrics and /health are served with TLS."),
+    def("quipu.metrics.max.series", Int, "200000")
+        .at_least(0)
+        .at_start()
+        .doc("The most series about topics, partitions and groups."),
+    unset("quipu.peer.tls", String)
+        .valid(Valid::OneOf(&["off", "allow", "prefer", "require"]))
+        .at_start()
+        .doc(
+            "Mutual TLS between nodes; require if the controller or inter-broker listener has \
+             SSL, else off.",
+        ),
+    unset("quipu.ssl.crl.location", String)
+        .at_start()
+        .doc("A PEM file with lists of revoked certificates."),
+    def("quipu.ssl.dynamic.enable", Boolean, "true")
+        .at_start()
+        .doc("Whether dynamic configs can replace keystores and truststores."),
+    unset("quipu.peer.listen", String)
+        .at_start()
+        .doc("Where other brokers connect; needs a cluster."),
+    unset("quipu.peer.advertised", String).at_start().doc(
+        "Where other brokers reach one that is not among the voters; the address that it listens \
+         at.",
+    ),
+    unset("quipu.voters", List)
+        .at_start()
+        .doc("The brokers that elect the controller, as id@host:port; this one alone."),
+];
