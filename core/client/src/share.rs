@@ -117,8 +117,10 @@ impl ShareConsumer {
             // A leader without records must not hold up those that have some.
             request.max_wait_ms =
                 if self.idle + 1 < all.len() { 1 } else { WAIT_MS / all.len() as i32 };
-            (request.max_records, request.batch_size, request.min_bytes, request.max_bytes) =
-                (room, room, 1, 1 << 20);
+            request.max_records = room;
+            request.batch_size = room;
+            request.min_bytes = 1;
+            request.max_bytes = 1 << 20;
         }
         Some((Target::Broker(next), request.into()))
     }
@@ -153,7 +155,7 @@ impl ShareConsumer {
         let forgotten_topics_data = forgotten.collect();
         let topics = named.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| FetchTopic {
             topic_id: same[0].0.topic,
-            partitions: same.iter().map(batched).collect(),
+            partitions: same.iter().map(|(log, each)| batched(*log, each)).collect(),
         });
         session.partitions = wanted;
         ShareFetchRequest {
@@ -171,10 +173,11 @@ impl ShareConsumer {
 
     /// Notes what has become of a record. Its leader is told with the next request.
     pub fn acknowledge(&mut self, delivery: &Delivery, how: Acknowledgement) {
-        self.note(delivery.from, delivery.fetched.record.offset.0, how);
+        let (leader, log) = delivery.from;
+        self.note(leader, log, delivery.fetched.record.offset.0, how);
     }
 
-    fn note(&mut self, (leader, log): (BrokerId, LogId), offset: i64, how: Acknowledgement) {
+    fn note(&mut self, leader: BrokerId, log: LogId, offset: i64, how: Acknowledgement) {
         match self.sessions.get_mut(&leader) {
             Some(session) => session.unsent.entry(log).or_default().extend([(offset, how)]),
             None => self.has_lost_acknowledgements = true,
@@ -200,7 +203,8 @@ impl ShareConsumer {
                 return self.fetched(leader, r);
             }
             (failed, _) => {
-                (self.leaders, self.pauses_until) = (None, now.after_ms(WAIT_MS.into()));
+                self.leaders = None;
+                self.pauses_until = now.after_ms(WAIT_MS.into());
                 if let Some((leader, acknowledges)) = asked {
                     self.sessions.remove(&leader);
                     self.has_lost_acknowledgements |= acknowledges;
@@ -235,8 +239,8 @@ impl ShareConsumer {
     }
 
     fn joined(&mut self, now: Instant, r: ShareGroupHeartbeatResponse) {
-        (self.beat.member_epoch, self.beats_at) =
-            (r.member_epoch, now.after_ms(r.heartbeat_interval_ms.into()));
+        self.beat.member_epoch = r.member_epoch;
+        self.beats_at = now.after_ms(r.heartbeat_interval_ms.into());
         if let Some(all) = r.assignment {
             let each = all.topic_partitions.iter().flat_map(|t| {
                 t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
@@ -299,7 +303,11 @@ impl ShareConsumer {
         let held = records.into_iter().filter(|fetched| acquired.remove(&fetched.record.offset.0));
         let held =
             held.map(|fetched| Delivery { partition: partition.clone(), fetched, from }).collect();
-        acquired.into_iter().for_each(|offset| self.note(from, offset, Acknowledgement::Gap));
+
+        let (leader, log) = from;
+        for offset in acquired {
+            self.note(leader, log, offset, Acknowledgement::Gap);
+        }
         Ok(held)
     }
 }
@@ -335,7 +343,7 @@ fn leaders(r: &MetadataResponse) -> BTreeMap<LogId, (BrokerId, TopicPartition)> 
     all
 }
 
-fn batched((log, each): &(LogId, BTreeMap<i64, Acknowledgement>)) -> FetchPartition {
+fn batched(log: LogId, each: &BTreeMap<i64, Acknowledgement>) -> FetchPartition {
     let each = Vec::from_iter(each);
     let batches = each.chunk_by(|a, b| a.0 + 1 == *b.0).map(|run| AcknowledgementBatch {
         first_offset: *run[0].0,

@@ -99,7 +99,8 @@ impl MetadataImage {
                 self.partition_changed(LogId { topic: *topic, partition: *partition }, change);
             }
             MetadataRecord::QuorumFormed { cluster_id, voters } => {
-                (self.cluster_id, self.voters) = (Some(cluster_id.clone()), voters.clone());
+                self.cluster_id = Some(cluster_id.clone());
+                self.voters = voters.clone();
             }
             MetadataRecord::LeaderElected { leader, epoch } => {
                 self.metadata_leader = Some((*leader, *epoch))
@@ -156,7 +157,8 @@ impl MetadataImage {
             }
             MetadataRecord::BrokerFenced { broker, incarnation } => {
                 self.change_broker(*broker, *incarnation, |r| {
-                    (r.fenced, r.stopping) = (true, false)
+                    r.fenced = true;
+                    r.stopping = false;
                 });
             }
             MetadataRecord::BrokerUnfenced { broker, incarnation } => {

@@ -95,7 +95,9 @@ impl Liveness {
         }
         let same = before.filter(|contact| contact.incarnation == incarnation);
         let mut contact = same.unwrap_or(Contact::new(incarnation, applied, now));
-        (contact.at, contact.applied, contact.heard) = (now, contact.applied.max(applied), true);
+        contact.at = now;
+        contact.applied = contact.applied.max(applied);
+        contact.heard = true;
         if std::mem::take(&mut contact.lost) {
             contact.wrongly_lost += 1;
         }

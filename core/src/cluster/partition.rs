@@ -184,11 +184,16 @@ mod tests {
     fn applying_a_difference_gives_the_other_state() {
         let from = PartitionState::new(&ids(&[1, 2, 3]), |_| true);
         let mut to = from.clone();
-        (to.isr, to.elr, to.leader) = (ids(&[2]), ids(&[1]), Some(BrokerId(2)));
-        (to.replicas, to.adding, to.removing) = (ids(&[2, 4, 1, 3]), ids(&[4]), ids(&[1, 3]));
+        to.isr = ids(&[2]);
+        to.elr = ids(&[1]);
+        to.leader = Some(BrokerId(2));
+        to.replicas = ids(&[2, 4, 1, 3]);
+        to.adding = ids(&[4]);
+        to.removing = ids(&[1, 3]);
         let mut changed = from.clone();
         changed.apply(&from.difference(&to, false));
-        (to.leader_epoch, to.partition_epoch) = (LeaderEpoch(1), 1);
+        to.leader_epoch = LeaderEpoch(1);
+        to.partition_epoch = 1;
         assert_eq!(changed, to);
         assert!(
             from.difference(&from, false).is_nothing()
@@ -204,7 +209,9 @@ mod tests {
             ..PartitionChange::default()
         };
         let mut state = PartitionState::new(&ids(&[1, 2, 3]), |_| true);
-        (state.isr, state.elr, state.leader) = (ids(&[1]), ids(&[2]), None);
+        state.isr = ids(&[1]);
+        state.elr = ids(&[2]);
+        state.leader = None;
         assert!(state.is_unclean(&led(3, &[3])));
         assert!(!state.is_unclean(&led(1, &[1])) && !state.is_unclean(&led(2, &[2])));
         let nobody = PartitionChange { leader: Some(None), ..PartitionChange::default() };

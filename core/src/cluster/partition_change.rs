@@ -208,7 +208,8 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
     });
     next.leader = forced;
     if let Some(leader) = forced {
-        (next.isr, next.elr) = (vec![leader], Vec::new());
+        next.isr = vec![leader];
+        next.elr = Vec::new();
     }
 }
 

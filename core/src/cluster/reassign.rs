@@ -4,6 +4,7 @@
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::image::MetadataImage;
+use crate::cluster::partition::PartitionState;
 use crate::cluster::partition_change::Target;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topics::one_assignment;
@@ -43,24 +44,25 @@ pub fn reassign(
         );
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
+    let (_, _, state) = place;
     let target = match &asked.replicas {
-        None => call_off(place)?,
-        Some(replicas) => set_out(view, place, replicas, factor_may_change)?,
+        None => call_off(state)?,
+        Some(replicas) => set_out(view, state, replicas, factor_may_change)?,
     };
     let left = |b: &BrokerId| target.replicas.contains(b);
-    let mut whole = place.2.isr.iter().chain(&place.2.elr).peekable();
+    let mut whole = state.isr.iter().chain(&state.elr).peekable();
     let nothing_left = whole.peek().is_some() && !whole.any(left);
     let record = view.change(place, target.clone(), None, Movement::default());
     let ends_leadership = matches!(&record, Some(MetadataRecord::PartitionChanged { change, .. })
-        if change.leader == Some(None) && place.2.leader.is_some());
+        if change.leader == Some(None) && state.leader.is_some());
     if nothing_left || ends_leadership {
         let why = "None of the replicas that would remain is in sync and running.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
     if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
-        let mut next = place.2.clone();
+        let mut next = state.clone();
         next.apply(change);
-        let drops = place.2.isr.iter().any(|b| !next.replicas.contains(b) && !silent.contains(b));
+        let drops = state.isr.iter().any(|b| !next.replicas.contains(b) && !silent.contains(b));
         if drops && next.isr.iter().all(|b| silent.contains(b)) {
             let why = "The replicas that would be left at once have not been heard of for a \
                        while, and may be gone. Try again once they run.";
@@ -71,7 +73,7 @@ pub fn reassign(
 }
 
 /// Cancels a reassignment and returns to the original replicas.
-fn call_off((_, _, state): PartitionPlace<'_>) -> Result<Target, ApiError> {
+fn call_off(state: &PartitionState) -> Result<Target, ApiError> {
     if !state.is_reassigning() {
         return Err((
             ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
@@ -84,7 +86,7 @@ fn call_off((_, _, state): PartitionPlace<'_>) -> Result<Target, ApiError> {
 /// Starts a reassignment to other replicas.
 fn set_out(
     view: &ControllerView<'_>,
-    (_, _, state): PartitionPlace<'_>,
+    state: &PartitionState,
     asked: &[i32],
     factor_may_change: bool,
 ) -> Result<Target, ApiError> {

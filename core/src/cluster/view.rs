@@ -40,11 +40,12 @@ impl<'a> ControllerView<'a> {
     /// `ReplicationControlManager.generateLeaderAndIsrUpdates`).
     pub fn change(
         &self,
-        (topic, partition, state): PartitionPlace<'_>,
+        place: PartitionPlace<'_>,
         target: Target,
         election: Option<Election>,
         movement: Movement<'_>,
     ) -> Option<MetadataRecord> {
+        let (topic, partition, state) = place;
         let (min_isr, unclean) = self.rules_of(topic);
         let online = if unclean { Election::Unclean } else { Election::Online };
         let acceptable = |broker: BrokerId| {

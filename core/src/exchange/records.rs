@@ -44,8 +44,9 @@ fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
         }
         Err(error) => {
             partition.records = Some(Records::default());
-            (partition.high_watermark, partition.last_stable_offset, partition.log_start_offset) =
-                (-1, -1, -1);
+            partition.high_watermark = -1;
+            partition.last_stable_offset = -1;
+            partition.log_start_offset = -1;
             partition.error_code = match error {
                 // Retention or a deletion has removed the records meanwhile.
                 ReadError::Gone(_) => ErrorCode::OFFSET_OUT_OF_RANGE,

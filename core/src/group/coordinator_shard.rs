@@ -68,12 +68,7 @@ impl Replicated for Shard {
                     let id = &entry(&mut self.groups, &group).id;
                     match transaction {
                         Some(producer) => {
-                            self.offsets.insert_pending(
-                                producer,
-                                id,
-                                (topic, partition),
-                                committed,
-                            );
+                            self.offsets.insert_pending(producer, id, topic, partition, committed);
                         }
                         None => self.offsets.insert(id, topic, partition, committed),
                     }

@@ -98,9 +98,10 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
         Response::TxnOffsetCommit(r) => {
             r.topics.iter_mut().flat_map(|t| &mut t.partitions).for_each(|p| p.error_code = error);
         }
-        Response::ConsumerGroupDescribe(r) => {
-            r.groups.iter_mut().for_each(|g| (g.error_code, g.members) = (error, Vec::new()))
-        }
+        Response::ConsumerGroupDescribe(r) => r.groups.iter_mut().for_each(|g| {
+            g.error_code = error;
+            g.members = Vec::new();
+        }),
         Response::ShareGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::StreamsGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::AlterShareGroupOffsets(r) => r.error_code = error,
@@ -118,7 +119,8 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
             // The partitions stay in the response, because version 1 has no other place for the
             // error (KAFKA-19439).
             group.topics.iter_mut().flat_map(|t| &mut t.partitions).for_each(|p| {
-                (p.committed_offset, p.committed_leader_epoch) = (-1, -1);
+                p.committed_offset = -1;
+                p.committed_leader_epoch = -1;
             });
         }),
         _ => return None,

@@ -48,7 +48,8 @@ impl Groups {
     /// Handles one of the three heartbeats in a shard that is led here.
     pub(super) fn heartbeat_by_kind(
         &mut self,
-        (shard, now): (i32, Now),
+        shard: i32,
+        now: Now,
         from: &Client,
         request: Request,
         topics: &dyn GroupTopics,

@@ -121,13 +121,8 @@ impl Groups {
                 turn.answer(asker.to, answer);
             }
             other => {
-                let response = self.heartbeat_by_kind(
-                    (shard, asker.now),
-                    asker.from,
-                    other,
-                    asker.topics,
-                    out,
-                );
+                let response =
+                    self.heartbeat_by_kind(shard, asker.now, asker.from, other, asker.topics, out);
                 out.replies.push(Answer { to: asker.to, response, after: vec![shard] });
             }
         }

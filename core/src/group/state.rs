@@ -115,7 +115,9 @@ impl Group {
     /// Resets the classic part of a deleted or upgraded group. Its history stays.
     pub(crate) fn start_over(&mut self) {
         let old = std::mem::replace(self, Group::new(self.id.clone()));
-        (self.history, self.consumer, self.rebalance) = (old.history, old.consumer, old.rebalance);
+        self.history = old.history;
+        self.consumer = old.consumer;
+        self.rebalance = old.rebalance;
     }
 
     /// Returns the group as it should be stored, with the assignment of each member.

@@ -54,7 +54,8 @@ impl Log {
                 break;
             }
             oldest = oldest.or(Some(span.first_timestamp));
-            (dirty, below) = (dirty + span.bytes, end);
+            dirty = dirty + span.bytes;
+            below = end;
         }
         let dirty_ratio = dirty as f64 / (clean + dirty).max(1) as f64;
         let is_overdue = oldest.is_some_and(|oldest| {

@@ -196,7 +196,7 @@ impl Log {
         let base = self.end;
         let header = *batch.header();
         let roll =
-            self.segments.append(base, (&header, batch.size() as u64), context.shape, context.at);
+            self.segments.append(base, &header, batch.size() as u64, context.shape, context.at);
         // After all records were deleted, the active segment remained. If this append has rolled a
         // new segment, the old one can be removed.
         self.segments.trim(self.start);

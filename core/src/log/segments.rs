@@ -102,7 +102,8 @@ impl Segments {
     pub fn append(
         &mut self,
         end: Offset,
-        (batch, size): (&BatchHeader, u64),
+        batch: &BatchHeader,
+        size: u64,
         shape: Shape,
         now: Timestamp,
     ) -> bool {
@@ -312,7 +313,7 @@ mod tests {
             s.roll_next();
             let mut states = vec![s.clone()];
             for at in 0..5 {
-                s.append(Offset(at), (&header(at, 10 - at), 100), shape, Timestamp(0));
+                s.append(Offset(at), &header(at, 10 - at), 100, shape, Timestamp(0));
                 states.push(s.clone());
             }
             s.flushed(Offset(flushed));
@@ -324,7 +325,7 @@ mod tests {
                 "{flushed} {cut}"
             );
             let again = (cut..5)
-                .map(|at| s.append(Offset(at), (&header(at, 10 - at), 100), shape, Timestamp(0)));
+                .map(|at| s.append(Offset(at), &header(at, 10 - at), 100, shape, Timestamp(0)));
             assert_eq!(
                 again.filter(|rolled| *rolled).count(),
                 s.segments.len() - wanted.segments.len()
@@ -337,8 +338,7 @@ mod tests {
     fn a_segment_whose_elder_was_trimmed_is_empty_once_its_only_batch_is_cut_off() {
         let shape = Shape { bytes: 100, age_ms: i64::MAX };
         let mut s = Segments::empty();
-        let rolls =
-            [0, 1].map(|at| s.append(Offset(at), (&header(at, 1), 100), shape, Timestamp(0)));
+        let rolls = [0, 1].map(|at| s.append(Offset(at), &header(at, 1), 100, shape, Timestamp(0)));
         assert_eq!(rolls, [false, true]);
         s.flushed(Offset(1));
         s.trim(Offset(1));
@@ -361,7 +361,8 @@ mod tests {
         let found = s.clone();
         s.append(
             Offset(10),
-            (&header(10, 1), 50),
+            &header(10, 1),
+            50,
             Shape { bytes: 250, age_ms: i64::MAX },
             Timestamp(0),
         );
@@ -378,14 +379,14 @@ mod tests {
         let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
         let rolls = [(0, 10_000), (1, 11_000), (2, 11_001), (3, 11_500)];
         let rolls = rolls
-            .map(|(at, now)| s.append(Offset(at), (&header(at, -1), 100), shape, Timestamp(now)));
+            .map(|(at, now)| s.append(Offset(at), &header(at, -1), 100, shape, Timestamp(now)));
         assert_eq!(rolls, [false, false, true, false]);
         assert_eq!(s.expired(keep, Timestamp(16_000), Offset(4)), None);
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(4)), Some(Offset(2)));
         assert_eq!(s.expired(keep, Timestamp(16_501), Offset(4)), Some(Offset(4)));
         // One timestamp in a segment is enough: the time of the write then no longer counts, as in
         // Kafka.
-        s.append(Offset(4), (&header(4, 7), 100), shape, Timestamp(11_600));
+        s.append(Offset(4), &header(4, 7), 100, shape, Timestamp(11_600));
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(5)), Some(Offset(5)));
     }
 
@@ -406,7 +407,7 @@ mod tests {
             "not known"
         );
         let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
-        assert!(s.append(Offset(20), (&header(20, -1), 100), shape, Timestamp(3_001)));
+        assert!(s.append(Offset(20), &header(20, -1), 100, shape, Timestamp(3_001)));
     }
 
     #[test]
@@ -419,7 +420,8 @@ mod tests {
             .filter(|at| {
                 s.append(
                     Offset(*at),
-                    (&BatchHeader { base_offset: Offset(*at), ..marker }, 1),
+                    &BatchHeader { base_offset: Offset(*at), ..marker },
+                    1,
                     shape,
                     Timestamp(0),
                 )

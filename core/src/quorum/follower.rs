@@ -40,7 +40,10 @@ impl Quorum {
             let question = wanted.map_or_else(|| Question::Fetch(self.fetch(log)), Question::Piece);
             let correlation = self.ask(leader, question, out);
             let again = now + self.config.times.request;
-            self.following(|f| (f.under_way, f.told) = (Some((correlation, again)), flushed));
+            self.following(|f| {
+                f.under_way = Some((correlation, again));
+                f.told = flushed;
+            });
         } else if news {
             self.following(|f| f.told = flushed);
             self.tell(leader, Body::Flushed(flushed), out);
@@ -128,7 +131,11 @@ impl Quorum {
     /// Notes that the leader is alive and that no question is in flight.
     fn heard(&mut self, now: Instant) {
         let until = now + self.config.times.fetch;
-        self.following(|f| (f.until, f.under_way, f.older) = (until, None, None));
+        self.following(|f| {
+            f.until = until;
+            f.under_way = None;
+            f.older = None;
+        });
     }
 
     /// Handles the leader's confirmation that the log agrees up to the fetched position. If that

@@ -150,7 +150,8 @@ impl Quorum {
             let has_news =
                 log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
             if has_news || parked.until <= now {
-                (progress.parked, progress.told) = (None, Some(high));
+                progress.parked = None;
+                progress.told = Some(high);
                 let to = *id;
                 let correlation = parked.correlation;
                 let from = progress.end;

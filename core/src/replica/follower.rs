@@ -75,7 +75,8 @@ impl Following {
     /// Returns this replica's position, for the next fetch.
     pub fn ask(&mut self, log: &Log) -> Position {
         let tip = OffsetAndEpoch::of(log);
-        (self.asked, self.told) = (Some(tip), (log.flushed(), log.kept_start()));
+        self.asked = Some(tip);
+        self.told = (log.flushed(), log.kept_start());
         let tip = self.older.unwrap_or(tip);
         Position {
             epoch: self.epoch,

@@ -124,7 +124,8 @@ impl Isr {
     /// it may still be applied.
     pub(super) fn refused(&mut self, now: Instant, partition_epoch: i32, retry: Duration) {
         if self.in_flight.as_ref().is_some_and(|(p, _)| p.partition_epoch == partition_epoch) {
-            (self.in_flight, self.not_before) = (None, now + retry);
+            self.in_flight = None;
+            self.not_before = now + retry;
         }
     }
 }

@@ -27,9 +27,11 @@ impl Pace {
     fn reached(&mut self, now: Instant, at: Offset, end: Offset) {
         self.at = at;
         if at >= end {
-            (self.caught_up, self.mark) = (Some(now), (end, now));
+            self.caught_up = Some(now);
+            self.mark = (end, now);
         } else if at >= self.mark.0 {
-            (self.caught_up, self.mark) = (self.caught_up.max(Some(self.mark.1)), (end, now));
+            self.caught_up = self.caught_up.max(Some(self.mark.1));
+            self.mark = (end, now);
         }
     }
 

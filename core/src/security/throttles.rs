@@ -33,7 +33,8 @@ pub struct Throttles {
 impl Throttles {
     /// Replaces the quotas.
     pub fn set(&mut self, quotas: Arc<Quotas>, window: Duration) {
-        (self.quotas, self.window) = (quotas, window);
+        self.quotas = quotas;
+        self.window = window;
     }
 
     /// Returns how much a client may use at once, if it has a quota.

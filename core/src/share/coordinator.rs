@@ -190,7 +190,9 @@ impl Context<'_> {
                     }
                 }
             }
-            Question::Describe => Verdict::Partitions(own.iter().map(summary).collect()),
+            Question::Describe => Verdict::Partitions(
+                own.iter().map(|(log, snapshot)| summary(*log, snapshot)).collect(),
+            ),
             Question::Reset(starts) => {
                 for (log, start) in starts {
                     self.known(own, log, changes)?;
@@ -203,7 +205,7 @@ impl Context<'_> {
                     topics.as_ref().is_none_or(|topics| topics.contains(&log.topic))
                 });
                 changes.extend(gone.clone().map(|(log, _)| (*log, None)));
-                Verdict::Partitions(gone.map(summary).collect())
+                Verdict::Partitions(gone.map(|(log, snapshot)| summary(*log, snapshot)).collect())
             }
         })
     }
@@ -235,9 +237,10 @@ impl Context<'_> {
     }
 }
 
-fn summary((log, Snapshot { leader_epoch, progress, .. }): (&LogId, &Snapshot)) -> Summary {
+fn summary(log: LogId, snapshot: &Snapshot) -> Summary {
+    let Snapshot { leader_epoch, progress, .. } = snapshot;
     Summary {
-        log: *log,
+        log,
         leader_epoch: *leader_epoch,
         start: progress.start(),
         finished: progress.finished(),

@@ -113,7 +113,8 @@ impl InFlight {
     /// acknowledge them.
     pub(crate) fn skip(&mut self, offsets: Range<i64>) {
         if offsets.contains(&self.end) {
-            (self.end, self.version) = (offsets.end, self.version + 1);
+            self.end = offsets.end;
+            self.version = self.version + 1;
         }
         self.change(offsets, |_, run| run.lock != Lock::Free);
     }
@@ -130,7 +131,8 @@ impl InFlight {
         if offsets.contains(&self.end) && more > 0 {
             self.runs
                 .insert(self.end, Run { below: self.end + more, deliveries: 0, lock: Lock::Free });
-            (self.end, self.open) = (self.end + more, self.open + more);
+            self.end = self.end + more;
+            self.open = self.open + more;
         }
         self.split(offsets.start);
         let mut at = offsets.start;
@@ -141,11 +143,12 @@ impl InFlight {
         {
             at = run.below.min(offsets.end).min(from.saturating_add(most - taken));
             self.change(from..at, |_, run| {
-                (run.lock, run.deliveries) =
-                    (Lock::Reserved(request), run.deliveries.saturating_add(1));
+                run.lock = Lock::Reserved(request);
+                run.deliveries = run.deliveries.saturating_add(1);
                 true
             });
-            (taken, self.version) = (taken + at - from, self.version + 1);
+            taken = taken + at - from;
+            self.version = self.version + 1;
         }
         taken
     }
@@ -165,7 +168,8 @@ impl InFlight {
     /// Frees what is reserved for a request. It does not count as delivered.
     pub(crate) fn take_back(&mut self, request: u64) {
         for run in self.runs.values_mut().filter(|run| run.lock == Lock::Reserved(request)) {
-            (run.lock, run.deliveries) = (Lock::Free, run.deliveries - 1);
+            run.lock = Lock::Free;
+            run.deliveries = run.deliveries - 1;
             self.version += 1;
         }
     }
@@ -256,7 +260,8 @@ impl InFlight {
         self.split(offsets.start);
         self.split(offsets.end);
         for (from, run) in self.runs.extract_if(offsets, |from, run| !stays(*from, run)) {
-            (self.open, self.version) = (self.open - (run.below - from), self.version + 1);
+            self.open = self.open - (run.below - from);
+            self.version = self.version + 1;
         }
     }
 

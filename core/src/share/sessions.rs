@@ -62,7 +62,8 @@ impl Sessions {
     pub(crate) fn take_up(
         &mut self,
         conn: ConnId,
-        (group, member): (&str, &str),
+        group: &str,
+        member: &str,
         epoch: i32,
         most: usize,
     ) -> Result<SessionId, ErrorCode> {

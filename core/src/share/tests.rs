@@ -130,8 +130,8 @@ fn sessions_and_their_partitions_are_bounded() {
     let mut all = Sessions::default();
     let full = Some(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
     for _ in 0..2 {
-        let id = all.take_up(ConnId(1), ("g", "a"), 0, 1).unwrap();
-        assert_eq!(all.take_up(ConnId(1), ("g", "b"), 0, 1).err(), full);
+        let id = all.take_up(ConnId(1), "g", "a", 0, 1).unwrap();
+        assert_eq!(all.take_up(ConnId(1), "g", "b", 0, 1).err(), full);
         let add = |count| {
             all.update(
                 id,

@@ -53,7 +53,8 @@ impl<'a> Turn<'a> {
     /// Creates the context for a shard.
     pub(crate) fn new(
         now: Now,
-        (config, shard): (&'a TransactionConfig, i32),
+        config: &'a TransactionConfig,
+        shard: i32,
         state: &'a mut Shard,
         ended: &'a mut u64,
         out: &'a mut Outcome,

@@ -53,7 +53,8 @@ impl Transactions {
     /// yet. The numbers of transactions continue, so that late reports of markers are recognized.
     pub fn recount(&mut self, shards: i32) {
         assert!(self.waiting.is_empty(), "the old shards were resigned from");
-        (self.shards, self.first) = (Shards::new(shards), 0);
+        self.shards = Shards::new(shards);
+        self.first = 0;
     }
 
     /// Returns the partition of `__transaction_state` that stores a transactional id
@@ -167,7 +168,7 @@ impl Transactions {
 
     fn unchecked_turn<'a>(&'a mut self, shard: i32, now: Now, out: &'a mut Outcome) -> Turn<'a> {
         let Transactions { config, shards, ended, .. } = self;
-        Turn::new(now, (config, shard), shards.state_mut(shard), ended, out)
+        Turn::new(now, config, shard, shards.state_mut(shard), ended, out)
     }
 
     /// Counts the records of an outcome. They must be applied before the next input.

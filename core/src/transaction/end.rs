@@ -36,7 +36,7 @@ impl Turn<'_> {
         let sender =
             Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
         let verdict = if request.committed { Verdict::Commit } else { Verdict::Abort };
-        let owner = match step(known, sender, verdict, (version_flags.txn_bumps_epoch, given)) {
+        let owner = match step(known, sender, verdict, version_flags.txn_bumps_epoch, given) {
             Ok(Step::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
             Ok(Step::Repeat) => known.owner(),
             Ok(Step::NeedsProducerId) => return None,
@@ -57,7 +57,8 @@ fn step(
     known: &Transaction,
     sender: Producer,
     verdict: Verdict,
-    (bumps, given): (bool, Option<ProducerId>),
+    bumps: bool,
+    given: Option<ProducerId>,
 ) -> Result<Step, ErrorCode> {
     let has_ended = matches!(known.status, Status::Prepared(_) | Status::Complete(_));
     let retries = has_ended && if bumps { known.predecessor() == Some(sender) } else { true };

@@ -58,7 +58,7 @@ impl Turn<'_> {
         if known.is_none() && self.transactions.len() >= self.config.max_ids_per_shard {
             return Some(init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         }
-        match step(known, sender, given, (request.transaction_timeout_ms, self.now.wall)) {
+        match step(known, sender, given, request.transaction_timeout_ms, self.now.wall) {
             Ok(Step::Store(next)) => {
                 self.store(&id, &next);
                 let Producer { id: producer_id, epoch: producer_epoch } = next.producer;
@@ -85,11 +85,12 @@ fn step(
     known: Option<&Transaction>,
     sender: Option<Producer>,
     given: Option<ProducerId>,
-    times: (i32, Timestamp),
+    timeout_ms: i32,
+    now: Timestamp,
 ) -> Result<Step, ErrorCode> {
     let rotated = given.map(|id| Producer { id, epoch: 0 });
     let Some(known) = known else {
-        let next = rotated.map(|next| Transaction::initialized(next, None, false, times));
+        let next = rotated.map(|next| Transaction::initialized(next, None, false, timeout_ms, now));
         return Ok(next.map_or(Step::NeedsProducerId, Step::Store));
     };
     let retries = sender.is_some() && sender == known.predecessor();
@@ -111,8 +112,9 @@ fn step(
                 Some(known.producer.bumped())
             };
             let previous = sender.unwrap_or(known.producer).id;
-            let store =
-                |next| Transaction::initialized(next, Some(previous), sender.is_some(), times);
+            let store = |next| {
+                Transaction::initialized(next, Some(previous), sender.is_some(), timeout_ms, now)
+            };
             Ok(next.map(store).map_or(Step::NeedsProducerId, Step::Store))
         }
     }

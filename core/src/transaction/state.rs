@@ -128,7 +128,8 @@ impl Transaction {
         producer: Producer,
         previous_id: Option<ProducerId>,
         renewed: bool,
-        (timeout_ms, now): (i32, Timestamp),
+        timeout_ms: i32,
+        now: Timestamp,
     ) -> Transaction {
         Transaction {
             producer,

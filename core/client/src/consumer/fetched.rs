@@ -53,14 +53,13 @@ impl Consumer {
                 let released = self.release(&of, ask).is_some();
                 if released && self.spots.get(&of).is_some_and(|s| s.place == Place::At(*asked_at))
                 {
-                    any |=
-                        self.part_fetched(net, cluster, (&of, question.leader), (*asked_at, part));
+                    any |= self.part_fetched(net, cluster, &of, question.leader, *asked_at, part);
                 }
             }
         }
         for (of, at) in &question.parts {
             if self.release(of, ask).is_some() && !says_anew {
-                self.left_out(net, (of, question.leader), *at, goes_on);
+                self.left_out(net, of, question.leader, *at, goes_on);
             }
         }
         if any {
@@ -75,7 +74,8 @@ impl Consumer {
     fn left_out(
         &mut self,
         net: &mut Net,
-        (of, leader): (&TopicPartition, BrokerId),
+        of: &TopicPartition,
+        leader: BrokerId,
         at: Offset,
         goes_on: bool,
     ) {
@@ -84,7 +84,7 @@ impl Consumer {
         }
         let end = self.sessions.get(&leader).and_then(|session| session.end(of));
         if self.spots.get(of).is_some_and(|spot| spot.place == Place::At(at)) {
-            self.deliver(net, of, Vec::new(), (at, end));
+            self.deliver(net, of, Vec::new(), at, end);
         }
     }
 
@@ -93,28 +93,30 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        (of, asked): (&TopicPartition, BrokerId),
-        (at, part): (Offset, PartitionData),
+        of: &TopicPartition,
+        asked: BrokerId,
+        at: Offset,
+        part: PartitionData,
     ) -> bool {
         match part.error_code {
             ErrorCode::NONE if part.preferred_read_replica >= 0 => {
-                self.is_nearer(net, (of, asked), BrokerId(part.preferred_read_replica));
+                self.is_nearer(net, of, asked, BrokerId(part.preferred_read_replica));
                 return false;
             }
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 let leads = cluster.leader(of).is_none_or(|(leads, _)| leads == asked);
-                self.out_of_range(net, (of, at), leads);
+                self.out_of_range(net, of, at, leads);
                 return false;
             }
             code => {
-                self.failed(net, cluster, (of, asked), code);
+                self.failed(net, cluster, of, asked, code);
                 return false;
             }
         }
         let end = self.end_in(&part);
         match open(at, part, self.reads_committed()) {
-            Ok((records, next)) => self.deliver(net, of, records, (next, end)),
+            Ok((records, next)) => self.deliver(net, of, records, next, end),
             Err(text) => {
                 self.lose(
                     net,
@@ -135,7 +137,7 @@ impl Consumer {
     }
 
     /// Remembers the follower from which the leader tells the client to read.
-    fn is_nearer(&mut self, net: &Net, (of, asked): (&TopicPartition, BrokerId), nearer: BrokerId) {
+    fn is_nearer(&mut self, net: &Net, of: &TopicPartition, asked: BrokerId, nearer: BrokerId) {
         let until = net.now.mono.after_ms(net.settings.metadata_max_age_ms);
         if let Some(spot) = self.spots.get_mut(of) {
             spot.nearer = Some((nearer, until)).filter(|(id, _)| *id != asked && net.knows(*id));
@@ -144,7 +146,7 @@ impl Consumer {
 
     /// Handles OFFSET_OUT_OF_RANGE. Only the leader knows whether a position exists: a follower may
     /// not have the offset yet, or not any more.
-    fn out_of_range(&mut self, net: &mut Net, (of, at): (&TopicPartition, Offset), leads: bool) {
+    fn out_of_range(&mut self, net: &mut Net, of: &TopicPartition, at: Offset, leads: bool) {
         if !leads {
             return self.retry(net, of);
         }
@@ -160,7 +162,8 @@ impl Consumer {
         net: &mut Net,
         of: &TopicPartition,
         records: Vec<Fetched>,
-        (next, end): (Offset, Option<Offset>),
+        next: Offset,
+        end: Option<Offset>,
     ) -> bool {
         let Some(spot) = self.spots.get_mut(of) else { return false };
         spot.attempts = 0;

@@ -329,7 +329,8 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        (of, leader): (&TopicPartition, BrokerId),
+        of: &TopicPartition,
+        leader: BrokerId,
         code: ErrorCode,
     ) {
         let passing = matches!(

@@ -64,8 +64,8 @@ impl Consumer {
             let Some(leader) = self.release(of, ask) else { continue };
             match answer {
                 Some(p) if p.error_code.is_none() => self.place_at(net, of, p.offset),
-                Some(p) => self.failed(net, cluster, (of, leader), p.error_code),
-                None => self.failed(net, cluster, (of, leader), ErrorCode::UNKNOWN_SERVER_ERROR),
+                Some(p) => self.failed(net, cluster, of, leader, p.error_code),
+                None => self.failed(net, cluster, of, leader, ErrorCode::UNKNOWN_SERVER_ERROR),
             }
         }
     }

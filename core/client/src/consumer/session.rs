@@ -38,7 +38,8 @@ impl Session {
         if request.topics.iter().any(|topic| topic.topic_id.is_zero()) {
             // Sessions need topic ids, and this fetch has none. It names all partitions and closes
             // the session (epoch -1).
-            (request.session_id, request.session_epoch) = (self.id, -1);
+            request.session_id = self.id;
+            request.session_epoch = -1;
             *self = Session::default();
             return false;
         }
@@ -47,7 +48,8 @@ impl Session {
             self.epoch = 0;
         }
         let goes_on = self.epoch > 0;
-        (request.session_id, request.session_epoch) = (self.id, self.epoch);
+        request.session_id = self.id;
+        request.session_epoch = self.epoch;
         let mut before = std::mem::take(&mut self.said);
         for topic in &mut request.topics {
             let name: Arc<str> = topic.topic.as_str().into();
@@ -62,7 +64,8 @@ impl Session {
         }
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if goes_on {
-            request.forgotten_topics_data = before.into_iter().map(forgotten).collect();
+            request.forgotten_topics_data =
+                before.into_iter().map(|(of, said)| forgotten(of, said)).collect();
         }
         goes_on
     }
@@ -98,7 +101,8 @@ impl Session {
         if response.error_code != ErrorCode::NONE {
             self.lost();
         } else if response.session_id == 0 {
-            (self.id, self.epoch) = (0, 0);
+            self.id = 0;
+            self.epoch = 0;
         } else {
             self.id = response.session_id;
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
@@ -112,7 +116,7 @@ impl Session {
     }
 }
 
-fn forgotten((of, said): (TopicPartition, Said)) -> ForgottenTopic {
+fn forgotten(of: TopicPartition, said: Said) -> ForgottenTopic {
     ForgottenTopic {
         topic: of.topic.to_string(),
         topic_id: said.topic_id,

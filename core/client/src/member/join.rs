@@ -70,7 +70,9 @@ impl Member {
             }
             code => return self.obey(world, code),
         }
-        (self.id, self.generation, self.attempts) = (r.member_id, r.generation_id, 0);
+        self.id = r.member_id;
+        self.generation = r.generation_id;
+        self.attempts = 0;
         let protocol = r.protocol_name.unwrap_or_default();
         if r.leader != self.id || r.skip_assignment {
             self.stage = Stage::Sync { protocol, assignments: BTreeMap::new() };
@@ -226,7 +228,8 @@ impl Member {
             );
             world.consumer.lose(world.net, &of, Failure::local(text));
         }
-        (self.stage, self.attempts) = (Stage::Stable, 0);
+        self.stage = Stage::Stable;
+        self.attempts = 0;
     }
 }
 

@@ -166,8 +166,8 @@ impl Member {
             self.commits.want_last(settled);
             if self.commits.is_quiet() {
                 world.consumer.assign(Vec::new());
-                (self.stage, self.asking) =
-                    (if members { Stage::Leave } else { Stage::Gone }, None);
+                self.stage = if members { Stage::Leave } else { Stage::Gone };
+                self.asking = None;
             }
         }
         if matches!(self.stage, Stage::Gone) || world.net.due(until) {
@@ -299,7 +299,8 @@ impl Member {
             world.net.event(Event::Revoked { partitions, lost });
         }
         if self.leaving.is_none() || !matches!(self.stage, Stage::Leave) {
-            (self.stage, self.asking) = (Stage::Join, None);
+            self.stage = Stage::Join;
+            self.asking = None;
         }
     }
 

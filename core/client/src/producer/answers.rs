@@ -69,14 +69,14 @@ impl Producer {
         for (of, batch) in carried.batches {
             let Some(answer) = answers.remove(&of) else {
                 let lost = Lost::Unknown(format!("{of}: the answer does not name the partition"));
-                self.one_lost(net, (&of, batch, ask), &lost);
+                self.one_lost(net, &of, batch, ask, &lost);
                 continue;
             };
             let leader = (answer.current_leader.leader_id, answer.current_leader.leader_epoch);
             let addr = endpoints.iter().find(|n| n.node_id == leader.0);
             let addr = addr.and_then(|n| Address::of(&n.host, n.port));
             cluster.hint(net, &of, leader, addr);
-            self.judge(net, cluster, (&of, batch, ask), &answer);
+            self.judge(net, cluster, &of, batch, ask, &answer);
         }
     }
 
@@ -85,7 +85,9 @@ impl Producer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        (of, batch, ask): (&TopicPartition, u64, AskId),
+        of: &TopicPartition,
+        batch: u64,
+        ask: AskId,
         answer: &PartitionProduceResponse,
     ) {
         let Some(lane) = self.lanes.get_mut(of) else { return };
@@ -177,14 +179,16 @@ impl Producer {
             if let Some(broker) = self.lanes.get(&of).and_then(|lane| lane.sent_to()) {
                 cluster.depose(&of, broker);
             }
-            self.one_lost(net, (&of, batch, ask), lost);
+            self.one_lost(net, &of, batch, ask, lost);
         }
     }
 
     fn one_lost(
         &mut self,
         net: &mut Net,
-        (of, batch, ask): (&TopicPartition, u64, AskId),
+        of: &TopicPartition,
+        batch: u64,
+        ask: AskId,
         lost: &Lost,
     ) {
         let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, ask)) else { return };

@@ -143,7 +143,9 @@ impl Lane {
     /// producer id is needed first.
     pub(crate) fn align(&mut self, current: Identity) -> bool {
         if self.draining && self.queue.iter().all(|b| b.sequence.is_none()) {
-            (self.draining, self.doubtful, self.next_sequence) = (false, false, 0);
+            self.draining = false;
+            self.doubtful = false;
+            self.next_sequence = 0;
             match self.identity {
                 Some((id, epoch)) if epoch < i16::MAX - 1 => self.identity = Some((id, epoch + 1)),
                 _ => self.spent = true,
@@ -155,7 +157,8 @@ impl Lane {
             }
             self.identity = Some(current);
             self.next_sequence = 0;
-            (self.spent, self.proven) = (false, false);
+            self.spent = false;
+            self.proven = false;
         }
         true
     }
@@ -175,7 +178,8 @@ impl Lane {
         let mut builder = BatchBuilder::new().compression(codec, None);
         if idempotent && let Some((id, epoch)) = self.identity {
             builder = builder.producer(id, epoch, self.next_sequence);
-            (batch.sequence, batch.nth) = (Some(self.next_sequence), self.numbered);
+            batch.sequence = Some(self.next_sequence);
+            batch.nth = self.numbered;
             self.numbered += 1;
             self.next_sequence = advance(self.next_sequence, batch.records.len());
         }
@@ -215,7 +219,8 @@ impl Lane {
 
     /// Removes a batch that is in the log.
     pub(crate) fn written(&mut self, at: usize) -> Option<Sealed> {
-        (self.attempts, self.proven) = (0, true);
+        self.attempts = 0;
+        self.proven = true;
         self.queue.remove(at)
     }
 

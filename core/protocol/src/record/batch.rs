@@ -312,7 +312,8 @@ impl Batch {
     pub fn without_records(mut header: BatchHeader) -> Batch {
         header.set_codec(Codec::None);
         header.attributes &= !DELETE_HORIZON;
-        (header.base_timestamp, header.max_timestamp) = (Timestamp(-1), Timestamp(-1));
+        header.base_timestamp = Timestamp(-1);
+        header.max_timestamp = Timestamp(-1);
         header.count = 0;
         Batch::assemble(header, &[])
     }

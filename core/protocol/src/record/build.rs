@@ -56,7 +56,8 @@ impl BatchBuilder {
 
     /// Sets the codec and its level. Without a level, the codec's default is used.
     pub fn compression(mut self, codec: Codec, level: Option<i32>) -> BatchBuilder {
-        (self.codec, self.level) = (codec, level);
+        self.codec = codec;
+        self.level = level;
         self
     }
 

@@ -75,7 +75,8 @@ fn is_full(r: &Heartbeat) -> bool {
 /// Returns a profile with the fields of a request, or `None` if it is the same.
 fn updated(
     known: Option<&Profile>,
-    (from, process): (&Client, Option<Process>),
+    from: &Client,
+    process: Option<Process>,
     r: Heartbeat,
 ) -> Option<Profile> {
     let has_text = [&r.rack_id, &r.subscribed_topic_regex, &r.server_assignor]
@@ -109,10 +110,11 @@ impl Group {
     pub(crate) fn consumer_heartbeat(
         &mut self,
         turn: &mut Turn<'_>,
-        Sender { from, protocol, kind, process }: Sender<'_>,
+        sender: Sender<'_>,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
     ) -> Result<Answer, Refusal> {
+        let Sender { from, protocol, kind, process } = sender;
         validate(turn, &r)?;
         self.check_kind(turn, protocol, kind.as_ref())?;
         if r.member_id.is_empty() {
@@ -131,7 +133,7 @@ impl Group {
             return Ok(self.take_leave(turn, id, epoch));
         }
         let known = self.consumer.members.get(&id).map(|member| &member.profile);
-        if let Some(profile) = updated(known, (from, process), r) {
+        if let Some(profile) = updated(known, from, process, r) {
             let scan = profile.regex.as_deref().map(RegexScan::new).transpose();
             scan.map_err(|why| (ErrorCode::INVALID_REGULAR_EXPRESSION, why))?;
             self.check_room(turn, &id, &profile)?;

@@ -161,7 +161,8 @@ impl Group {
         }
         turn.record(record);
         self.store(turn, Record::Epoch(None));
-        (self.stored, self.consumer.target) = (Some(stored), Target::default());
+        self.stored = Some(stored);
+        self.consumer.target = Target::default();
         self.take_over(turn);
         if self.state == State::Stable {
             self.prepare_rebalance(

@@ -183,8 +183,8 @@ impl Group {
             self.forget_member(turn, id);
             self.outdate(turn, &format!("member {id} left: {reason}"));
             if self.consumer.members.is_empty() {
-                (self.consumer.target, self.consumer.emptied) =
-                    (Target::default(), Some(turn.now.wall));
+                self.consumer.target = Target::default();
+                self.consumer.emptied = Some(turn.now.wall);
                 self.rebalance_ends(turn, 0);
             }
         }

@@ -21,7 +21,8 @@ const FEW_MEMBERS: usize = 20;
 impl Group {
     /// Notes why the target must be computed again.
     pub(super) fn outdate(&mut self, turn: &Turn<'_>, cause: &str) {
-        (self.consumer.target.is_outdated, self.consumer.target.version) = (true, None);
+        self.consumer.target.is_outdated = true;
+        self.consumer.target.version = None;
         self.rebalance_begins(turn.now, cause);
     }
 
@@ -68,8 +69,10 @@ impl Group {
         let patterns: BTreeSet<&String> =
             members.values().flat_map(|member| &member.profile.regex).collect();
         target.scans.retain(|pattern, _| patterns.contains(pattern));
-        (target.topics, target.partitions, target.version, target.is_outdated) =
-            (sizes, next, Some(topics.version()), false);
+        target.topics = sizes;
+        target.partitions = next;
+        target.version = Some(topics.version());
+        target.is_outdated = false;
         target.not_before = turn
             .now
             .mono

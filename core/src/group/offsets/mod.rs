@@ -89,7 +89,8 @@ impl Offsets {
         &mut self,
         producer: ProducerId,
         group: &Id,
-        (topic, partition): (String, i32),
+        topic: String,
+        partition: i32,
         committed: Committed,
     ) {
         self.pending.insert(producer, group, (topic, partition), committed);
@@ -101,7 +102,7 @@ impl Offsets {
         let mut groups = Vec::new();
         for (group, offsets) in self.pending.take(producer) {
             for ((topic, partition), newest) in offsets.into_iter().filter(|_| is_committed) {
-                self.pending.forget_before(&group, (&topic, partition), newest.number);
+                self.pending.forget_before(&group, &topic, partition, newest.number);
                 let by_topic = self.committed.entry(group.clone()).or_default();
                 by_topic.entry(topic).or_default().insert(partition, newest.value);
             }

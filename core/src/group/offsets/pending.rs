@@ -89,16 +89,11 @@ impl PendingOffsets {
 
     /// Forgets all pending offsets of a partition.
     pub(super) fn forget(&mut self, group: &str, topic: &str, partition: i32) {
-        self.forget_before(group, (topic, partition), u64::MAX);
+        self.forget_before(group, topic, partition, u64::MAX);
     }
 
     /// Forgets the pending offsets of a partition that are older than the one with this number.
-    pub(super) fn forget_before(
-        &mut self,
-        group: &str,
-        (topic, partition): (&str, i32),
-        number: u64,
-    ) {
+    pub(super) fn forget_before(&mut self, group: &str, topic: &str, partition: i32, number: u64) {
         let Some(all) = self.groups.get_mut(group) else { return };
         let place = (topic.to_owned(), partition);
         all.retain(|producer, offsets| {
@@ -137,7 +132,7 @@ mod tests {
     }
 
     fn pend(offsets: &mut Offsets, producer: ProducerId, offset: i64) {
-        offsets.insert_pending(producer, &"g".into(), ("t".into(), 0), at(offset));
+        offsets.insert_pending(producer, &"g".into(), "t".into(), 0, at(offset));
     }
 
     fn committed(offsets: &Offsets) -> Option<i64> {

@@ -135,8 +135,9 @@ impl Group {
         let own = |role| {
             Some(topology.named(&self.consumer.members[&answer.member_id].holding.assigned, role))
         };
-        (answer.active_tasks, answer.standby_tasks, answer.warmup_tasks) =
-            (own(Role::Active), own(Role::Standby), Some(Vec::new()));
+        answer.active_tasks = own(Role::Active);
+        answer.standby_tasks = own(Role::Standby);
+        answer.warmup_tasks = Some(Vec::new());
         let version = mix(turn.config.id_seed ^ self.consumer.changes)
             ^ self.consumer.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;

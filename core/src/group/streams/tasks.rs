@@ -29,6 +29,7 @@ pub(crate) fn split(id: TopicId) -> (Role, usize) {
 }
 
 /// Returns a task in both roles.
-pub(crate) fn both((id, index): Task) -> [Task; 2] {
+pub(crate) fn both(task: Task) -> [Task; 2] {
+    let (id, index) = task;
     [Role::Active, Role::Standby].map(|role| (role.of(split(id).1), index))
 }

@@ -57,9 +57,8 @@ pub(super) fn by_key(pairs: Vec<KeyValue>) -> BTreeMap<String, String> {
 
 impl Topology {
     /// Reads a topology, or says what is wrong with it.
-    pub(super) fn new(
-        wire::Topology { epoch, subtopologies }: wire::Topology,
-    ) -> Result<Topology, &'static str> {
+    pub(super) fn new(topology: wire::Topology) -> Result<Topology, &'static str> {
+        let wire::Topology { epoch, subtopologies } = topology;
         let entries = |part: &wire::Subtopology| {
             let joined = part
                 .copartition_groups

@@ -14,7 +14,8 @@ use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
 
 fn me(id: i32, cluster: Option<&str>) -> Me {
-    let (id, incarnation) = (BrokerId(id), 70 + id as u64);
+    let incarnation = 70 + id as u64;
+    let id = BrokerId(id);
     Me {
         cluster: cluster.map(str::to_owned),
         id,

@@ -114,7 +114,7 @@ impl Run {
     fn new() -> Run {
         let mut w = World::new();
         let producer = Producer { id: ProducerId(1), epoch: LAST_EPOCH - 3 };
-        let old = Transaction::initialized(producer, None, false, (60_000, START));
+        let old = Transaction::initialized(producer, None, false, 60_000, START);
         w.log.push((stored("x", &old), START));
         w.fail_over();
         Run {

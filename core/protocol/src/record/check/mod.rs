@@ -59,7 +59,7 @@ pub fn check(bytes: Bytes, rules: &TopicRules, terms: &Terms) -> Result<Batch, R
         return Ok(under(batch, wanted));
     }
     let records = stream().map_err(records::unreadable)?;
-    records::rebuild(records, (wanted, seen.bytes), (target, rules.compression.level()), rules)
+    records::rebuild(records, wanted, seen.bytes, target, rules.compression.level(), rules)
 }
 
 /// Returns the memory and work that [`check`] needs for the bytes of one partition.

@@ -38,7 +38,7 @@ pub(super) fn examine(
         seen.consecutive &= record.offset_delta == index;
         seen.bytes += record.size_at(index);
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
-        faults.judge(index, record.has_key, timestamp, (rules, now));
+        faults.judge(index, record.has_key, timestamp, rules, now);
     }
     faults.verdict().map_or(Ok(seen), Err)
 }
@@ -67,7 +67,8 @@ impl Faults {
         index: i32,
         has_key: bool,
         timestamp: Timestamp,
-        (rules, now): (&TopicRules, Timestamp),
+        rules: &TopicRules,
+        now: Timestamp,
     ) {
         if rules.compacted && !has_key {
             self.add(index, || "a compacted topic takes no record without a key".to_owned());
@@ -108,12 +109,14 @@ impl Faults {
 /// before compression.
 pub(super) fn rebuild(
     records: Stream<'_>,
-    (header, bytes): (BatchHeader, usize),
-    (codec, level): (Codec, Option<i32>),
+    header: BatchHeader,
+    bytes: usize,
+    codec: Codec,
+    level: Option<i32>,
     rules: &TopicRules,
 ) -> Result<Batch, Refused> {
     let most = rules.max_message_bytes.saturating_sub(HEADER_BYTES);
-    let mut out = Compressor::new((codec, level), bytes, most);
+    let mut out = Compressor::new(codec, level, bytes, most);
     let body = records.copy(&mut out).and_then(|()| out.finish()).map_err(|Full| {
         let message = format!(
             "the record batch has more than {most} bytes once it is stored with \

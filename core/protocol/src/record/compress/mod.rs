@@ -155,7 +155,7 @@ pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, Co
 /// Compresses the records of a batch. A level outside the codec's range is replaced by the nearest
 /// valid one, and `None` by the codec's default.
 pub fn compress(codec: Codec, level: Option<i32>, body: &[u8]) -> Vec<u8> {
-    let mut out = Compressor::new((codec, level), body.len(), usize::MAX);
+    let mut out = Compressor::new(codec, level, body.len(), usize::MAX);
     out.write(body).and_then(|()| out.finish()).expect("memory is the only limit")
 }
 

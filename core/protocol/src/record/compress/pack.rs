@@ -34,7 +34,8 @@ impl Compressor {
     /// Expects exactly `size` bytes of input and fails if the output exceeds `most` bytes. Without
     /// a level, the codec's default is used.
     pub(in crate::record) fn new(
-        (codec, level): (Codec, Option<i32>),
+        codec: Codec,
+        level: Option<i32>,
         size: usize,
         most: usize,
     ) -> Compressor {

@@ -44,7 +44,7 @@ fn a_record_that_is_larger_than_a_chunk_is_read_and_copied() {
         header.set_codec(codec);
         let packed = Batch::assemble(header, &compress(codec, None, &plain.body()));
         assert_eq!(outlines(&packed), outlines(&plain), "{codec}");
-        let mut out = Compressor::new((Codec::None, None), plain.body().len(), usize::MAX);
+        let mut out = Compressor::new(Codec::None, None, plain.body().len(), usize::MAX);
         let body = packed.body();
         Stream::open(&packed, &body, usize::MAX).unwrap().copy(&mut out).unwrap();
         assert!(out.finish().unwrap() == plain.body(), "{codec}");
