@@ -203,7 +203,8 @@ impl Shares {
             .sessions
             .take_up(
                 conn,
-                (group, member),
+                group,
+                member,
                 r.share_session_epoch,
                 cluster.config.groups.share.max_sessions,
             )
