@@ -138,18 +138,11 @@ impl fmt::Debug for LogId {
 
 /// Unpadded URL-safe base64 of 16 bytes, the text form of every Kafka `Uuid`.
 pub mod base64 {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    use base64ct::{Base64UrlUnpadded, Encoding};
 
     /// Encodes 16 bytes as 22 characters.
     pub fn encode16(bytes: &[u8; 16]) -> String {
-        let bits = u128::from_be_bytes(*bytes);
-        (0..22)
-            .map(|i| {
-                let shift = 122 - 6 * i;
-                let six = if shift >= 0 { bits >> shift } else { bits << -shift };
-                char::from(ALPHABET[(six & 63) as usize])
-            })
-            .collect()
+        Base64UrlUnpadded::encode_string(bytes)
     }
 
     /// Decodes 22 characters to 16 bytes. Returns `None` if the text is not in canonical form.
@@ -157,13 +150,10 @@ pub mod base64 {
         if text.len() != 22 {
             return None;
         }
-        let mut bits: u128 = 0;
-        for (i, c) in text.bytes().enumerate() {
-            let six = ALPHABET.iter().position(|a| *a == c)? as u128;
-            bits = if i < 21 { (bits << 6) | six } else { (bits << 2) | (six >> 4) };
-        }
-        let bytes = bits.to_be_bytes();
-        (encode16(&bytes) == text).then_some(bytes)
+
+        let mut bytes = [0; 16];
+        Base64UrlUnpadded::decode(text, &mut bytes).ok()?;
+        Some(bytes)
     }
 }
 
@@ -205,5 +195,22 @@ mod tests {
             None,
             "two texts must not name one id"
         );
+    }
+
+    #[test]
+    fn only_the_canonical_text_is_an_id() {
+        let accepted = |prefix: &str, suffix: &str| -> String {
+            let is_id = |c: &char| TopicId::parse(&format!("{prefix}{c}{suffix}")).is_some();
+            ('\0'..='\u{ff}').filter(is_id).collect()
+        };
+        let zeros = "A".repeat(21);
+
+        let alphabet = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz";
+        assert_eq!(accepted("", &zeros), alphabet);
+        assert_eq!(accepted(&zeros, ""), "AQgw", "the last four bits are zero");
+
+        for text in ["", &zeros, &format!("{zeros}AA"), &format!("{zeros}A==")] {
+            assert_eq!(TopicId::parse(text), None, "{text}");
+        }
     }
 }
