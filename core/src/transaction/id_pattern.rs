@@ -1,64 +1,50 @@
-//! The pattern for transactional ids in ListTransactions (KIP-1152). Of the regular expressions
-//! that Kafka knows, only the simplest are supported: characters, `.` for any character, and `.*`
-//! for any number of them.
+//! The regular expression for transactional ids in ListTransactions (KIP-1152). As in Kafka, it has
+//! the syntax of RE2, and matching takes time linear in the length of an id.
+
+use regex_lite::{Regex, RegexBuilder};
+
+/// The size of the longest pattern, in bytes.
+const MAX_PATTERN_BYTES: usize = 4 << 10;
+/// The most memory of a compiled pattern, in bytes. It also bounds the work for each character of
+/// an id, which a short pattern could otherwise multiply with repetitions.
+const MAX_COMPILED_BYTES: usize = 64 << 10;
 
 /// A pattern that must match a whole transactional id.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct IdPattern(Vec<Piece>);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Piece {
-    One(char),
-    Any,
-    AnyNumber,
-}
+#[derive(Debug)]
+pub(crate) struct IdPattern(Regex);
 
 impl IdPattern {
-    /// Parses a pattern. Returns `None` if it is not supported.
+    /// Compiles a pattern. Returns `None` if it is invalid or too large.
     pub(crate) fn parse(text: &str) -> Option<IdPattern> {
-        let mut pieces = Vec::new();
-        let mut rest = text.chars().peekable();
-        while let Some(next) = rest.next() {
-            pieces.push(match next {
-                '.' if rest.next_if_eq(&'*').is_some() => Piece::AnyNumber,
-                '.' => Piece::Any,
-                '\\' => Piece::One(rest.next().filter(char::is_ascii_punctuation)?),
-                '^' | '$' | '*' | '+' | '?' | '(' | ')' | '[' | ']' | '{' | '}' | '|' => {
-                    return None;
-                }
-                one => Piece::One(one),
-            });
+        if text.len() > MAX_PATTERN_BYTES {
+            return None;
         }
-        Some(IdPattern(pieces))
+        let pattern = unescape_angle_brackets(text);
+
+        // The pattern must be valid by itself: `a)|(b` would escape from the anchors.
+        compile(&pattern)?;
+        compile(&format!("^(?:{pattern})$")).map(IdPattern)
     }
 
     /// Returns whether the pattern matches an id.
     pub(crate) fn matches(&self, id: &str) -> bool {
-        // The positions in the pattern that are reached after the characters so far.
-        let mut reached = vec![false; self.0.len() + 1];
-        reached[0] = true;
-        self.skip(&mut reached);
-        for next in id.chars() {
-            let mut then = vec![false; reached.len()];
-            for (at, piece) in self.0.iter().enumerate().filter(|(at, _)| reached[*at]) {
-                match piece {
-                    Piece::One(one) => then[at + 1] |= *one == next,
-                    Piece::Any => then[at + 1] = true,
-                    Piece::AnyNumber => then[at] = true,
-                }
-            }
-            self.skip(&mut then);
-            reached = then;
-        }
-        reached[self.0.len()]
+        self.0.is_match(id)
     }
+}
 
-    /// Adds the positions behind pieces that match nothing.
-    fn skip(&self, reached: &mut [bool]) {
-        for (at, piece) in self.0.iter().enumerate() {
-            reached[at + 1] |= reached[at] && *piece == Piece::AnyNumber;
-        }
-    }
+fn compile(pattern: &str) -> Option<Regex> {
+    // An id may contain line breaks, and `.*` must list it too.
+    RegexBuilder::new(pattern)
+        .dot_matches_new_line(true)
+        .size_limit(MAX_COMPILED_BYTES)
+        .build()
+        .ok()
+}
+
+/// Replaces `\<` and `\>` by the brackets. RE2 reads them so, and regex-lite as word boundaries.
+fn unescape_angle_brackets(pattern: &str) -> String {
+    let parts = pattern.split(r"\\").map(|part| part.replace(r"\<", "<").replace(r"\>", ">"));
+    parts.collect::<Vec<_>>().join(r"\\")
 }
 
 #[cfg(test)]
@@ -76,15 +62,41 @@ mod tests {
             (".*-1", "orders-12", false),
             ("a\\.b", "a.b", true),
             ("a\\.b", "a-b", false),
+            ("a\\<b\\>", "a<b>", true),
+            ("a\\\\<", "a\\<", true),
+            (".*", "two\nlines", true),
         ] {
             assert_eq!(IdPattern::parse(pattern).unwrap().matches(id), matches, "{pattern} {id}");
         }
     }
 
     #[test]
-    fn other_expressions_are_not_supported() {
-        for pattern in ["a|b", "a+", "*", "[ab]", "(a)", "\\d", "^a$", "\\"] {
-            assert_eq!(IdPattern::parse(pattern), None, "{pattern}");
+    fn pattern_has_classes_repetitions_and_alternatives() {
+        for (pattern, matched, unmatched) in [
+            ("a|b", "b", "ab"),
+            ("a+", "aa", ""),
+            ("[ab]", "a", "c"),
+            ("(a)", "a", "(a)"),
+            ("\\d", "7", "d"),
+            ("^a$", "a", "a\n"),
+            ("orders-[0-9]{1,2}", "orders-12", "orders-123"),
+        ] {
+            let compiled = IdPattern::parse(pattern).unwrap();
+            assert!(compiled.matches(matched) && !compiled.matches(unmatched), "{pattern}");
         }
+    }
+
+    #[test]
+    fn invalid_patterns_are_refused() {
+        for pattern in ["*", "\\", "[a", "(a", "a)|(b", "(a)\\1", "(?=a)a"] {
+            assert!(IdPattern::parse(pattern).is_none(), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn large_patterns_are_refused() {
+        assert!(IdPattern::parse(&"a".repeat(1_000)).is_some());
+        assert!(IdPattern::parse(&format!("[{}]", "a".repeat(MAX_PATTERN_BYTES))).is_none());
+        assert!(IdPattern::parse("(a{1000}){1000}").is_none());
     }
 }
