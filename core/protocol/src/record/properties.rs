@@ -119,7 +119,7 @@ proptest! {
 
     #[test]
     fn random_bytes_are_no_batch(bytes in vec(any::<u8>(), 0..200)) {
-        passes_whole(&with_true_crc(bytes), &TopicRules::default());
+        prop_assert!(check(with_true_crc(bytes), &TopicRules::default(), &TERMS).is_err());
     }
 
     #[test]
