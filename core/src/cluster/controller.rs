@@ -10,7 +10,7 @@ use crate::cluster::registration::DirectoryId;
 use crate::ids::TopicId;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 
-/// Both images and the records that lie between them.
+/// The committed image, the latest image, and the uncommitted records by which they differ.
 #[derive(Debug, Default)]
 pub struct Controller {
     /// The image of all committed records. Clients see this one.

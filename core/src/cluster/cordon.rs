@@ -27,7 +27,7 @@ impl MetadataImage {
         self.config_of(broker, STATIC_CORDON).is_some()
     }
 
-    /// Returns the record that records a broker's static cordon, or `None` if it is recorded
+    /// Returns the record that stores a broker's static cordon, or `None` if it is recorded
     /// already.
     pub(crate) fn record_static_cordon(
         &self,

@@ -1,5 +1,5 @@
-//! The records about the cluster. Each is a record in the metadata log, encoded with postcard after
-//! a format byte.
+//! The records of the metadata log. Each describes one change of the cluster, and is encoded with
+//! postcard after a format byte.
 
 use std::collections::BTreeMap;
 
@@ -209,12 +209,12 @@ pub enum ConfigOwner {
 }
 
 impl MetadataRecord {
-    /// Encodes the record as the value of a record.
+    /// Encodes the change as the value of a record in the metadata log.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![FORMAT]).expect("a record has a postcard form")
     }
 
-    /// Decodes the value of a record.
+    /// Decodes a change from the value of a record in the metadata log.
     pub fn decode(value: &[u8]) -> Result<MetadataRecord, String> {
         match value.split_first() {
             Some((&FORMAT, body)) => postcard::from_bytes(body)

@@ -67,7 +67,7 @@ pub struct Quorum {
     election: ElectionState,
     role: QuorumRole,
     outgoing: Outgoing,
-    /// The number of the last question. Numbers are unique.
+    /// The correlation id of the last request that this node sent. No id is used twice.
     asked: u64,
     /// How many times this node has stood for election or asked for the leader since it last had
     /// one.

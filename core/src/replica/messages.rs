@@ -15,7 +15,7 @@ pub struct Incarnation(pub u64);
 pub struct Follower {
     /// The broker.
     pub id: BrokerId,
-    /// The run.
+    /// The incarnation of the broker's process, which changes with each restart.
     pub run: Incarnation,
 }
 

@@ -37,7 +37,7 @@ pub enum SecurityRecord {
     TokenSet(String, Option<Token>),
 }
 
-/// The result of all such records.
+/// The ACLs, credentials, quotas and tokens that result from all security records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityState {
     /// The ACLs.

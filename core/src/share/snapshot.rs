@@ -104,7 +104,7 @@ fn write(
     w
 }
 
-/// Returns the group, the partition and the snapshot of a record.
+/// Decodes a record into its group, its partition and its snapshot.
 pub(super) fn read(
     record: &CoordinatorRecord,
 ) -> Result<(String, LogId, Option<Snapshot>), Unreadable> {

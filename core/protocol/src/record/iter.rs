@@ -241,7 +241,7 @@ pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, &'s
         take_header(&mut record)?;
     }
     if !record.is_empty() {
-        return Err("it is longer than what it contains");
+        return Err("its length includes bytes after its last header");
     }
     Ok(RawRecord { attributes, timestamp_delta, offset_delta, key, value, contents, headers })
 }

@@ -98,7 +98,7 @@ impl<'a> Stream<'a> {
             record.skip_nullable()?;
         }
         if record.left > 0 {
-            return Err(Fault::Record("it is longer than what it contains"));
+            return Err(Fault::Record("its length includes bytes after its last header"));
         }
         Ok(Outline { has_key, ..outline })
     }

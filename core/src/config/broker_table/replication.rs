@@ -98,8 +98,8 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
         .at_least(1)
         .doc("How often the active controller looks whether leaders are to be put back."),
     def("leader.imbalance.per.broker.percentage", Int, "10").at_least(0).doc(
-        "Leaders are put back for a broker when others lead more than so much of what it should \
-         lead.",
+        "Preferred leaders are elected when other brokers lead more than this percentage of a \
+         broker's partitions.",
     ),
     def("quipu.clock.max.offset.ms", Long, "60000").at_least(1000).at_start().doc(
         "How far a wall clock may be from the median of all before the broker deletes nothing by \

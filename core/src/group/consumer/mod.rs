@@ -5,9 +5,9 @@
 //! a member or topic changes ──► new epoch and target ──► the old owner revokes ──► it reports that ──► the new owner gets it
 //! ```
 //!
-//! The epoch, the members and what they hold are records. The target is not: a new coordinator
-//! computes it from what the members hold. A decision applies its records at once, to go on from
-//! them; applying them a second time changes nothing.
+//! The epoch, the members and their current assignments are stored as records. The target is not:
+//! a new coordinator computes it from the current assignments. A decision applies its records at
+//! once, so that its next step sees them. Applying them a second time changes nothing.
 
 mod assignors;
 pub(super) mod classic_members;

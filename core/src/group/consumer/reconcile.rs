@@ -16,7 +16,7 @@ use crate::wire::messages::offset_commit::OffsetCommitRequest;
 pub(crate) type Refusal = (ErrorCode, String);
 
 impl Group {
-    /// Decides a record, and applies it at once.
+    /// Adds a record to the decision, and applies it at once.
     pub(crate) fn store(&mut self, turn: &mut Turn<'_>, record: Record) {
         turn.record(record.record(&self.id));
         self.consumer.apply(record);

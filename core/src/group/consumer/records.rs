@@ -130,7 +130,8 @@ impl Record {
         CoordinatorRecord { key: key.done(), value: has_value.map(|()| w.done()) }
     }
 
-    /// Returns the group and the record, or `None` for a record of another kind.
+    /// Decodes a stored record, and returns it with its group id. Returns `None` if its key belongs
+    /// to a classic group or to a committed offset.
     pub(crate) fn read(stored: &CoordinatorRecord) -> Result<Option<(String, Record)>, Unreadable> {
         let mut key = Reader::new(&stored.key);
         let kind @ (KIND_KEY | EPOCH_KEY | PROFILE_KEY | HOLDING_KEY) = key.version()? else {

@@ -28,7 +28,7 @@ pub(crate) struct ConsumerGroup {
     /// `None` while the group is a classic one.
     pub epoch: Option<i32>,
     pub kind: Kind,
-    /// Counts the records.
+    /// The number of records that were applied.
     pub changes: u64,
     pub members: BTreeMap<String, ConsumerMember>,
     /// The member that holds each partition, and since which of its epochs. Of no use for what

@@ -27,7 +27,7 @@ pub(crate) struct Committed {
     pub expires: Option<Timestamp>,
 }
 
-/// Returns the record that a group has committed an offset.
+/// Returns the record that stores a group's committed offset.
 pub(crate) fn offset_committed(
     group: &str,
     topic: &str,

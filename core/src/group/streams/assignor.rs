@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::tasks::{Role, Task, both};
 
-/// Members are numbered from 0.
+/// An assignment of tasks that is being computed. It refers to members by their index.
 struct Assignor<'a> {
     /// The process of each member.
     processes: &'a [&'a str],

@@ -4,7 +4,7 @@ use crate::wire::error::ErrorCode;
 use crate::wire::table::messages;
 
 messages! {
-    /// Asks about users; with null or without any about all.
+    /// The users to describe. Null or an empty list means all users.
     struct DescribeUserScramCredentialsRequest {
         users: Option<Vec<UserName>>, 0.., null 0.., default Some(Vec::new());
     }
