@@ -17,7 +17,7 @@ use super::records::Id;
 use super::timers::{Alarm, Alarms};
 
 /// The context for handling one input in one shard.
-pub(crate) struct Turn<'a> {
+pub(crate) struct ShardContext<'a> {
     pub now: Now,
     pub config: &'a GroupConfig,
     pub shard: i32,
@@ -28,7 +28,7 @@ pub(crate) struct Turn<'a> {
     pub out: &'a mut Decision,
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Adds an answer. It is sent once all records decided so far in this shard are committed.
     pub(crate) fn answer(&mut self, to: Caller, response: impl Into<Response>) {
         self.out.replies.push(Answer { to, response: response.into(), after: vec![self.shard] });
@@ -63,8 +63,9 @@ impl Turn<'_> {
 
     /// Parks a request of a member.
     pub(crate) fn park(&mut self, to: Caller, group: &Id, member: &Id) -> Parked {
-        let place = Place { shard: self.shard, group: group.clone(), member: member.clone() };
-        let before = self.parks.0.insert(to, place);
+        let waiter =
+            ParkedMember { shard: self.shard, group: group.clone(), member: member.clone() };
+        let before = self.parks.0.insert(to, waiter);
         assert!(before.is_none(), "{to:?} waits already: a request was taken twice");
         Parked { to: Some(to) }
     }
@@ -88,11 +89,11 @@ pub(crate) struct Parked {
 
 /// All parked requests by connection, to find them when one is closed.
 #[derive(Debug, Default)]
-pub(crate) struct Parks(BTreeMap<Caller, Place>);
+pub(crate) struct Parks(BTreeMap<Caller, ParkedMember>);
 
 /// The member that a parked request belongs to.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct ParkedMember {
     pub shard: i32,
     pub group: Id,
     pub member: Id,
@@ -100,15 +101,15 @@ pub(crate) struct Place {
 
 impl Parks {
     /// Removes and returns all requests of a connection.
-    pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(Caller, Place)> {
+    pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(Caller, ParkedMember)> {
         self.0
             .extract_if(Caller { conn, seq: 0 }..=Caller { conn, seq: u64::MAX }, |_, _| true)
             .collect()
     }
 
     /// Removes and returns all requests of a shard.
-    pub(crate) fn leave_shard(&mut self, shard: i32) -> Vec<(Caller, Place)> {
-        self.0.extract_if(.., |_, place| place.shard == shard).collect()
+    pub(crate) fn leave_shard(&mut self, shard: i32) -> Vec<(Caller, ParkedMember)> {
+        self.0.extract_if(.., |_, waiter| waiter.shard == shard).collect()
     }
 
     /// Returns the number of parked requests.

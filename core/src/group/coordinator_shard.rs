@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
-use super::consumer::records::Record;
+use super::consumer::records::GroupRecord;
+use super::context::ShardContext;
 use super::offsets::{Offsets, read_committed};
 use super::records::{self, Id, Key};
 use super::state::{Group, State};
 use super::timers::{Alarm, Alarms};
-use super::turn::Turn;
 use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
 use crate::ids::ProducerId;
 use crate::time::Instant;
@@ -56,7 +56,7 @@ impl Replicated for Shard {
         record: &CoordinatorRecord,
         transaction: Option<ProducerId>,
     ) -> Result<(), Unreadable> {
-        if let Some((group, change)) = Record::read(record)? {
+        if let Some((group, change)) = GroupRecord::read(record)? {
             entry(&mut self.groups, &group).consumer.apply(change);
             self.tidy(&group);
             return Ok(());
@@ -105,28 +105,28 @@ fn entry<'a>(groups: &'a mut BTreeMap<Id, Group>, group: &str) -> &'a mut Group 
 pub(crate) fn look_for_expired(
     groups: &BTreeMap<Id, Group>,
     cursor: Option<Id>,
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
 ) -> Option<Id> {
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
     let mut last = None;
     for (id, group) in groups.range::<str, _>((from, Unbounded)).take(GROUPS_PER_LOOK) {
-        group.expire(turn);
+        group.expire(context);
         last = Some(id);
     }
     let more =
         last.filter(|id| groups.range::<str, _>((Excluded(&***id), Unbounded)).next().is_some());
     let next = if more.is_some() {
-        a_moment_later(turn)
+        a_moment_later(context)
     } else {
-        turn.now.mono.after_ms(turn.config.offsets_retention_check_interval_ms.max(1))
+        context.now.mono.after_ms(context.config.offsets_retention_check_interval_ms.max(1))
     };
-    turn.alarms.set(Alarm::Expiry, next);
+    context.alarms.set(Alarm::Expiry, next);
     more.cloned()
 }
 
 /// Returns a time just after now, so that the same wake does not continue with the timer.
-fn a_moment_later(turn: &Turn<'_>) -> Instant {
-    turn.now.mono + Duration::from_micros(1)
+fn a_moment_later(context: &ShardContext<'_>) -> Instant {
+    context.now.mono + Duration::from_micros(1)
 }
 
 /// Handles an expired timer.
@@ -134,24 +134,26 @@ pub(crate) fn on_alarm(
     groups: &mut BTreeMap<Id, Group>,
     cursor: &mut Option<Id>,
     alarm: Alarm,
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
 ) {
     match alarm {
         // The decisions of this wake are not applied yet. A group that has just become empty would
         // still have the time at which it was empty before.
-        Alarm::Expiry if turn.has_decided() => turn.alarms.set(Alarm::Expiry, a_moment_later(turn)),
-        Alarm::Expiry => *cursor = look_for_expired(groups, cursor.take(), turn),
-        Alarm::Join { group } => with(groups, &group, |g| g.on_join_alarm(turn)),
-        Alarm::Sync { group } => with(groups, &group, |g| g.on_sync_alarm(turn)),
+        Alarm::Expiry if context.has_decided() => {
+            context.alarms.set(Alarm::Expiry, a_moment_later(context))
+        }
+        Alarm::Expiry => *cursor = look_for_expired(groups, cursor.take(), context),
+        Alarm::Join { group } => with(groups, &group, |g| g.on_join_alarm(context)),
+        Alarm::Sync { group } => with(groups, &group, |g| g.on_sync_alarm(context)),
         Alarm::Session { group, member } => with(groups, &group, |g| {
             if g.consumer.is_active() {
-                g.session_ended(turn, &member)
+                g.session_ended(context, &member)
             } else {
-                g.on_session_alarm(turn, &member)
+                g.on_session_alarm(context, &member)
             }
         }),
         Alarm::Revocation { group, member } => with(groups, &group, |g| {
-            g.dismiss(turn, &member, "it kept partitions beyond its rebalance timeout")
+            g.dismiss(context, &member, "it kept partitions beyond its rebalance timeout")
         }),
     }
 }

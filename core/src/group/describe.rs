@@ -1,9 +1,9 @@
 //! DescribeGroups, ListGroups and DeleteGroups.
 
+use super::context::ShardContext;
 use super::members::Member;
 use super::offsets;
 use super::state::{Group, State};
-use super::turn::Turn;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
@@ -97,14 +97,14 @@ pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedG
 }
 
 /// Deletes a group with all its offsets, if it has no members.
-pub(crate) fn delete(turn: &mut Turn<'_>, group: Option<&Group>) -> ErrorCode {
+pub(crate) fn delete(context: &mut ShardContext<'_>, group: Option<&Group>) -> ErrorCode {
     let Some(group) = group else { return ErrorCode::GROUP_ID_NOT_FOUND };
     if !group.is_empty() {
         return ErrorCode::NON_EMPTY_GROUP;
     }
-    offsets::remove_all(turn, &group.id);
+    offsets::remove_all(context, &group.id);
     // This is needed even if the group was never stored, to drop the member ids that were given
     // out.
-    group.delete(turn);
+    group.delete(context);
     ErrorCode::NONE
 }

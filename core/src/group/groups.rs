@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::answers::{join_refused, sync_refused};
 use super::config::GroupConfig;
+use super::context::{Parks, ShardContext};
 use super::coordinator_shard::{Shard, look_for_expired, on_alarm};
 use super::member_ids::MemberIds;
 use super::offsets;
 use super::records::Id;
 use super::state::Group;
 use super::timers::Alarm;
-use super::turn::{Parks, Turn};
 use crate::config::consumer_groups::GroupOverrides;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::ConnId;
@@ -123,8 +123,8 @@ impl Groups {
                 | Alarm::Revocation { group, .. } => Some(group.clone()),
             };
             let before = out.records.len();
-            let (groups, cursor, mut turn) = self.split(shard, now, out);
-            on_alarm(groups, cursor, alarm, &mut turn);
+            let (groups, cursor, mut context) = self.split(shard, now, out);
+            on_alarm(groups, cursor, alarm, &mut context);
             if let Some(group) = group.filter(|_| out.records.len() == before) {
                 self.shards.state_mut(shard).tidy(&group);
             }
@@ -134,9 +134,9 @@ impl Groups {
     /// Drops the waiting requests of a closed connection. Its members stay until their sessions
     /// time out, as in Kafka.
     pub fn gone(&mut self, conn: ConnId) {
-        for (to, place) in self.parks.gone(conn) {
-            let group = self.shards.state_mut(place.shard).groups.get_mut(&place.group);
-            let Some(member) = group.and_then(|g| g.roster.members.get_mut(&place.member)) else {
+        for (to, waiter) in self.parks.gone(conn) {
+            let group = self.shards.state_mut(waiter.shard).groups.get_mut(&waiter.group);
+            let Some(member) = group.and_then(|g| g.roster.members.get_mut(&waiter.member)) else {
                 panic!("{to:?} waited for a member that is not there");
             };
             for parked in [&mut member.joining, &mut member.syncing].into_iter().flatten() {
@@ -158,9 +158,9 @@ impl Groups {
         let mut out = Decision::default();
         let led: Vec<i32> = self.shards.led().collect();
         for shard in led {
-            let (_, mut turn) = self.turn(shard, now, &mut out);
-            for group in turn.offsets.groups_with(topic) {
-                offsets::forget_missing(&mut turn, group, &AllBut(topic));
+            let (_, mut context) = self.context(shard, now, &mut out);
+            for group in context.offsets.groups_with(topic) {
+                offsets::forget_missing(&mut context, group, &AllBut(topic));
             }
         }
         self.shards.decided(out)
@@ -174,15 +174,15 @@ impl Groups {
     }
 
     /// Returns the groups of a shard, and the context for handling one input.
-    pub(super) fn turn<'a>(
+    pub(super) fn context<'a>(
         &'a mut self,
         shard: i32,
         now: Now,
         out: &'a mut Decision,
-    ) -> (&'a mut BTreeMap<Id, Group>, Turn<'a>) {
+    ) -> (&'a mut BTreeMap<Id, Group>, ShardContext<'a>) {
         self.shards.check_applied(shard);
-        let (groups, _, turn) = self.split(shard, now, out);
-        (groups, turn)
+        let (groups, _, context) = self.split(shard, now, out);
+        (groups, context)
     }
 
     fn split<'a>(
@@ -190,10 +190,10 @@ impl Groups {
         shard: i32,
         now: Now,
         out: &'a mut Decision,
-    ) -> (&'a mut BTreeMap<Id, Group>, &'a mut Option<Id>, Turn<'a>) {
+    ) -> (&'a mut BTreeMap<Id, Group>, &'a mut Option<Id>, ShardContext<'a>) {
         let Groups { config, shards, parks, ids, .. } = self;
         let Shard { groups, offsets, alarms, cursor } = shards.state_mut(shard);
-        (groups, cursor, Turn { now, config, shard, alarms, offsets, parks, ids, out })
+        (groups, cursor, ShardContext { now, config, shard, alarms, offsets, parks, ids, out })
     }
 }
 
@@ -207,21 +207,21 @@ impl Coordinator for Groups {
     fn loaded(&mut self, now: Now, shard: i32, topics: &dyn TopicView) -> Decision {
         self.shards.loaded(shard);
         let mut out = Decision::default();
-        let (groups, mut turn) = self.turn(shard, now, &mut out);
+        let (groups, mut context) = self.context(shard, now, &mut out);
         for group in groups.values_mut() {
-            group.take_over(&mut turn);
+            group.take_over(&mut context);
             if !group.is_empty() {
                 group.note(now, "the coordinator has moved here, or has restarted".into());
             }
-            offsets::forget_missing(&mut turn, &group.id, topics);
-            if group.roster.members.len() > turn.config.max_size {
+            offsets::forget_missing(&mut context, &group.id, topics);
+            if group.roster.members.len() > context.config.max_size {
                 group.prepare_rebalance(
-                    &mut turn,
+                    &mut context,
                     "the group is larger than group.max.size allows now",
                 );
             }
         }
-        look_for_expired(&BTreeMap::new(), None, &mut turn);
+        look_for_expired(&BTreeMap::new(), None, &mut context);
         self.shards.decided(out)
     }
 
@@ -229,15 +229,16 @@ impl Coordinator for Groups {
         let waiting = self.parks.leave_shard(shard);
         let mut groups = self.shards.resign(shard).groups;
         let mut answers = Vec::new();
-        for (to, place) in waiting {
-            let member =
-                groups.get_mut(&place.group).and_then(|g| g.roster.members.get_mut(&place.member));
+        for (to, waiter) in waiting {
+            let member = groups
+                .get_mut(&waiter.group)
+                .and_then(|g| g.roster.members.get_mut(&waiter.member));
             let Some(member) = member else {
                 panic!("{to:?} waits for a member that is not there")
             };
             let joins = member.joining.take_if(|parked| parked.to == Some(to)).is_some();
             let response = if joins {
-                join_refused(&place.member, ErrorCode::NOT_COORDINATOR).into()
+                join_refused(&waiter.member, ErrorCode::NOT_COORDINATOR).into()
             } else {
                 sync_refused(ErrorCode::NOT_COORDINATOR).into()
             };

@@ -57,8 +57,9 @@ impl Groups {
     ) -> Response {
         let id = Id::from(group_of(&request));
         let key = request.key();
-        let (groups, mut turn) = self.turn(shard, now, out);
-        let is_full = groups.len() >= turn.config.max_groups_per_shard && !groups.contains_key(&id);
+        let (groups, mut context) = self.context(shard, now, out);
+        let is_full =
+            groups.len() >= context.config.max_groups_per_shard && !groups.contains_key(&id);
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
         let answer = match request {
             _ if is_full => Err((
@@ -72,13 +73,13 @@ impl Groups {
                     kind: Some(Kind::Consumer),
                     process: None,
                 };
-                group.consumer_heartbeat(&mut turn, sender, r, topics).map(Response::from)
+                group.consumer_heartbeat(&mut context, sender, r, topics).map(Response::from)
             }
             Request::ShareGroupHeartbeat(r) => {
-                group.share_heartbeat(&mut turn, from, r, topics).map(Response::from)
+                group.share_heartbeat(&mut context, from, r, topics).map(Response::from)
             }
             Request::StreamsGroupHeartbeat(r) => {
-                group.streams_heartbeat(&mut turn, from, r, topics).map(Response::from)
+                group.streams_heartbeat(&mut context, from, r, topics).map(Response::from)
             }
             _ => panic!("{key} is no heartbeat"),
         };

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use super::answers::{join_refused, joined};
+use super::context::ShardContext;
 use super::members::{Member, member_bytes};
 use super::records::Id;
 use super::state::{Group, State};
 use super::timers::Alarm;
-use super::turn::Turn;
 use crate::caller::{Caller, Client};
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::JoinGroupRequest;
@@ -58,8 +58,8 @@ impl Join {
         }
     }
 
-    fn refuse(self, turn: &mut Turn<'_>, member_id: &str, error: ErrorCode) {
-        turn.answer(self.to, join_refused(member_id, error));
+    fn refuse(self, context: &mut ShardContext<'_>, member_id: &str, error: ErrorCode) {
+        context.answer(self.to, join_refused(member_id, error));
     }
 
     /// Returns the member that this request adds.
@@ -86,31 +86,31 @@ pub(crate) fn start_of(text: &str) -> String {
 
 impl Group {
     /// Handles a JoinGroup request (`classicGroupJoinToClassicGroup`).
-    pub(crate) fn join(&mut self, turn: &mut Turn<'_>, join: Join) {
-        if let Err(error) = self.has_room(turn, &join) {
+    pub(crate) fn join(&mut self, context: &mut ShardContext<'_>, join: Join) {
+        if let Err(error) = self.has_room(context, &join) {
             let id = Id::from(join.member_id.as_str());
             self.roster.pending.remove(&id);
-            self.remove(turn, &id, "the group is full");
-            join.refuse(turn, "", error);
-            self.complete_join_if_all_in(turn);
+            self.remove(context, &id, "the group is full");
+            join.refuse(context, "", error);
+            self.complete_join_if_all_in(context);
         } else if !self.speaks_with(&join) {
             let id = join.member_id.clone();
-            join.refuse(turn, &id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+            join.refuse(context, &id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else if !join.member_id.is_empty() {
-            self.join_again(turn, join);
+            self.join_again(context, join);
         } else if let Some(instance) = join.instance.clone() {
-            self.join_static(turn, join, &instance);
+            self.join_static(context, join, &instance);
         } else {
-            self.join_dynamic(turn, join);
+            self.join_dynamic(context, join);
         }
     }
 
     /// Checks that the group has room for the joining member, in number and in bytes
     /// (`acceptJoiningMember`). Kafka accepts a member with too much metadata, and then the syncs
     /// of all members fail.
-    fn has_room(&self, turn: &mut Turn<'_>, join: &Join) -> Result<(), ErrorCode> {
+    fn has_room(&self, context: &mut ShardContext<'_>, join: &Join) -> Result<(), ErrorCode> {
         let known = self.roster.members.get_key_value(join.member_id.as_str());
-        let most = turn.config.max_size;
+        let most = context.config.max_size;
         let in_number = match self.state {
             State::Empty => true,
             // Only members that have joined count here: the group may have been larger before the
@@ -129,11 +129,11 @@ impl Group {
         // 64 bytes cover the rest of a member id after its prefix, and the group's own fields.
         let own = self.id.len() + member_bytes(&join.client_id, &join.member()) + 64;
         let all = self.roster.record_bytes() - before + own;
-        if all <= turn.config.max_record_bytes() {
+        if all <= context.config.max_record_bytes() {
             return Ok(());
         }
-        turn.warn_too_large(&self.id, "its record with the metadata of one more member", all);
-        let is_alone = own > turn.config.max_record_bytes();
+        context.warn_too_large(&self.id, "its record with the metadata of one more member", all);
+        let is_alone = own > context.config.max_record_bytes();
         Err(if is_alone { ErrorCode::MESSAGE_TOO_LARGE } else { ErrorCode::GROUP_MAX_SIZE_REACHED })
     }
 
@@ -148,84 +148,84 @@ impl Group {
     /// Adds a new dynamic member. From JoinGroup version 4 on, the client first gets a member id
     /// and must join again with it (KIP-394). So a client that loses the responses does not fill
     /// the group with unused members.
-    fn join_dynamic(&mut self, turn: &mut Turn<'_>, join: Join) {
-        let id = Id::from(turn.ids.next(&join.client_id, turn.now.mono));
+    fn join_dynamic(&mut self, context: &mut ShardContext<'_>, join: Join) {
+        let id = Id::from(context.ids.next(&join.client_id, context.now.mono));
         if !join.version_flags.join_needs_member_id {
-            self.add_member(turn, join, id);
-        } else if self.roster.pending.len() >= turn.config.max_pending_members {
-            join.refuse(turn, "", ErrorCode::COORDINATOR_NOT_AVAILABLE);
+            self.add_member(context, join, id);
+        } else if self.roster.pending.len() >= context.config.max_pending_members {
+            join.refuse(context, "", ErrorCode::COORDINATOR_NOT_AVAILABLE);
         } else {
             let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
-            turn.alarm(alarm, join.session_timeout_ms);
+            context.alarm(alarm, join.session_timeout_ms);
             self.roster.pending.insert(id.clone());
-            join.refuse(turn, &id, ErrorCode::MEMBER_ID_REQUIRED);
+            join.refuse(context, &id, ErrorCode::MEMBER_ID_REQUIRED);
         }
     }
 
-    fn join_static(&mut self, turn: &mut Turn<'_>, join: Join, instance: &Id) {
-        let id = Id::from(turn.ids.next(instance, turn.now.mono));
+    fn join_static(&mut self, context: &mut ShardContext<'_>, join: Join, instance: &Id) {
+        let id = Id::from(context.ids.next(instance, context.now.mono));
         match self.roster.of_instance(instance).cloned() {
-            Some(old) => self.replace_static(turn, join, &old, &id),
-            None => self.add_member(turn, join, id),
+            Some(old) => self.replace_static(context, join, &old, &id),
+            None => self.add_member(context, join, id),
         }
     }
 
     /// Handles a JoinGroup request with a known member id (`classicGroupJoinExistingMember`).
-    fn join_again(&mut self, turn: &mut Turn<'_>, join: Join) {
+    fn join_again(&mut self, context: &mut ShardContext<'_>, join: Join) {
         let id = Id::from(join.member_id.as_str());
         if join.instance.is_none() && self.roster.pending.contains(&id) {
-            return self.add_member(turn, join, id);
+            return self.add_member(context, join, id);
         }
         if let Err(error) = self.roster.check(&id, join.instance.as_deref()) {
-            return join.refuse(turn, &id, error);
+            return join.refuse(context, &id, error);
         }
         let unchanged = self.roster.members[&id].protocols == join.protocols;
         let leads = self.roster.is_leader(&id);
         match self.state {
-            State::Empty => join.refuse(turn, &id, ErrorCode::UNKNOWN_MEMBER_ID),
-            State::PreparingRebalance => self.update_member(turn, join, &id, "joins"),
+            State::Empty => join.refuse(context, &id, ErrorCode::UNKNOWN_MEMBER_ID),
+            State::PreparingRebalance => self.update_member(context, join, &id, "joins"),
             // The member did not get the response, or is a follower that joins again. The
             // generation stays.
-            State::CompletingRebalance if unchanged => turn.answer(join.to, joined(self, &id)),
-            State::Stable if unchanged && !leads => turn.answer(join.to, joined(self, &id)),
+            State::CompletingRebalance if unchanged => context.answer(join.to, joined(self, &id)),
+            State::Stable if unchanged && !leads => context.answer(join.to, joined(self, &id)),
             // The leader joins again when something outside the group has changed, such as the
             // partitions of a topic.
             State::Stable if leads => {
-                self.update_member(turn, join, &id, "the leader, joins again")
+                self.update_member(context, join, &id, "the leader, joins again")
             }
             State::CompletingRebalance | State::Stable => {
-                self.update_member(turn, join, &id, "joins with other metadata");
+                self.update_member(context, join, &id, "joins with other metadata");
             }
         }
     }
 
-    fn add_member(&mut self, turn: &mut Turn<'_>, join: Join, id: Id) {
+    fn add_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: Id) {
         if let Some(initial) = &mut self.initial {
             initial.extend = true;
         }
         let mut member = join.member();
-        member.joining = Some(turn.park(join.to, &self.id, &id));
+        member.joining = Some(context.park(join.to, &self.id, &id));
         self.roster.add(id.clone(), member, &join.protocol_type);
         // The member does not know its id until it gets the response, so it cannot send heartbeats.
         // A longer timeout applies instead of its session timeout.
         let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
-        turn.alarm(alarm, turn.config.new_member_join_timeout_ms);
+        context.alarm(alarm, context.config.new_member_join_timeout_ms);
         self.rebalance_begins(
-            turn.now,
+            context.now,
             &format!("member {id} at {} joined: {}", join.client_host, join.reason),
         );
-        self.rebalance(turn, "a member is new");
+        self.rebalance(context, "a member is new");
     }
 
-    fn update_member(&mut self, turn: &mut Turn<'_>, join: Join, id: &Id, what: &str) {
+    fn update_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: &Id, what: &str) {
         let reason = format!("member {id} {what}: {}", join.reason);
-        self.renew_member(turn, &join, id);
-        self.wait_for_join(turn, &join, id);
-        self.rebalance(turn, &reason);
+        self.renew_member(context, &join, id);
+        self.wait_for_join(context, &join, id);
+        self.rebalance(context, &reason);
     }
 
     /// Updates an existing member from a JoinGroup request.
-    pub(crate) fn renew_member(&mut self, turn: &mut Turn<'_>, join: &Join, id: &Id) {
+    pub(crate) fn renew_member(&mut self, context: &mut ShardContext<'_>, join: &Join, id: &Id) {
         let member = self.roster.members.get_mut(id).expect("checked by the caller");
         member.protocols.clone_from(&join.protocols);
         member.rebalance_timeout_ms = join.rebalance_timeout_ms;
@@ -234,13 +234,13 @@ impl Group {
             // The client has given up its earlier request and sent a new one, but the earlier one
             // still needs an answer.
             let answer = join_refused(id, ErrorCode::REBALANCE_IN_PROGRESS);
-            turn.release(earlier, answer);
+            context.release(earlier, answer);
         }
     }
 
     /// Parks a JoinGroup request until the next generation begins.
-    pub(crate) fn wait_for_join(&mut self, turn: &mut Turn<'_>, join: &Join, id: &Id) {
-        let parked = turn.park(join.to, &self.id, id);
+    pub(crate) fn wait_for_join(&mut self, context: &mut ShardContext<'_>, join: &Join, id: &Id) {
+        let parked = context.park(join.to, &self.id, id);
         self.roster.members.get_mut(id).expect("checked by the caller").joining = Some(parked);
     }
 }

@@ -1,9 +1,9 @@
 //! Heartbeat and LeaveGroup.
 
+use super::context::ShardContext;
 use super::records::Id;
 use super::state::{Group, State};
 use super::timers::Alarm;
-use super::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::heartbeat::HeartbeatRequest;
 use crate::wire::messages::leave_group::{MemberIdentity, MemberResponse};
@@ -14,7 +14,7 @@ impl Group {
     /// the member has already joined.
     pub(crate) fn heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         request: &HeartbeatRequest,
     ) -> ErrorCode {
         let id = Id::from(request.member_id.as_str());
@@ -24,7 +24,7 @@ impl Group {
         if request.generation_id != self.generation {
             return ErrorCode::ILLEGAL_GENERATION;
         }
-        self.heard_of(turn, &id);
+        self.heard_of(context, &id);
         match self.state {
             State::Empty => ErrorCode::UNKNOWN_MEMBER_ID,
             State::PreparingRebalance => ErrorCode::REBALANCE_IN_PROGRESS,
@@ -35,28 +35,32 @@ impl Group {
     /// Removes several members, then rebalances once (`classicGroupLeaveToClassicGroup`).
     pub(crate) fn leave(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         leaving: Vec<MemberIdentity>,
     ) -> Vec<MemberResponse> {
         let before = self.roster.members.len();
         let answers: Vec<MemberResponse> =
-            leaving.into_iter().map(|identity| self.leave_one(turn, identity)).collect();
+            leaving.into_iter().map(|identity| self.leave_one(context, identity)).collect();
         if self.roster.members.len() < before {
-            self.after_removal(turn, "members left");
+            self.after_removal(context, "members left");
         } else if answers.iter().any(|a| a.error_code == ErrorCode::NONE) {
-            self.complete_join_if_all_in(turn);
+            self.complete_join_if_all_in(context);
         }
         answers
     }
 
-    fn leave_one(&mut self, turn: &mut Turn<'_>, leaving: MemberIdentity) -> MemberResponse {
+    fn leave_one(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        leaving: MemberIdentity,
+    ) -> MemberResponse {
         let error_code = match self.who_leaves(&leaving) {
             Ok(id) => {
                 let reason = leaving.reason.as_deref().unwrap_or("LeaveGroup");
                 if self.roster.pending.remove(&id) {
-                    turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id });
+                    context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id });
                 } else {
-                    self.remove(turn, &id, &reason[..reason.floor_char_boundary(255)]);
+                    self.remove(context, &id, &reason[..reason.floor_char_boundary(255)]);
                 }
                 ErrorCode::NONE
             }

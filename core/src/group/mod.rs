@@ -15,6 +15,7 @@
 mod answers;
 mod config;
 mod consumer;
+mod context;
 mod coordinator_shard;
 mod describe;
 mod error_responses;
@@ -37,7 +38,6 @@ mod streams;
 mod subscription;
 mod sync;
 mod timers;
-mod turn;
 mod view;
 
 #[cfg(test)]

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use super::consumer::records::{Kind, Record};
+use super::consumer::records::{GroupRecord, Kind};
+use super::context::ShardContext;
 use super::offsets::{self, InUse, Since};
 use super::records::group_removed;
 use super::state::{Group, State};
 use super::subscription;
-use super::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_commit as oc;
 
@@ -56,11 +56,11 @@ impl Group {
     }
 
     /// Renews the session of a member that commits offsets.
-    pub(crate) fn commit_is_heartbeat(&self, turn: &mut Turn<'_>, member: &str) {
+    pub(crate) fn commit_is_heartbeat(&self, context: &mut ShardContext<'_>, member: &str) {
         if matches!(self.state, State::Stable | State::PreparingRebalance)
             && let Some((id, _)) = self.roster.members.get_key_value(member)
         {
-            self.heard_of(turn, id);
+            self.heard_of(context, id);
         }
     }
 
@@ -109,26 +109,26 @@ impl Group {
 
     /// Deletes expired offsets, and the group if nothing else is left of it. A share group stays
     /// until it is deleted.
-    pub(crate) fn expire(&self, turn: &mut Turn<'_>) {
-        if !turn.config.clock_is_trusted || self.consumer.kind == Kind::Share {
+    pub(crate) fn expire(&self, context: &mut ShardContext<'_>) {
+        if !context.config.clock_is_trusted || self.consumer.kind == Kind::Share {
             return;
         }
-        let left = offsets::expire(turn, &self.id, &self.retention_since());
+        let left = offsets::expire(context, &self.id, &self.retention_since());
         let idle = self.is_empty() && self.roster.pending.is_empty();
         if !left && idle && !self.is_nothing() {
-            self.delete(turn);
+            self.delete(context);
         }
     }
 
     /// Deletes an empty group.
-    pub(crate) fn delete(&self, turn: &mut Turn<'_>) {
-        turn.record(if self.consumer.is_active() {
-            Record::Epoch(None).record(&self.id)
+    pub(crate) fn delete(&self, context: &mut ShardContext<'_>) {
+        context.record(if self.consumer.is_active() {
+            GroupRecord::Epoch(None).encode(&self.id)
         } else {
             group_removed(&self.id)
         });
         if self.consumer.kind != Kind::Consumer {
-            turn.record(Record::Kind(Kind::Consumer).record(&self.id));
+            context.record(GroupRecord::Kind(Kind::Consumer).encode(&self.id));
         }
     }
 }

@@ -1,91 +1,91 @@
 //! Rebalances: how long the group waits for its members, and how the next generation begins.
 
 use super::answers::{join_refused, joined, sync_refused};
+use super::context::ShardContext;
 use super::members::Member;
 use super::records::{Id, group_stored};
 use super::state::{Group, Initial, State};
 use super::timers::Alarm;
-use super::turn::Turn;
 use crate::wire::ErrorCode;
 
 impl Group {
     /// Starts a rebalance, or completes the one in progress if possible
     /// (`maybePrepareRebalanceOrCompleteJoin`).
-    pub(crate) fn rebalance(&mut self, turn: &mut Turn<'_>, reason: &str) {
+    pub(crate) fn rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
         if self.state == State::PreparingRebalance {
-            self.complete_join_if_all_in(turn);
+            self.complete_join_if_all_in(context);
         } else {
-            self.prepare_rebalance(turn, reason);
+            self.prepare_rebalance(context, reason);
         }
     }
 
     /// Starts a rebalance. From now on, members must join again.
-    pub(crate) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>, reason: &str) {
+    pub(crate) fn prepare_rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
         // A member that has joined or left is the more exact cause.
         if self.rebalance.is_none() {
-            self.rebalance_begins(turn.now, reason);
+            self.rebalance_begins(context.now, reason);
         }
         if self.state == State::CompletingRebalance {
-            self.refuse_syncs(turn, ErrorCode::REBALANCE_IN_PROGRESS);
+            self.refuse_syncs(context, ErrorCode::REBALANCE_IN_PROGRESS);
         }
         for member in self.roster.members.values_mut() {
             member.owes_sync = false;
         }
-        turn.alarms.cancel(&self.sync_alarm());
+        context.alarms.cancel(&self.sync_alarm());
         let was_empty = self.state == State::Empty;
         self.state = State::PreparingRebalance;
         if was_empty {
-            self.begin_initial(turn);
+            self.begin_initial(context);
         } else if self.roster.all_joined() {
-            self.complete_join(turn);
+            self.complete_join(context);
         } else {
-            turn.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms());
+            context.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms());
         }
     }
 
     /// Delays the first rebalance of an empty group. More members are likely to join soon, and each
     /// would cause another rebalance.
-    fn begin_initial(&mut self, turn: &mut Turn<'_>) {
-        let delay_ms = turn.config.initial_rebalance_delay_ms.max(0);
+    fn begin_initial(&mut self, context: &mut ShardContext<'_>) {
+        let delay_ms = context.config.initial_rebalance_delay_ms.max(0);
         let remaining_ms = self.roster.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
         if delay_ms == 0 {
-            self.complete_join(turn);
+            self.complete_join(context);
         } else {
             self.initial = Some(Initial { remaining_ms, extend: false });
-            turn.alarm(self.join_alarm(), delay_ms);
+            context.alarm(self.join_alarm(), delay_ms);
         }
     }
 
     /// Handles the end of the join time.
-    pub(crate) fn on_join_alarm(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn on_join_alarm(&mut self, context: &mut ShardContext<'_>) {
         if self.state != State::PreparingRebalance {
             return;
         }
         match &mut self.initial {
             Some(initial) if initial.extend && initial.remaining_ms > 0 => {
-                let delay_ms = turn.config.initial_rebalance_delay_ms.min(initial.remaining_ms);
+                let delay_ms = context.config.initial_rebalance_delay_ms.min(initial.remaining_ms);
                 *initial = Initial { remaining_ms: initial.remaining_ms - delay_ms, extend: false };
-                turn.alarm(self.join_alarm(), delay_ms);
+                context.alarm(self.join_alarm(), delay_ms);
             }
-            _ => self.complete_join(turn),
+            _ => self.complete_join(context),
         }
     }
 
     /// Completes the join phase if all members have joined, but not before the initial delay is
     /// over.
-    pub(crate) fn complete_join_if_all_in(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn complete_join_if_all_in(&mut self, context: &mut ShardContext<'_>) {
         if self.state == State::PreparingRebalance
             && self.initial.is_none()
             && self.roster.all_joined()
         {
-            self.complete_join(turn);
+            self.complete_join(context);
         }
     }
 
     /// Completes the join phase. Members that have not joined are removed, except static ones,
     /// which stay until their sessions time out.
-    fn complete_join(&mut self, turn: &mut Turn<'_>) {
-        turn.alarms.cancel(&self.join_alarm());
+    fn complete_join(&mut self, context: &mut ShardContext<'_>) {
+        context.alarms.cancel(&self.join_alarm());
         self.initial = None;
         let absent = |m: &Member| m.joining.is_none() && m.instance.is_none();
         let late: Vec<Id> = self
@@ -96,16 +96,16 @@ impl Group {
             .map(|(id, _)| id.clone())
             .collect();
         for id in late {
-            self.remove(turn, &id, "did not rejoin within the rebalance timeout");
+            self.remove(context, &id, "did not rejoin within the rebalance timeout");
         }
         if self.roster.members.is_empty() {
-            self.become_empty(turn);
+            self.become_empty(context);
         } else if self.elect() {
-            self.begin_generation(turn);
+            self.begin_generation(context);
         } else {
             // The group has only static members, and none has joined. Wait until one joins or their
             // sessions time out.
-            turn.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms().max(1));
+            context.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms().max(1));
         }
     }
 
@@ -121,16 +121,16 @@ impl Group {
         true
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_>) {
+    fn become_empty(&mut self, context: &mut ShardContext<'_>) {
         self.next_generation();
         self.protocol = None;
         self.state = State::Empty;
-        self.rebalance_ends(turn, 0);
-        let stored = self.to_store(turn.now.wall, |_| Default::default());
-        turn.record(group_stored(&self.id, &stored));
+        self.rebalance_ends(context, 0);
+        let stored = self.to_store(context.now.wall, |_| Default::default());
+        context.record(group_stored(&self.id, &stored));
     }
 
-    fn begin_generation(&mut self, turn: &mut Turn<'_>) {
+    fn begin_generation(&mut self, context: &mut ShardContext<'_>) {
         self.next_generation();
         self.protocol = self.roster.select_protocol();
         assert!(
@@ -144,11 +144,11 @@ impl Group {
             member.is_new = false;
             member.owes_sync = true;
             if let Some(parked) = member.joining.take() {
-                turn.release(parked, joined(self, id));
-                self.heard_of(turn, id);
+                context.release(parked, joined(self, id));
+                self.heard_of(context, id);
             }
         }
-        turn.alarm(self.sync_alarm(), self.roster.rebalance_timeout_ms());
+        context.alarm(self.sync_alarm(), self.roster.rebalance_timeout_ms());
     }
 
     fn next_generation(&mut self) {
@@ -159,7 +159,7 @@ impl Group {
 
     /// Handles the end of the sync time: removes the members that have not requested their
     /// assignment (KAFKA-12890).
-    pub(crate) fn on_sync_alarm(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn on_sync_alarm(&mut self, context: &mut ShardContext<'_>) {
         if !matches!(self.state, State::CompletingRebalance | State::Stable) {
             return;
         }
@@ -167,60 +167,60 @@ impl Group {
         let owing: Vec<Id> = owing.map(|(id, _)| id.clone()).collect();
         if !owing.is_empty() {
             for id in &owing {
-                self.remove(turn, id, "did not sync within the rebalance timeout");
+                self.remove(context, id, "did not sync within the rebalance timeout");
             }
-            self.prepare_rebalance(turn, "members did not sync");
+            self.prepare_rebalance(context, "members did not sync");
         }
     }
 
     /// Handles the session timeout of a member, or of an unused member id.
-    pub(crate) fn on_session_alarm(&mut self, turn: &mut Turn<'_>, id: &Id) {
+    pub(crate) fn on_session_alarm(&mut self, context: &mut ShardContext<'_>, id: &Id) {
         if self.roster.pending.remove(id) {
-            self.note(turn.now, format!("member id {id} was never used"));
-            self.complete_join_if_all_in(turn);
+            self.note(context.now, format!("member id {id} was never used"));
+            self.complete_join_if_all_in(context);
         } else if let Some(member) = self.roster.members.get(id)
             && !member.waits()
         {
             let reason = format!("session timeout of {} ms", member.session_timeout_ms);
-            self.remove(turn, id, &reason);
-            self.after_removal(turn, "a member's session ended");
+            self.remove(context, id, &reason);
+            self.after_removal(context, "a member's session ended");
         }
     }
 
     /// Continues or starts a rebalance after members were removed.
-    pub(crate) fn after_removal(&mut self, turn: &mut Turn<'_>, reason: &str) {
+    pub(crate) fn after_removal(&mut self, context: &mut ShardContext<'_>, reason: &str) {
         match self.state {
-            State::Stable | State::CompletingRebalance => self.prepare_rebalance(turn, reason),
-            State::PreparingRebalance => self.complete_join_if_all_in(turn),
+            State::Stable | State::CompletingRebalance => self.prepare_rebalance(context, reason),
+            State::PreparingRebalance => self.complete_join_if_all_in(context),
             State::Empty => {}
         }
     }
 
     /// Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it joins
     /// again if it is alive.
-    pub(crate) fn remove(&mut self, turn: &mut Turn<'_>, id: &Id, reason: &str) {
-        turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
+    pub(crate) fn remove(&mut self, context: &mut ShardContext<'_>, id: &Id, reason: &str) {
+        context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
         let Some(member) = self.roster.remove(id) else { return };
-        self.rebalance_begins(turn.now, &format!("member {id} left: {reason}"));
+        self.rebalance_begins(context.now, &format!("member {id} left: {reason}"));
         if let Some(parked) = member.joining {
             let answer = join_refused("", ErrorCode::UNKNOWN_MEMBER_ID);
-            turn.release(parked, answer);
+            context.release(parked, answer);
         }
         if let Some(parked) = member.syncing {
-            turn.release(parked, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID));
+            context.release(parked, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID));
         }
     }
 
     /// Answers all waiting SyncGroup requests with an error, and renews the sessions of their
     /// members.
-    pub(crate) fn refuse_syncs(&mut self, turn: &mut Turn<'_>, error: ErrorCode) {
+    pub(crate) fn refuse_syncs(&mut self, context: &mut ShardContext<'_>, error: ErrorCode) {
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {
             let member = self.roster.members.get_mut(id).expect("its key was just listed");
             if let Some(parked) = member.syncing.take() {
-                turn.release(parked, sync_refused(error));
-                self.heard_of(turn, id);
+                context.release(parked, sync_refused(error));
+                self.heard_of(context, id);
             }
         }
     }

@@ -19,9 +19,9 @@ use crate::wire::messages as m;
 use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request, Response};
 
-/// The context of a request.
+/// The sender of a request, its version, the time, and the topics that the sender sees.
 #[derive(Clone, Copy)]
-struct Asker<'a> {
+struct Origin<'a> {
     now: Now,
     to: Caller,
     from: &'a Client,
@@ -46,21 +46,21 @@ impl Groups {
         topics: &dyn GroupTopics,
     ) -> Decision {
         let mut out = Decision::default();
-        let asker = Asker { now, to, from, version_flags, topics };
+        let origin = Origin { now, to, from, version_flags, topics };
         match request {
-            Request::DescribeGroups(r) => self.describe(asker, r, &mut out),
+            Request::DescribeGroups(r) => self.describe(origin, r, &mut out),
             Request::ConsumerGroupDescribe(_)
             | Request::ShareGroupDescribe(_)
             | Request::StreamsGroupDescribe(_) => {
                 out.replies.push(self.describe_by_kind(to, request, topics))
             }
-            Request::ListGroups(r) => self.list(asker, &r, &mut out),
-            Request::DeleteGroups(r) => self.delete(asker, r, &mut out),
-            Request::OffsetCommit(r) => self.commit(asker, r, &mut out),
-            Request::TxnOffsetCommit(r) => self.txn_commit(asker, r, &mut out),
-            Request::OffsetFetch(r) => self.fetch(asker, r, &mut out),
+            Request::ListGroups(r) => self.list(origin, &r, &mut out),
+            Request::DeleteGroups(r) => self.delete(origin, r, &mut out),
+            Request::OffsetCommit(r) => self.commit(origin, r, &mut out),
+            Request::TxnOffsetCommit(r) => self.txn_commit(origin, r, &mut out),
+            Request::OffsetFetch(r) => self.fetch(origin, r, &mut out),
             of_one_group => match self.admit(&of_one_group) {
-                Ok(shard) => self.take(shard, asker, of_one_group, &mut out),
+                Ok(shard) => self.take(shard, origin, of_one_group, &mut out),
                 Err(error) => {
                     let response = while_loading(&of_one_group, error)
                         .unwrap_or_else(|| refusal(&of_one_group, error));
@@ -89,41 +89,48 @@ impl Groups {
     }
 
     /// Handles a request about one group in a shard that is led here.
-    fn take(&mut self, shard: i32, asker: Asker<'_>, request: Request, out: &mut Decision) {
+    fn take(&mut self, shard: i32, origin: Origin<'_>, request: Request, out: &mut Decision) {
         match request {
-            Request::JoinGroup(r) => self.join(shard, asker, r, out),
-            Request::SyncGroup(r) => self.sync(shard, asker, r, out),
+            Request::JoinGroup(r) => self.join(shard, origin, r, out),
+            Request::SyncGroup(r) => self.sync(shard, origin, r, out),
             Request::Heartbeat(r) => {
-                let (groups, mut turn) = self.turn(shard, asker.now, out);
+                let (groups, mut context) = self.context(shard, origin.now, out);
                 let group = groups.get_mut(r.group_id.as_str());
                 let error_code =
                     group.map_or(ErrorCode::UNKNOWN_MEMBER_ID, |g| match g.consumer.is_active() {
                         true => g
-                            .classic_heartbeat(&mut turn, &r, asker.topics)
+                            .classic_heartbeat(&mut context, &r, origin.topics)
                             .err()
                             .unwrap_or(ErrorCode::NONE),
-                        false => g.heartbeat(&mut turn, &r),
+                        false => g.heartbeat(&mut context, &r),
                     });
-                turn.answer(
-                    asker.to,
+                context.answer(
+                    origin.to,
                     m::heartbeat::HeartbeatResponse { error_code, ..Default::default() },
                 );
             }
-            Request::LeaveGroup(r) => self.leave(shard, asker, r, out),
+            Request::LeaveGroup(r) => self.leave(shard, origin, r, out),
             Request::OffsetDelete(r) => {
-                let (groups, mut turn) = self.turn(shard, asker.now, out);
+                let (groups, mut context) = self.context(shard, origin.now, out);
                 let group = groups.get(r.group_id.as_str());
-                let answer =
-                    match group.map_or(Err(ErrorCode::GROUP_ID_NOT_FOUND), Group::topics_in_use) {
-                        Ok(in_use) => offsets::delete(&mut turn, r, &in_use, asker.topics).into(),
-                        Err(error) => refusal(&Request::OffsetDelete(r), error),
-                    };
-                turn.answer(asker.to, answer);
+                let answer = match group
+                    .map_or(Err(ErrorCode::GROUP_ID_NOT_FOUND), Group::topics_in_use)
+                {
+                    Ok(in_use) => offsets::delete(&mut context, r, &in_use, origin.topics).into(),
+                    Err(error) => refusal(&Request::OffsetDelete(r), error),
+                };
+                context.answer(origin.to, answer);
             }
             other => {
-                let response =
-                    self.heartbeat_by_kind(shard, asker.now, asker.from, other, asker.topics, out);
-                out.replies.push(Answer { to: asker.to, response, after: vec![shard] });
+                let response = self.heartbeat_by_kind(
+                    shard,
+                    origin.now,
+                    origin.from,
+                    other,
+                    origin.topics,
+                    out,
+                );
+                out.replies.push(Answer { to: origin.to, response, after: vec![shard] });
             }
         }
     }
@@ -131,28 +138,28 @@ impl Groups {
     fn join(
         &mut self,
         shard: i32,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::join_group::JoinGroupRequest,
         out: &mut Decision,
     ) {
         let id = Id::from(request.group_id.as_str());
-        let (groups, mut turn) = self.turn(shard, asker.now, out);
-        let full = groups.len() >= turn.config.max_groups_per_shard;
+        let (groups, mut context) = self.context(shard, origin.now, out);
+        let full = groups.len() >= context.config.max_groups_per_shard;
         if let Err(error) = may_create(groups.contains_key(&id), full, &request.member_id) {
-            return turn.answer(asker.to, join_refused(&request.member_id, error));
+            return context.answer(origin.to, join_refused(&request.member_id, error));
         }
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
-        let join = Join::new(asker.to, asker.from, asker.version_flags, request);
+        let join = Join::new(origin.to, origin.from, origin.version_flags, request);
         if group.consumer.is_active()
-            && !(group.is_empty() && group.downgrade(&mut turn, asker.topics))
+            && !(group.is_empty() && group.downgrade(&mut context, origin.topics))
         {
-            let answer = group.classic_join(&mut turn, &join, asker.topics);
-            return turn.answer(
-                asker.to,
+            let answer = group.classic_join(&mut context, &join, origin.topics);
+            return context.answer(
+                origin.to,
                 answer.unwrap_or_else(|error| join_refused(&join.member_id, error)),
             );
         }
-        group.join(&mut turn, join);
+        group.join(&mut context, join);
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&id);
         }
@@ -161,37 +168,42 @@ impl Groups {
     fn sync(
         &mut self,
         shard: i32,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         r: m::sync_group::SyncGroupRequest,
         out: &mut Decision,
     ) {
-        let (groups, mut turn) = self.turn(shard, asker.now, out);
+        let (groups, mut context) = self.context(shard, origin.now, out);
         match groups.get_mut(r.group_id.as_str()) {
             Some(group) if group.consumer.is_active() => {
-                let answer = group.classic_sync(&mut turn, &r, asker.topics);
-                turn.answer(asker.to, answer.unwrap_or_else(sync_refused));
+                let answer = group.classic_sync(&mut context, &r, origin.topics);
+                context.answer(origin.to, answer.unwrap_or_else(sync_refused));
             }
-            Some(group) => group.sync(&mut turn, asker.to, asker.version_flags, r),
-            None => turn.answer(asker.to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
+            Some(group) => group.sync(&mut context, origin.to, origin.version_flags, r),
+            None => context.answer(origin.to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
         }
     }
 
     fn leave(
         &mut self,
         shard: i32,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::leave_group::LeaveGroupRequest,
         out: &mut Decision,
     ) {
-        let (groups, mut turn) = self.turn(shard, asker.now, out);
+        let (groups, mut context) = self.context(shard, origin.now, out);
         let members = match groups.get_mut(request.group_id.as_str()) {
-            Some(group) if group.consumer.is_active() => {
-                request.members.into_iter().map(|one| group.classic_leave(&mut turn, one)).collect()
-            }
-            Some(group) => group.leave(&mut turn, request.members),
+            Some(group) if group.consumer.is_active() => request
+                .members
+                .into_iter()
+                .map(|one| group.classic_leave(&mut context, one))
+                .collect(),
+            Some(group) => group.leave(&mut context, request.members),
             None => request.members.into_iter().map(unknown_leaver).collect(),
         };
-        turn.answer(asker.to, m::leave_group::LeaveGroupResponse { members, ..Default::default() });
+        context.answer(
+            origin.to,
+            m::leave_group::LeaveGroupResponse { members, ..Default::default() },
+        );
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&request.group_id);
         }
@@ -199,44 +211,44 @@ impl Groups {
 
     fn commit(
         &mut self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::offset_commit::OffsetCommitRequest,
         out: &mut Decision,
     ) {
-        let (answer, after) = self.decide_commit(asker, request, out);
-        out.replies.push(Answer { to: asker.to, response: answer.into(), after });
+        let (answer, after) = self.decide_commit(origin, request, out);
+        out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
     /// Handles TxnOffsetCommit. The coordinator of the transaction has confirmed that the offsets
     /// belong to it.
     fn txn_commit(
         &mut self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::txn_offset_commit::TxnOffsetCommitRequest,
         out: &mut Decision,
     ) {
         out.transaction = Some((ProducerId(request.producer_id), request.producer_epoch));
-        let (answer, after) = self.decide_commit(asker, offsets::as_commit(request), out);
+        let (answer, after) = self.decide_commit(origin, offsets::as_commit(request), out);
         let response = offsets::as_txn_response(answer).into();
-        out.replies.push(Answer { to: asker.to, response, after });
+        out.replies.push(Answer { to: origin.to, response, after });
     }
 
     /// Decides an offset commit. Returns the response, and the shards that it waits for.
     fn decide_commit(
         &mut self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::offset_commit::OffsetCommitRequest,
         out: &mut Decision,
     ) -> (m::offset_commit::OffsetCommitResponse, Vec<i32>) {
         let in_transaction = out.transaction.is_some();
         let shard = self.shard_of(&request.group_id);
         let standing = self.shards.check(&request.group_id);
-        let (groups, mut turn) = self.turn(shard, asker.now, out);
+        let (groups, mut context) = self.context(shard, origin.now, out);
         let group = groups.get(request.group_id.as_str());
-        let full = groups.len() >= turn.config.max_groups_per_shard;
+        let full = groups.len() >= context.config.max_groups_per_shard;
         let verdict = standing.and_then(|_| match group {
             Some(group) if group.consumer.is_active() => {
-                group.consumer.check_commit(&request, in_transaction, asker.topics)
+                group.consumer.check_commit(&request, in_transaction, origin.topics)
             }
             Some(group) if in_transaction => group.check_txn_commit(&request),
             Some(group) => group.check_commit(&request),
@@ -244,15 +256,15 @@ impl Groups {
                 Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
             }
             None if request.generation_id_or_member_epoch < 0 => Ok(()),
-            None if asker.version_flags.commit_tells_missing_group => {
+            None if origin.version_flags.commit_tells_missing_group => {
                 Err(ErrorCode::GROUP_ID_NOT_FOUND)
             }
             None => Err(ErrorCode::ILLEGAL_GENERATION),
         });
         if let (Ok(()), Some(group)) = (verdict, group) {
-            group.commit_is_heartbeat(&mut turn, &request.member_id);
+            group.commit_is_heartbeat(&mut context, &request.member_id);
         }
-        let answer = offsets::commit(&mut turn, request, verdict, asker.topics);
+        let answer = offsets::commit(&mut context, request, verdict, origin.topics);
         (answer, if standing.is_ok() { vec![shard] } else { Vec::new() })
     }
 
@@ -271,7 +283,7 @@ impl Groups {
 
     fn fetch(
         &self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::offset_fetch::OffsetFetchRequest,
         out: &mut Decision,
     ) {
@@ -297,7 +309,7 @@ impl Groups {
                     (topics, ErrorCode::NONE)
                 }
                 Err(error) => (
-                    offsets::refused(asked, asker.version_flags.fetch_offsets_tells_group_error),
+                    offsets::refused(asked, origin.version_flags.fetch_offsets_tells_group_error),
                     error,
                 ),
             };
@@ -309,12 +321,12 @@ impl Groups {
         });
         let groups = groups.collect();
         let answer = m::offset_fetch::OffsetFetchResponse { groups, ..Default::default() };
-        out.replies.push(Answer { to: asker.to, response: answer.into(), after });
+        out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
     fn describe(
         &self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::describe_groups::DescribeGroupsRequest,
         out: &mut Decision,
     ) {
@@ -330,10 +342,10 @@ impl Groups {
         let groups = request.groups.into_iter().map(|group_id| match look_up(&group_id) {
             Ok(Some(group)) if group.consumer.is_active() => {
                 let name = |id| {
-                    asker
+                    origin
                         .topics
                         .name(id)
-                        .filter(|name| asker.topics.is_visible(name))
+                        .filter(|name| origin.topics.is_visible(name))
                         .map(Into::into)
                 };
                 m::describe_groups::DescribedGroup {
@@ -344,7 +356,7 @@ impl Groups {
             Ok(Some(group)) => describe::describe(group),
             Ok(None) => describe::describe_missing(
                 group_id,
-                asker.version_flags.describe_tells_missing_group,
+                origin.version_flags.describe_tells_missing_group,
             ),
             Err(error_code) => {
                 m::describe_groups::DescribedGroup { error_code, group_id, ..Default::default() }
@@ -352,14 +364,14 @@ impl Groups {
         });
         let groups = groups.map(|group| describe::with_operations(group, asked)).collect();
         let answer = m::describe_groups::DescribeGroupsResponse { groups, ..Default::default() };
-        out.replies.push(Answer { to: asker.to, response: answer.into(), after });
+        out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
     /// Lists the groups of all shards that are led here. While one of them is loading, the list
     /// would be incomplete.
     fn list(
         &self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: &m::list_groups::ListGroupsRequest,
         out: &mut Decision,
     ) {
@@ -372,12 +384,12 @@ impl Groups {
             answer.groups = groups.filter_map(|g| describe::list(g, request)).collect();
             after = self.shards.led().collect();
         }
-        out.replies.push(Answer { to: asker.to, response: answer.into(), after });
+        out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
     fn delete(
         &mut self,
-        asker: Asker<'_>,
+        origin: Origin<'_>,
         request: m::delete_groups::DeleteGroupsRequest,
         out: &mut Decision,
     ) {
@@ -387,8 +399,8 @@ impl Groups {
             let error_code = match self.shards.check(&group_id) {
                 Ok(shard) => {
                     after.push(shard);
-                    let (groups, mut turn) = self.turn(shard, asker.now, out);
-                    describe::delete(&mut turn, groups.get(group_id.as_str()))
+                    let (groups, mut context) = self.context(shard, origin.now, out);
+                    describe::delete(&mut context, groups.get(group_id.as_str()))
                 }
                 Err(error) => error,
             };
@@ -397,7 +409,7 @@ impl Groups {
         after.sort_unstable();
         after.dedup();
         let answer = m::delete_groups::DeleteGroupsResponse { results, ..Default::default() };
-        out.replies.push(Answer { to: asker.to, response: Response::from(answer), after });
+        out.replies.push(Answer { to: origin.to, response: Response::from(answer), after });
     }
 }
 

@@ -4,9 +4,9 @@
 use super::consumer::heartbeat::Sender;
 use super::consumer::reconcile::Refusal;
 use super::consumer::records::Kind;
+use super::context::ShardContext;
 use super::groups::Groups;
 use super::state::Group;
-use super::turn::Turn;
 use crate::caller::Client;
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::{Decision, GroupTopics};
@@ -62,7 +62,7 @@ impl Group {
     /// Handles ShareGroupHeartbeat.
     pub(super) fn share_heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         from: &Client,
         request: ShareGroupHeartbeatRequest,
         topics: &dyn GroupTopics,
@@ -75,7 +75,7 @@ impl Group {
             heartbeat_interval_ms,
             assignment,
             ..
-        } = self.consumer_heartbeat(turn, sender, as_consumer(request)?, topics)?;
+        } = self.consumer_heartbeat(context, sender, as_consumer(request)?, topics)?;
         Ok(ShareGroupHeartbeatResponse {
             member_id,
             member_epoch,
@@ -136,13 +136,13 @@ impl Groups {
         if self.has(id) {
             return self.check_empty_share_group(id).map(|()| out);
         }
-        let (groups, mut turn) = self.turn(shard, now, &mut out);
+        let (groups, mut context) = self.context(shard, now, &mut out);
         if !(1..=MAX_SHARE_ID_BYTES).contains(&id.len()) {
             return Err(ErrorCode::INVALID_GROUP_ID);
-        } else if groups.len() >= turn.config.max_groups_per_shard {
+        } else if groups.len() >= context.config.max_groups_per_shard {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
-        Group::new(id.into()).become_kind(&mut turn, Kind::Share, Vec::new());
+        Group::new(id.into()).become_kind(&mut context, Kind::Share, Vec::new());
         Ok(self.shards.decided(out))
     }
 }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::consumer::records::Kind;
 use super::consumer::state::ConsumerGroup;
+use super::context::ShardContext;
 use super::members::{Member, Roster};
 use super::records::{Id, StoredGroup, StoredMember};
 use super::timers::Alarm;
-use super::turn::Turn;
 use crate::quoted::quoted;
 use crate::time::{Instant, Now, Timestamp};
 
@@ -88,7 +88,7 @@ impl Group {
     }
 
     /// Restores the state from the stored generation after loading. All members get a new session.
-    pub(crate) fn resume(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn resume(&mut self, context: &mut ShardContext<'_>) {
         let Some(stored) = &self.stored else { return };
         self.generation = stored.generation;
         self.protocol = stored.protocol.clone();
@@ -103,7 +103,7 @@ impl Group {
             if !doubled {
                 self.roster.add(id.clone(), resumed(member, &protocol), &protocol_type);
                 let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
-                turn.alarm(alarm, member.session_timeout_ms);
+                context.alarm(alarm, member.session_timeout_ms);
             }
         }
         // `add` has made the first member the leader. The stored leader takes its place, if it is
@@ -157,10 +157,10 @@ impl Group {
     }
 
     /// Renews the session of a member.
-    pub(crate) fn heard_of(&self, turn: &mut Turn<'_>, member: &Id) {
+    pub(crate) fn heard_of(&self, context: &mut ShardContext<'_>, member: &Id) {
         if let Some(known) = self.roster.members.get(member) {
             let alarm = Alarm::Session { group: self.id.clone(), member: member.clone() };
-            turn.alarm(alarm, known.session_timeout_ms);
+            context.alarm(alarm, known.session_timeout_ms);
         }
     }
 
@@ -189,17 +189,17 @@ impl Group {
     }
 
     /// Logs the rebalance in progress, with its duration and its causes.
-    pub(crate) fn rebalance_ends(&mut self, turn: &mut Turn<'_>, members: usize) {
+    pub(crate) fn rebalance_ends(&mut self, context: &mut ShardContext<'_>, members: usize) {
         let Some((began, causes)) = self.rebalance.take() else { return };
         self.note(
-            turn.now,
+            context.now,
             format!(
                 "rebalanced to {members} member{} in {} ms: {causes}",
                 if members == 1 { "" } else { "s" },
-                turn.now.mono.since(began).as_millis()
+                context.now.mono.since(began).as_millis()
             ),
         );
-        turn.out.rebalances.extend(
+        context.out.rebalances.extend(
             self.history.back().map(|(_, event)| format!("group '{}' {event}", quoted(&self.id))),
         );
     }

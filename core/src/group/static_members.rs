@@ -2,69 +2,78 @@
 //! id, without a rebalance if possible.
 
 use super::answers::{join_refused, joined, members, sync_refused};
+use super::context::ShardContext;
 use super::join::Join;
 use super::records::{Id, StoredGroup, group_stored};
 use super::state::{Group, State};
 use super::subscription;
 use super::timers::Alarm;
-use super::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::JoinGroupResponse;
 
 impl Group {
     /// Replaces a static member by a new one with the same instance id
     /// (`updateStaticMemberThenRebalanceOrCompleteJoin`).
-    pub(crate) fn replace_static(&mut self, turn: &mut Turn<'_>, join: Join, old: &Id, new: &Id) {
+    pub(crate) fn replace_static(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        join: Join,
+        old: &Id,
+        new: &Id,
+    ) {
         let old_leader = self.roster.leader.clone();
-        self.fence(turn, old);
+        self.fence(context, old);
         self.roster.rename(old, new);
-        self.renew_member(turn, &join, new);
+        self.renew_member(context, &join, new);
         let member = self.roster.members.get_mut(new).expect("it was renamed a line above");
         member.is_new = false;
         member.client_id.clone_from(&join.client_id);
         member.client_host.clone_from(&join.client_host);
-        self.heard_of(turn, new);
-        self.note(turn.now, format!("member {old} came back as {new}: {}", join.reason));
+        self.heard_of(context, new);
+        self.note(context.now, format!("member {old} came back as {new}: {}", join.reason));
         match self.state {
-            State::Stable => match self.kept_assignment(turn, old, new) {
+            State::Stable => match self.kept_assignment(context, old, new) {
                 Some(stored) => {
-                    turn.record(group_stored(&self.id, &stored));
-                    turn.answer(join.to, self.welcome_back(&join, new, old_leader));
+                    context.record(group_stored(&self.id, &stored));
+                    context.answer(join.to, self.welcome_back(&join, new, old_leader));
                 }
                 None => {
-                    self.wait_for_join(turn, &join, new);
-                    self.prepare_rebalance(turn, "a static member came back with other metadata");
+                    self.wait_for_join(context, &join, new);
+                    self.prepare_rebalance(
+                        context,
+                        "a static member came back with other metadata",
+                    );
                 }
             },
             // The leader may know only the old member id. Its assignment would then not include the
             // new one (KAFKA-9801).
             State::CompletingRebalance => {
-                self.wait_for_join(turn, &join, new);
+                self.wait_for_join(context, &join, new);
                 self.prepare_rebalance(
-                    turn,
+                    context,
                     "a static member came back while its assignment was awaited",
                 );
             }
             State::PreparingRebalance | State::Empty => {
-                self.wait_for_join(turn, &join, new);
-                self.complete_join_if_all_in(turn);
+                self.wait_for_join(context, &join, new);
+                self.complete_join_if_all_in(context);
             }
         }
     }
 
     /// Fences the old member id: its waiting requests fail. Otherwise two clients could continue as
     /// the same member (KAFKA-8500).
-    fn fence(&mut self, turn: &mut Turn<'_>, old: &Id) {
-        turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: old.clone() });
+    fn fence(&mut self, context: &mut ShardContext<'_>, old: &Id) {
+        context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: old.clone() });
         let member = self.roster.members.get_mut(old).expect("a static member's id names a member");
         let joining = member.joining.take();
         let syncing = member.syncing.take();
         if let Some(parked) = joining {
             let answer = join_refused(old, ErrorCode::FENCED_INSTANCE_ID);
-            turn.release(parked, answer);
+            context.release(parked, answer);
         }
         if let Some(parked) = syncing {
-            turn.release(parked, sync_refused(ErrorCode::FENCED_INSTANCE_ID));
+            context.release(parked, sync_refused(ErrorCode::FENCED_INSTANCE_ID));
         }
     }
 
@@ -73,7 +82,12 @@ impl Group {
     /// protocol or the consumer's topics have changed. Other metadata, such as the owned
     /// partitions, differs after every restart and does not matter. (Kafka does not compare the
     /// topics. With KIP-814 it leaves that to the leader.)
-    fn kept_assignment(&self, turn: &Turn<'_>, old: &Id, new: &Id) -> Option<StoredGroup> {
+    fn kept_assignment(
+        &self,
+        context: &ShardContext<'_>,
+        old: &Id,
+        new: &Id,
+    ) -> Option<StoredGroup> {
         let stored = self.stored.as_ref()?;
         if self.roster.select_protocol() != self.protocol {
             return None;
@@ -86,8 +100,8 @@ impl Group {
             }
         }
         let assigned = |id: &str| self.assignment(if *id == **new { old } else { id });
-        let kept = self.to_store(stored.since.unwrap_or(turn.now.wall), assigned);
-        (group_stored(&self.id, &kept).bytes() <= turn.config.max_record_bytes()).then_some(kept)
+        let kept = self.to_store(stored.since.unwrap_or(context.now.wall), assigned);
+        (group_stored(&self.id, &kept).bytes() <= context.config.max_record_bytes()).then_some(kept)
     }
 
     /// Returns the response to a static member that keeps its place. Before version 9, it must not

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::answers::{sync_refused, synced};
+use super::context::ShardContext;
 use super::records::{Id, group_stored};
 use super::state::{Group, State};
-use super::turn::Turn;
 use crate::caller::Caller;
 use crate::wire::ErrorCode;
 use crate::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
@@ -17,7 +17,7 @@ impl Group {
     /// Handles a SyncGroup request (`classicGroupSyncToClassicGroup`).
     pub(crate) fn sync(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         to: Caller,
         version_flags: VersionFlags,
         request: SyncGroupRequest,
@@ -27,25 +27,25 @@ impl Group {
         if version_flags.sync_names_protocol
             && (request.protocol_type.is_none() || request.protocol_name.is_none())
         {
-            return turn.answer(to, sync_refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+            return context.answer(to, sync_refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         }
         if let Err(error) = self.check_sync(&id, &request) {
-            return turn.answer(to, sync_refused(error));
+            return context.answer(to, sync_refused(error));
         }
         match self.state {
-            State::Empty => turn.answer(to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
+            State::Empty => context.answer(to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
             State::PreparingRebalance => {
-                turn.answer(to, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS))
+                context.answer(to, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS))
             }
             State::CompletingRebalance => {
-                self.wait_for_sync(turn, to, &id);
+                self.wait_for_sync(context, to, &id);
                 if self.roster.is_leader(&id) {
-                    self.assign(turn, request.assignments);
+                    self.assign(context, request.assignments);
                 }
             }
             State::Stable => {
-                self.has_synced(turn, &id);
-                turn.answer(to, synced(self, self.assignment(&id)));
+                self.has_synced(context, &id);
+                context.answer(to, synced(self, self.assignment(&id)));
             }
         }
     }
@@ -66,56 +66,60 @@ impl Group {
         Ok(())
     }
 
-    fn wait_for_sync(&mut self, turn: &mut Turn<'_>, to: Caller, id: &Id) {
-        self.has_synced(turn, id);
-        let parked = turn.park(to, &self.id, id);
+    fn wait_for_sync(&mut self, context: &mut ShardContext<'_>, to: Caller, id: &Id) {
+        self.has_synced(context, id);
+        let parked = context.park(to, &self.id, id);
         let member = self.roster.members.get_mut(id).expect("checked by the caller");
         if let Some(earlier) = member.syncing.replace(parked) {
             // The client has given up its earlier request and sent a new one, but the earlier one
             // still needs an answer.
-            turn.release(earlier, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS));
+            context.release(earlier, sync_refused(ErrorCode::REBALANCE_IN_PROGRESS));
         }
     }
 
     /// Notes that a member has requested its assignment. Once all have, the sync timer is
     /// cancelled.
-    fn has_synced(&mut self, turn: &mut Turn<'_>, id: &Id) {
+    fn has_synced(&mut self, context: &mut ShardContext<'_>, id: &Id) {
         self.roster.members.get_mut(id).expect("checked by the caller").owes_sync = false;
         if !self.roster.members.values().any(|m| m.owes_sync) {
-            turn.alarms.cancel(&self.sync_alarm());
+            context.alarms.cancel(&self.sync_alarm());
         }
     }
 
     /// Stores the leader's assignment as a record, and answers all waiting members once it is
     /// committed. A member without an assignment gets an empty one, not an error.
-    fn assign(&mut self, turn: &mut Turn<'_>, assignments: Vec<SyncGroupRequestAssignment>) {
+    fn assign(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        assignments: Vec<SyncGroupRequestAssignment>,
+    ) {
         let shares: BTreeMap<String, Bytes> =
             assignments.into_iter().map(|a| (a.member_id, a.assignment)).collect();
         let share = |id: &str| shares.get(id).cloned().unwrap_or_default();
-        let record = group_stored(&self.id, &self.to_store(turn.now.wall, share));
-        if record.bytes() > turn.config.max_record_bytes() {
-            turn.warn_too_large(
+        let record = group_stored(&self.id, &self.to_store(context.now.wall, share));
+        if record.bytes() > context.config.max_record_bytes() {
+            context.warn_too_large(
                 &self.id,
                 "its record with the leader's assignment",
                 record.bytes(),
             );
             self.note(
-                turn.now,
+                context.now,
                 format!("the assignment needs {} bytes, more than a record", record.bytes()),
             );
-            self.refuse_syncs(turn, ErrorCode::UNKNOWN_SERVER_ERROR);
-            return self.prepare_rebalance(turn, "the assignment is too large to be stored");
+            self.refuse_syncs(context, ErrorCode::UNKNOWN_SERVER_ERROR);
+            return self.prepare_rebalance(context, "the assignment is too large to be stored");
         }
-        turn.record(record);
+        context.record(record);
         self.state = State::Stable;
-        self.rebalance_ends(turn, self.roster.members.len());
+        self.rebalance_ends(context, self.roster.members.len());
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {
             let member = self.roster.members.get_mut(id).expect("its key was just listed");
             if let Some(parked) = member.syncing.take() {
-                turn.release(parked, synced(self, share(id)));
-                self.heard_of(turn, id);
+                context.release(parked, synced(self, share(id)));
+                self.heard_of(context, id);
             }
         }
     }

@@ -101,9 +101,9 @@ fn consumers(group: &ConsumerGroup) -> impl Iterator<Item = MemberView> {
     };
     group.members.iter().map(move |(id, member)| MemberView {
         id: id.clone(),
-        instance: member.profile.instance.clone(),
-        assignment: encoded(member.holding.all(), name),
-        epoch: Some(member.holding.epoch),
-        process: member.profile.process_id().into(),
+        instance: member.metadata.instance.clone(),
+        assignment: encoded(member.assignment.all(), name),
+        epoch: Some(member.assignment.epoch),
+        process: member.metadata.process_id().into(),
     })
 }

@@ -1,9 +1,9 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn: a transaction begins with its first partition. Until a
 //! partition is stored here, no record of the transaction may be written to it.
 
+use super::context::ShardContext;
 use super::records::{Id, stored};
 use super::state::{Partitions, Producer, Status};
-use super::turn::Turn;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 use crate::quoted::quoted;
@@ -23,7 +23,7 @@ pub(crate) struct Addition<'a> {
     pub version: i16,
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Adds partitions to the transaction of an id of this shard, and begins it if necessary
     /// (`TransactionCoordinator.handleAddPartitionsToTransaction`).
     pub(crate) fn add(&mut self, addition: &Addition<'_>) -> Result<(), ErrorCode> {
@@ -75,7 +75,7 @@ impl Turn<'_> {
 
 /// Adds the partitions of a request to its transaction, or checks that they are in it.
 pub(crate) fn add_or_verify(
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
     version_flags: VersionFlags,
     asked: &AddPartitionsToTxnTransaction,
     known: &dyn TopicView,
@@ -85,7 +85,7 @@ pub(crate) fn add_or_verify(
     }
     let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
     if asked.verify_only {
-        return match turn.verify(&asked.transactional_id, sender) {
+        return match context.verify(&asked.transactional_id, sender) {
             Ok(present) => results(&asked.topics, |topic, index| {
                 match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
                     true => ErrorCode::NONE,
@@ -103,7 +103,7 @@ pub(crate) fn add_or_verify(
         // version 2.
         version: if version_flags.txn_from_broker { 2 } else { 0 },
     };
-    let result = if addition.partitions.is_empty() { Ok(()) } else { turn.add(&addition) };
+    let result = if addition.partitions.is_empty() { Ok(()) } else { context.add(&addition) };
     same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
 }
 

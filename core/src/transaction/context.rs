@@ -37,7 +37,7 @@ impl Outcome {
 }
 
 /// The context for handling one input in one shard.
-pub(crate) struct Turn<'a> {
+pub(crate) struct ShardContext<'a> {
     pub now: Now,
     pub config: &'a TransactionConfig,
     pub shard: i32,
@@ -49,7 +49,7 @@ pub(crate) struct Turn<'a> {
     pub out: &'a mut Outcome,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> ShardContext<'a> {
     /// Creates the context for a shard.
     pub(crate) fn new(
         now: Now,
@@ -58,9 +58,9 @@ impl<'a> Turn<'a> {
         state: &'a mut Shard,
         ended: &'a mut u64,
         out: &'a mut Outcome,
-    ) -> Turn<'a> {
+    ) -> ShardContext<'a> {
         let Shard { transactions, alarms, endings, .. } = state;
-        Turn { now, config, shard, transactions, alarms, endings, ended, out }
+        ShardContext { now, config, shard, transactions, alarms, endings, ended, out }
     }
 
     /// Stores the next state of an id, sets its timer, and sends its markers if it has just ended.

@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 
 use super::config::TransactionConfig;
+use super::context::{Outcome, ShardContext};
 use super::records::Id;
 use super::shard::{Alarm, Markers, Shard};
 use super::state::{Partitions, Status};
 use super::timers::resume;
-use super::turn::{Outcome, Turn};
-use super::waiting::Waiting;
+use super::waiting::WaitingRequest;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::{ConnId, ProducerId};
 use crate::time::{Instant, Now};
@@ -28,7 +28,7 @@ pub struct Transactions {
     pub(super) config: TransactionConfig,
     pub(super) shards: Shards<Shard>,
     /// The requests that wait for a producer id, oldest first.
-    pub(super) waiting: VecDeque<Waiting>,
+    pub(super) waiting: VecDeque<WaitingRequest>,
     /// The number of the last transaction that ended here.
     pub(super) ended: u64,
     /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve
@@ -118,7 +118,7 @@ impl Transactions {
         if sent.shard >= self.shards.count() {
             return out;
         }
-        self.turn(sent.shard, now, &mut out).markers_done(sent, failed);
+        self.context(sent.shard, now, &mut out).markers_done(sent, failed);
         self.decided(out)
     }
 
@@ -144,11 +144,11 @@ impl Transactions {
         self.shards.check_applied(shard);
         while let Some(alarm) = self.shards.state_mut(shard).alarms.pop(now.mono, budget) {
             match alarm {
-                Alarm::Id(id) => self.unchecked_turn(shard, now, out).on_alarm(&id),
+                Alarm::Id(id) => self.unchecked_context(shard, now, out).on_alarm(&id),
                 Alarm::Resume => {
                     *budget = budget.saturating_sub(RESUME_COST);
                     let after = self.shards.state_mut(shard).resumed.take();
-                    let last = resume(&mut self.unchecked_turn(shard, now, out), after);
+                    let last = resume(&mut self.unchecked_context(shard, now, out), after);
                     self.shards.state_mut(shard).resumed = last;
                 }
             }
@@ -161,14 +161,24 @@ impl Transactions {
     }
 
     /// Returns the context for handling one input in a shard.
-    pub(super) fn turn<'a>(&'a mut self, shard: i32, now: Now, out: &'a mut Outcome) -> Turn<'a> {
+    pub(super) fn context<'a>(
+        &'a mut self,
+        shard: i32,
+        now: Now,
+        out: &'a mut Outcome,
+    ) -> ShardContext<'a> {
         self.shards.check_applied(shard);
-        self.unchecked_turn(shard, now, out)
+        self.unchecked_context(shard, now, out)
     }
 
-    fn unchecked_turn<'a>(&'a mut self, shard: i32, now: Now, out: &'a mut Outcome) -> Turn<'a> {
+    fn unchecked_context<'a>(
+        &'a mut self,
+        shard: i32,
+        now: Now,
+        out: &'a mut Outcome,
+    ) -> ShardContext<'a> {
         let Transactions { config, shards, ended, .. } = self;
-        Turn::new(now, config, shard, shards.state_mut(shard), ended, out)
+        ShardContext::new(now, config, shard, shards.state_mut(shard), ended, out)
     }
 
     /// Counts the records of an outcome. They must be applied before the next input.
@@ -193,8 +203,8 @@ impl Coordinator for Transactions {
     fn resign(&mut self, shard: i32) -> Vec<Answer> {
         self.shards.resign(shard);
         let in_shard =
-            |waiting: &Waiting| self.shards.shard_of(waiting.transactional_id()) == shard;
-        let (lost, kept): (VecDeque<Waiting>, _) =
+            |waiting: &WaitingRequest| self.shards.shard_of(waiting.transactional_id()) == shard;
+        let (lost, kept): (VecDeque<WaitingRequest>, _) =
             std::mem::take(&mut self.waiting).into_iter().partition(in_shard);
         self.waiting = kept;
         lost.into_iter().map(|waiting| waiting.refused(ErrorCode::NOT_COORDINATOR)).collect()

@@ -1,17 +1,17 @@
 //! EndTxn: decides whether a transaction is committed or aborted. The decision is final once it is
 //! stored.
 
+use super::context::ShardContext;
 use super::error_responses::end_failed;
 use super::records::Id;
 use super::state::{EndedBy, Producer, Status, Transaction, Verdict};
-use super::turn::Turn;
 use crate::ids::ProducerId;
 use crate::wire::ErrorCode;
 use crate::wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use crate::wire::version_flags::VersionFlags;
 
 /// What EndTxn does with a transaction.
-enum Step {
+enum EndAction {
     /// Ends it.
     End(EndedBy, Option<ProducerId>),
     /// Returns the result again, since the request is a retry.
@@ -20,7 +20,7 @@ enum Step {
     NeedsProducerId,
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Handles EndTxn for an id of this shard. `given` is a new producer id, if the request has
     /// waited for one. Returns `None` if it must wait.
     pub(crate) fn end_txn(
@@ -36,10 +36,10 @@ impl Turn<'_> {
         let sender =
             Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
         let verdict = if request.committed { Verdict::Commit } else { Verdict::Abort };
-        let owner = match step(known, sender, verdict, version_flags.txn_bumps_epoch, given) {
-            Ok(Step::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
-            Ok(Step::Repeat) => known.owner(),
-            Ok(Step::NeedsProducerId) => return None,
+        let owner = match decide(known, sender, verdict, version_flags.txn_bumps_epoch, given) {
+            Ok(EndAction::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
+            Ok(EndAction::Repeat) => known.owner(),
+            Ok(EndAction::NeedsProducerId) => return None,
             Err(error) => return Some(end_failed(version_flags.txn_error(error))),
         };
         Some(EndTxnResponse {
@@ -50,26 +50,26 @@ impl Turn<'_> {
     }
 }
 
-/// Decides the step (`TransactionCoordinator.endTransaction`). If the producer continues in a new
+/// Decides the action (`TransactionCoordinator.endTransaction`). If the producer continues in a new
 /// epoch after each transaction (`bumps`), its epoch tells a retry from the end of the next
 /// transaction. Otherwise only the state does.
-fn step(
+fn decide(
     known: &Transaction,
     sender: Producer,
     verdict: Verdict,
     bumps: bool,
     given: Option<ProducerId>,
-) -> Result<Step, ErrorCode> {
+) -> Result<EndAction, ErrorCode> {
     let has_ended = matches!(known.status, Status::Prepared(_) | Status::Complete(_));
     let retries = has_ended && if bumps { known.predecessor() == Some(sender) } else { true };
     if !bumps || !retries {
         known.check_owner(sender)?;
     }
     let end = match (known.producer.is_exhausted(), given) {
-        _ if !bumps => Step::End(EndedBy::Producer, None),
-        (false, _) => Step::End(EndedBy::ProducerWithBump, None),
-        (true, Some(id)) => Step::End(EndedBy::ProducerWithBump, Some(id)),
-        (true, None) => Step::NeedsProducerId,
+        _ if !bumps => EndAction::End(EndedBy::Producer, None),
+        (false, _) => EndAction::End(EndedBy::ProducerWithBump, None),
+        (true, Some(id)) => EndAction::End(EndedBy::ProducerWithBump, Some(id)),
+        (true, None) => EndAction::NeedsProducerId,
     };
     match known.status {
         Status::Ongoing => Ok(end),
@@ -77,7 +77,7 @@ fn step(
             Err(ErrorCode::INVALID_TXN_STATE)
         }
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
-        Status::Complete(_) if retries => Ok(Step::Repeat),
+        Status::Complete(_) if retries => Ok(EndAction::Repeat),
         // A producer may abort a transaction to which it has added nothing yet, and gets its new
         // epoch.
         Status::Empty | Status::Complete(_) if bumps && verdict == Verdict::Abort => Ok(end),

@@ -1,10 +1,10 @@
 //! InitProducerId: gives a producer a new epoch, which fences the earlier users of its
 //! transactional id.
 
+use super::context::ShardContext;
 use super::error_responses::init_failed;
 use super::records::Id;
 use super::state::{EndedBy, Producer, Status, Transaction, Verdict};
-use super::turn::Turn;
 use crate::coordinator::codec::STRING_MAX;
 use crate::ids::ProducerId;
 use crate::time::Timestamp;
@@ -13,7 +13,7 @@ use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProduce
 use crate::wire::version_flags::VersionFlags;
 
 /// What InitProducerId does with an id.
-enum Step {
+enum InitAction {
     /// Stores this state, and returns its producer.
     Store(Transaction),
     /// Aborts the ongoing transaction. The client must ask again.
@@ -40,7 +40,7 @@ pub(crate) fn check(
     }
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Handles InitProducerId for an id of this shard. `given` is a new producer id, if the request
     /// has waited for one. Returns `None` if it must wait.
     pub(crate) fn init(
@@ -58,8 +58,8 @@ impl Turn<'_> {
         if known.is_none() && self.transactions.len() >= self.config.max_ids_per_shard {
             return Some(init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         }
-        match step(known, sender, given, request.transaction_timeout_ms, self.now.wall) {
-            Ok(Step::Store(next)) => {
+        match decide(known, sender, given, request.transaction_timeout_ms, self.now.wall) {
+            Ok(InitAction::Store(next)) => {
                 self.store(&id, &next);
                 let Producer { id: producer_id, epoch: producer_epoch } = next.producer;
                 Some(InitProducerIdResponse {
@@ -68,30 +68,30 @@ impl Turn<'_> {
                     ..Default::default()
                 })
             }
-            Ok(Step::Abort(by, next_id)) => {
+            Ok(InitAction::Abort(by, next_id)) => {
                 self.end(&id, Verdict::Abort, by, next_id);
                 Some(init_failed(ErrorCode::CONCURRENT_TRANSACTIONS))
             }
-            Ok(Step::NeedsProducerId) => None,
+            Ok(InitAction::NeedsProducerId) => None,
             Err(error) => Some(init_failed(version_flags.txn_error(error))),
         }
     }
 }
 
-/// Decides the step. `sender` is the producer id and epoch that a producer wants to continue from
+/// Decides the action. `sender` is the producer id and epoch that a producer wants to continue from
 /// (KIP-360). The epoch is checked before the state, so a fenced producer cannot abort the
 /// transaction of its successor.
-fn step(
+fn decide(
     known: Option<&Transaction>,
     sender: Option<Producer>,
     given: Option<ProducerId>,
     timeout_ms: i32,
     now: Timestamp,
-) -> Result<Step, ErrorCode> {
+) -> Result<InitAction, ErrorCode> {
     let rotated = given.map(|id| Producer { id, epoch: 0 });
     let Some(known) = known else {
         let next = rotated.map(|next| Transaction::initialized(next, None, false, timeout_ms, now));
-        return Ok(next.map_or(Step::NeedsProducerId, Step::Store));
+        return Ok(next.map_or(InitAction::NeedsProducerId, InitAction::Store));
     };
     let retries = sender.is_some() && sender == known.predecessor();
     if sender.is_some_and(|sender| !retries && known.check_owner(sender).is_err()) {
@@ -100,9 +100,11 @@ fn step(
     let exhausted = known.producer.is_exhausted();
     match known.status {
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
-        Status::Ongoing if sender.is_none() => Ok(Step::Abort(EndedBy::Coordinator, None)),
-        Status::Ongoing if exhausted && given.is_none() => Ok(Step::NeedsProducerId),
-        Status::Ongoing => Ok(Step::Abort(EndedBy::ProducerWithBump, given.filter(|_| exhausted))),
+        Status::Ongoing if sender.is_none() => Ok(InitAction::Abort(EndedBy::Coordinator, None)),
+        Status::Ongoing if exhausted && given.is_none() => Ok(InitAction::NeedsProducerId),
+        Status::Ongoing => {
+            Ok(InitAction::Abort(EndedBy::ProducerWithBump, given.filter(|_| exhausted)))
+        }
         Status::Empty | Status::Complete(_) => {
             let next = if retries {
                 Some(known.producer)
@@ -115,7 +117,7 @@ fn step(
             let store = |next| {
                 Transaction::initialized(next, Some(previous), sender.is_some(), timeout_ms, now)
             };
-            Ok(next.map(store).map_or(Step::NeedsProducerId, Step::Store))
+            Ok(next.map(store).map_or(InitAction::NeedsProducerId, InitAction::Store))
         }
     }
 }

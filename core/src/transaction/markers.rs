@@ -1,12 +1,12 @@
 //! Markers: each partition of a transaction is told how it has ended. The transaction is complete
 //! when all have written their marker.
 
+use super::context::ShardContext;
 use super::records::Id;
 use super::shard::{Alarm, Ending, Markers};
 use super::state::{Partitions, Status, Transaction};
-use super::turn::Turn;
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Sends the markers to all partitions of a transaction that ends.
     pub(crate) fn begin_markers(&mut self, id: &Id, known: &Transaction) {
         self.alarms.cancel(&Alarm::Id(id.clone()));

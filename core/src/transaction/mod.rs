@@ -26,6 +26,7 @@
 
 mod add;
 mod config;
+mod context;
 mod coordinator;
 mod end;
 mod error_responses;
@@ -38,7 +39,6 @@ mod requests;
 mod shard;
 mod state;
 mod timers;
-mod turn;
 mod view;
 mod waiting;
 
@@ -46,10 +46,10 @@ mod waiting;
 mod tests;
 
 pub use config::TransactionConfig;
+pub use context::Outcome;
 pub use coordinator::Transactions;
 pub use error_responses::taken_back;
 pub(crate) use records::Id;
 pub use shard::Markers;
 pub use state::{Partitions, Producer, Verdict};
-pub use turn::Outcome;
 pub use view::TransactionView;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::add::{self, Addition};
+use super::context::Outcome;
 use super::coordinator::Transactions;
 use super::id_pattern::IdPattern;
 use super::init;
 use super::list;
 use super::state::{Partitions, Producer};
-use super::turn::Outcome;
-use super::waiting::{Request, Waiting};
+use super::waiting::{Request, WaitingRequest};
 use crate::caller::Caller;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
@@ -37,7 +37,7 @@ impl Transactions {
         let mut out = Outcome::default();
         self.decide(
             now,
-            Waiting { to, version_flags, request: Request::Init(request) },
+            WaitingRequest { to, version_flags, request: Request::Init(request) },
             None,
             &mut out,
         );
@@ -55,7 +55,7 @@ impl Transactions {
         let mut out = Outcome::default();
         self.decide(
             now,
-            Waiting { to, version_flags, request: Request::End(request) },
+            WaitingRequest { to, version_flags, request: Request::End(request) },
             None,
             &mut out,
         );
@@ -66,7 +66,7 @@ impl Transactions {
     pub(super) fn decide(
         &mut self,
         now: Now,
-        asked: Waiting,
+        asked: WaitingRequest,
         given: Option<ProducerId>,
         out: &mut Outcome,
     ) {
@@ -74,13 +74,13 @@ impl Transactions {
             Ok(shard) => shard,
             Err(error) => return out.decision.replies.push(asked.refused(error)),
         };
-        let mut turn = self.turn(shard, now, out);
+        let mut context = self.context(shard, now, out);
         let response: Option<Response> = match &asked.request {
             Request::Init(request) => {
-                turn.init(request, asked.version_flags, given).map(Response::from)
+                context.init(request, asked.version_flags, given).map(Response::from)
             }
             Request::End(request) => {
-                turn.end_txn(request, asked.version_flags, given).map(Response::from)
+                context.end_txn(request, asked.version_flags, given).map(Response::from)
             }
         };
         if let Some(response) = response {
@@ -93,7 +93,7 @@ impl Transactions {
     }
 
     /// Validates a request, and returns its shard if this broker leads it.
-    fn admit(&self, asked: &Waiting) -> Result<i32, ErrorCode> {
+    fn admit(&self, asked: &WaitingRequest) -> Result<i32, ErrorCode> {
         if let Request::Init(request) = &asked.request {
             init::check(request, self.config.max_timeout_ms)?;
         }
@@ -130,7 +130,7 @@ impl Transactions {
                 Ok(shard) => {
                     after.insert(shard);
                     add::add_or_verify(
-                        &mut self.turn(shard, now, &mut out),
+                        &mut self.context(shard, now, &mut out),
                         version_flags,
                         &asked,
                         topics,
@@ -172,7 +172,7 @@ impl Transactions {
         };
         let result = self.check(&request.transactional_id).and_then(|shard| {
             after = Some(shard);
-            self.turn(shard, now, &mut out).add(&addition)
+            self.context(shard, now, &mut out).add(&addition)
         });
         let error_code =
             result.map_or_else(|error| version_flags.txn_error(error), |()| ErrorCode::NONE);

@@ -4,16 +4,16 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
+use super::context::ShardContext;
 use super::records::{Id, removed};
 use super::shard::Alarm;
 use super::state::{EndedBy, Status, Transaction, Verdict};
-use super::turn::Turn;
 use crate::time::{Instant, Timestamp};
 
 /// How many ids are resumed at once after loading.
 const IDS_PER_LOOK: usize = 100;
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Does what the state of an id requires next: sends markers, or sets the timer that ends the
     /// transaction or removes the id.
     pub(crate) fn follow_up(&mut self, id: &Id, known: &Transaction) {
@@ -73,19 +73,19 @@ fn next_multiple(at: Instant, interval_ms: i64) -> Instant {
 
 /// Resumes the next ids after loading, and sets the timer to continue. Returns the last one. The
 /// markers of each transaction that was ending are sent again.
-pub(crate) fn resume(turn: &mut Turn<'_>, after: Option<Id>) -> Option<Id> {
-    let transactions = turn.transactions;
+pub(crate) fn resume(context: &mut ShardContext<'_>, after: Option<Id>) -> Option<Id> {
+    let transactions = context.transactions;
     let from = after.as_deref().map_or(Unbounded, Excluded);
     let mut last = None;
     for (id, known) in transactions.range::<str, _>((from, Unbounded)).take(IDS_PER_LOOK) {
         // An id that was used since the shard is loaded has its timer or its markers already.
-        if !turn.alarms.is_set(&Alarm::Id(id.clone())) && !turn.endings.contains_key(id) {
-            turn.follow_up(id, known);
+        if !context.alarms.is_set(&Alarm::Id(id.clone())) && !context.endings.contains_key(id) {
+            context.follow_up(id, known);
         }
         last = Some(id.clone());
     }
     if last.is_some() {
-        turn.alarms.set(Alarm::Resume, turn.now.mono + Duration::from_micros(1));
+        context.alarms.set(Alarm::Resume, context.now.mono + Duration::from_micros(1));
     }
     last
 }

@@ -10,7 +10,7 @@ use crate::wire::version_flags::VersionFlags;
 
 /// A request that may have to wait for a producer id.
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct WaitingRequest {
     pub to: Caller,
     pub version_flags: VersionFlags,
     pub request: Request,
@@ -23,7 +23,7 @@ pub(crate) enum Request {
     End(EndTxnRequest),
 }
 
-impl Waiting {
+impl WaitingRequest {
     /// Returns the transactional id in the request.
     pub(crate) fn transactional_id(&self) -> &str {
         match &self.request {

@@ -13,11 +13,11 @@ use quipu_protocol::ids::{BrokerId, Offset, TopicId};
 use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quipu_protocol::wire::{ErrorCode, Response};
 
-use super::settings::Reset;
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, Start, TopicPartition};
 use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::settings::Reset;
 use super::settings::{ConsumerSettings, Isolation};
 use partition_state::{Place, Spot};
 use session::Session;

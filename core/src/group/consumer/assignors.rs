@@ -37,11 +37,11 @@ pub(super) fn range(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
 /// Gives each partition a member, and each member a partition of each of its topics.
 pub(super) fn shared(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
     let mut out = vec![Partitions::new(); members];
-    let mut turn = 0;
+    let mut context = 0;
     for Subscribed { id, partitions, members } in topics {
         for index in (0..*partitions).cycle().take(members.len().max(*partitions as usize)) {
-            out[members[turn % members.len()]].insert((*id, index));
-            turn += 1;
+            out[members[context % members.len()]].insert((*id, index));
+            context += 1;
         }
     }
     out

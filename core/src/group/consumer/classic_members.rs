@@ -4,26 +4,29 @@
 use bytes::Bytes;
 
 use super::heartbeat::MAX_ID_BYTES;
-use super::records::{Classic, Kind, Partition, Partitions, Profile, by_topic};
+use super::records::{Classic, Kind, MemberMetadata, Partition, Partitions, by_topic};
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
 use crate::group::answers::join_refused;
+use crate::group::context::ShardContext;
 use crate::group::join::{Join, start_of};
 use crate::group::members::Member;
 use crate::group::state::Group;
 use crate::group::subscription::CONSUMER;
-use crate::group::turn::Turn;
 use crate::wire::consumer_protocol::{decode_subscription, encode_assignment};
 use crate::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment,
 };
 use crate::wire::{ErrorCode, messages as m};
 
-/// Returns the profile of a classic member and the partitions that it reports, or `None` if it is
+/// Returns the metadata of a classic member and the partitions that it reports, or `None` if it is
 /// no consumer.
-pub(super) fn profile(member: &Member, topics: &dyn GroupTopics) -> Option<(Profile, Partitions)> {
+pub(super) fn member_metadata(
+    member: &Member,
+    topics: &dyn GroupTopics,
+) -> Option<(MemberMetadata, Partitions)> {
     let (_, subscription) = decode_subscription(&member.protocols.first()?.1).ok()?;
-    let profile = Profile {
+    let metadata = MemberMetadata {
         instance: member.instance.as_deref().map(Into::into),
         rack: subscription.rack_id.filter(|rack| !rack.is_empty()),
         client_id: member.client_id.clone(),
@@ -34,10 +37,10 @@ pub(super) fn profile(member: &Member, topics: &dyn GroupTopics) -> Option<(Prof
             session_timeout_ms: member.session_timeout_ms,
             protocols: member.protocols.clone(),
         }),
-        ..Profile::default()
+        ..MemberMetadata::default()
     };
     Some((
-        profile,
+        metadata,
         with_ids(
             subscription.owned_partitions.into_iter().map(|t| (t.topic, t.partitions)),
             topics,
@@ -83,7 +86,7 @@ impl ConsumerGroup {
     pub(super) fn all_speak(&self, protocol: &str) -> bool {
         self.members
             .values()
-            .flat_map(|m| &m.profile.classic)
+            .flat_map(|m| &m.metadata.classic)
             .all(|c| c.protocols.iter().any(|(name, _)| name == protocol))
     }
 
@@ -91,7 +94,7 @@ impl ConsumerGroup {
         match self
             .members
             .get(id)
-            .filter(|member| instance.is_none() || member.profile.instance.as_deref() == instance)
+            .filter(|member| instance.is_none() || member.metadata.instance.as_deref() == instance)
         {
             Some(member) => Ok(member),
             None if instance.is_some_and(|instance| self.of_instance(instance).is_some()) => {
@@ -108,8 +111,8 @@ impl ConsumerGroup {
         generation: i32,
     ) -> Result<(), ErrorCode> {
         match self.member(id, instance.as_deref())? {
-            member if member.profile.classic.is_none() => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-            member if member.holding.epoch != generation => Err(ErrorCode::ILLEGAL_GENERATION),
+            member if member.metadata.classic.is_none() => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+            member if member.assignment.epoch != generation => Err(ErrorCode::ILLEGAL_GENERATION),
             _ => Ok(()),
         }
     }
@@ -119,22 +122,22 @@ impl Group {
     /// Handles JoinGroup. It never waits.
     pub(crate) fn classic_join(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         join: &Join,
         topics: &dyn GroupTopics,
     ) -> Result<m::join_group::JoinGroupResponse, ErrorCode> {
         let protocol =
             join.protocols.iter().map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
-        let may_mix = turn.config.consumer.upgrades || turn.config.consumer.downgrades;
+        let may_mix = context.config.consumer.upgrades || context.config.consumer.downgrades;
         let may_join =
             may_mix && join.protocol_type == CONSUMER && self.consumer.kind == Kind::Consumer;
-        let (protocol, (profile, owned)) = protocol
+        let (protocol, (metadata, owned)) = protocol
             .filter(|_| may_join)
-            .zip(profile(&join.member(), topics))
+            .zip(member_metadata(&join.member(), topics))
             .ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
         let mut id = join.member_id.clone();
         if id.is_empty() {
-            id = turn.ids.next(&join.client_id, turn.now.mono);
+            id = context.ids.next(&join.client_id, context.now.mono);
             if join.instance.is_none() && join.version_flags.join_needs_member_id {
                 return Ok(join_refused(&id, ErrorCode::MEMBER_ID_REQUIRED));
             }
@@ -142,16 +145,16 @@ impl Group {
             // A member that was removed must learn that it has lost its partitions.
             self.consumer.member(&id, join.instance.as_deref())?;
         }
-        self.check_room(turn, &id, &profile).map_err(|(code, _)| code)?;
-        self.admit(turn, &id, profile);
-        self.refresh(turn, &id, topics);
-        self.reconcile(turn, &id, Some(&owned), 0);
-        self.renew_session(turn, &id);
+        self.check_room(context, &id, &metadata).map_err(|(code, _)| code)?;
+        self.admit(context, &id, metadata);
+        self.refresh(context, &id, topics);
+        self.reconcile(context, &id, Some(&owned), 0);
+        self.renew_session(context, &id);
         // The same timer waits for its SyncGroup.
-        self.await_revocation(turn, &id);
+        self.await_revocation(context, &id);
         let protocol_type = Some(CONSUMER.into());
         let protocol_name = Some(protocol.clone());
-        let generation_id = self.consumer.members[&id].holding.epoch;
+        let generation_id = self.consumer.members[&id].assignment.epoch;
         Ok(m::join_group::JoinGroupResponse {
             generation_id,
             protocol_type,
@@ -164,17 +167,17 @@ impl Group {
     /// Handles SyncGroup.
     pub(crate) fn classic_sync(
         &self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         r: &m::sync_group::SyncGroupRequest,
         topics: &dyn GroupTopics,
     ) -> Result<m::sync_group::SyncGroupResponse, ErrorCode> {
         self.consumer.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
-        let holding = &self.consumer.members[&r.member_id].holding;
-        if holding.revoking.is_empty() {
-            turn.alarms.cancel(&self.revocation_alarm(&r.member_id));
+        let assignment = &self.consumer.members[&r.member_id].assignment;
+        if assignment.revoking.is_empty() {
+            context.alarms.cancel(&self.revocation_alarm(&r.member_id));
         }
-        self.renew_session(turn, &r.member_id);
-        let assignment = encoded(&holding.assigned, |id| {
+        self.renew_session(context, &r.member_id);
+        let assignment = encoded(&assignment.assigned, |id| {
             topics.name(id).filter(|name| topics.is_visible(name)).map(Into::into)
         });
         let protocol_type = r.protocol_type.clone();
@@ -190,16 +193,16 @@ impl Group {
     /// Handles Heartbeat. The member is told to join again whenever that would move it.
     pub(crate) fn classic_heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         r: &m::heartbeat::HeartbeatRequest,
         topics: &dyn GroupTopics,
     ) -> Result<(), ErrorCode> {
         self.consumer.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
-        self.renew_session(turn, &r.member_id);
-        self.refresh(turn, &r.member_id, topics);
-        if self.consumer.next_holding(&r.member_id, Some(&Partitions::new()), 0).is_some() {
-            self.await_revocation(turn, &r.member_id);
-        } else if !(turn.config.consumer.downgrades && self.downgrade(turn, topics)) {
+        self.renew_session(context, &r.member_id);
+        self.refresh(context, &r.member_id, topics);
+        if self.consumer.next_assignment(&r.member_id, Some(&Partitions::new()), 0).is_some() {
+            self.await_revocation(context, &r.member_id);
+        } else if !(context.config.consumer.downgrades && self.downgrade(context, topics)) {
             return Ok(());
         }
         Err(ErrorCode::REBALANCE_IN_PROGRESS)
@@ -209,7 +212,7 @@ impl Group {
     /// it.
     pub(crate) fn classic_leave(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         leaving: m::leave_group::MemberIdentity,
     ) -> m::leave_group::MemberResponse {
         let m::leave_group::MemberIdentity { member_id, group_instance_id, reason } = leaving;
@@ -224,7 +227,7 @@ impl Group {
             .err()
             .unwrap_or(ErrorCode::NONE);
         if error_code.is_none() {
-            self.dismiss(turn, &id, &start_of(reason.as_deref().unwrap_or("LeaveGroup")));
+            self.dismiss(context, &id, &start_of(reason.as_deref().unwrap_or("LeaveGroup")));
         }
         m::leave_group::MemberResponse { member_id, group_instance_id, error_code }
     }

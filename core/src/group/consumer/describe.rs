@@ -50,22 +50,22 @@ impl ConsumerGroup {
                 partitions,
             })
         };
-        let assignment = |own: &Partitions| Assignment {
+        let described = |own: &Partitions| Assignment {
             topic_partitions: by_topic(own).into_iter().filter_map(named).collect(),
         };
-        let ConsumerMember { profile, holding } = self.members[id].clone();
+        let ConsumerMember { metadata, assignment } = self.members[id].clone();
         Member {
             member_id: id.into(),
-            instance_id: profile.instance,
-            rack_id: profile.rack,
-            member_epoch: holding.epoch,
-            client_id: profile.client_id,
-            client_host: profile.client_host,
-            subscribed_topic_names: profile.topics.into_iter().collect(),
-            subscribed_topic_regex: Some(profile.regex.unwrap_or_default()),
-            assignment: assignment(&holding.assigned),
-            target_assignment: assignment(self.target_of(id)),
-            member_type: profile.classic.is_none().into(),
+            instance_id: metadata.instance,
+            rack_id: metadata.rack,
+            member_epoch: assignment.epoch,
+            client_id: metadata.client_id,
+            client_host: metadata.client_host,
+            subscribed_topic_names: metadata.topics.into_iter().collect(),
+            subscribed_topic_regex: Some(metadata.regex.unwrap_or_default()),
+            assignment: described(&assignment.assigned),
+            target_assignment: described(self.target_of(id)),
+            member_type: metadata.classic.is_none().into(),
         }
     }
 
@@ -76,18 +76,18 @@ impl ConsumerGroup {
         config: &GroupConfig,
         name: &dyn Fn(TopicId) -> Option<String>,
     ) -> classic::DescribedGroup {
-        let members = self.members.iter().map(|(id, ConsumerMember { profile, holding })| {
+        let members = self.members.iter().map(|(id, ConsumerMember { metadata, assignment })| {
             let subscription = ConsumerProtocolSubscription {
-                topics: profile.topics.iter().cloned().collect(),
+                topics: metadata.topics.iter().cloned().collect(),
                 ..Default::default()
             };
             classic::DescribedGroupMember {
                 member_id: id.clone(),
-                group_instance_id: profile.instance.clone(),
-                client_id: profile.client_id.clone(),
-                client_host: profile.client_host.clone(),
+                group_instance_id: metadata.instance.clone(),
+                client_id: metadata.client_id.clone(),
+                client_host: metadata.client_host.clone(),
                 member_metadata: encode_subscription(0, &subscription).unwrap_or_default(),
-                member_assignment: encoded(holding.all(), name),
+                member_assignment: encoded(assignment.all(), name),
             }
         });
         let group_state = self.state().into();

@@ -2,16 +2,16 @@
 //! leaves.
 
 use super::reconcile::Refusal;
-use super::records::{Holding, Kind, Partitions, Profile, Record, by_topic};
+use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partitions, by_topic};
 use super::regex::RegexScan;
 use super::state::AWAY;
 use crate::caller::Client;
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::context::ShardContext;
 use crate::group::join::start_of;
 use crate::group::state::Group;
 use crate::group::streams::topology::Process;
-use crate::group::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest as Heartbeat,
@@ -36,9 +36,9 @@ pub(crate) struct Sender<'a> {
     pub process: Option<Process>,
 }
 
-fn validate(turn: &Turn<'_>, r: &Heartbeat) -> Result<(), Refusal> {
+fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), Refusal> {
     let joins = r.member_epoch == JOINS;
-    let assignors = &turn.config.consumer.assignors;
+    let assignors = &context.config.consumer.assignors;
     let why = match () {
         () if r.member_id.len() > MAX_ID_BYTES || r.member_id.is_empty() && !joins => {
             "MemberId must have 1 to 300 bytes."
@@ -72,13 +72,13 @@ fn is_full(r: &Heartbeat) -> bool {
         && (r.subscribed_topic_names.is_some() || r.subscribed_topic_regex.is_some())
 }
 
-/// Returns a profile with the fields of a request, or `None` if it is the same.
+/// Returns member metadata with the fields of a request, or `None` if it is the same.
 fn updated(
-    known: Option<&Profile>,
+    known: Option<&MemberMetadata>,
     from: &Client,
     process: Option<Process>,
     r: Heartbeat,
-) -> Option<Profile> {
+) -> Option<MemberMetadata> {
     let has_text = [&r.rack_id, &r.subscribed_topic_regex, &r.server_assignor]
         .iter()
         .any(|text| text.is_some());
@@ -86,7 +86,7 @@ fn updated(
         return None;
     }
     let old = known.filter(|_| r.member_epoch != JOINS).cloned().unwrap_or_default();
-    let new = Profile {
+    let new = MemberMetadata {
         instance: known.map_or(r.instance_id, |known| known.instance.clone()),
         rack: r.rack_id.or(old.rack),
         client_id: start_of(&from.client_id),
@@ -109,16 +109,16 @@ impl Group {
     /// Handles the request.
     pub(crate) fn consumer_heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         sender: Sender<'_>,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
     ) -> Result<Answer, Refusal> {
         let Sender { from, protocol, kind, process } = sender;
-        validate(turn, &r)?;
-        self.check_kind(turn, protocol, kind.as_ref())?;
+        validate(context, &r)?;
+        self.check_kind(context, protocol, kind.as_ref())?;
         if r.member_id.is_empty() {
-            r.member_id = turn.ids.next(&from.client_id, turn.now.mono);
+            r.member_id = context.ids.next(&from.client_id, context.now.mono);
         }
         let each = |t: &TopicPartitions| {
             t.partitions.iter().map(|index| (t.topic_id, *index)).collect::<Vec<_>>()
@@ -130,24 +130,24 @@ impl Group {
         let epoch = r.member_epoch;
         let is_full = is_full(&r);
         if epoch < JOINS {
-            return Ok(self.take_leave(turn, id, epoch));
+            return Ok(self.take_leave(context, id, epoch));
         }
-        let known = self.consumer.members.get(&id).map(|member| &member.profile);
-        if let Some(profile) = updated(known, from, process, r) {
-            let scan = profile.regex.as_deref().map(RegexScan::new).transpose();
+        let known = self.consumer.members.get(&id).map(|member| &member.metadata);
+        if let Some(metadata) = updated(known, from, process, r) {
+            let scan = metadata.regex.as_deref().map(RegexScan::new).transpose();
             scan.map_err(|why| (ErrorCode::INVALID_REGULAR_EXPRESSION, why))?;
-            self.check_room(turn, &id, &profile)?;
-            kind.map_or(Ok(()), |kind| self.upgrade(turn, kind, topics))?;
-            self.admit(turn, &id, profile);
+            self.check_room(context, &id, &metadata)?;
+            kind.map_or(Ok(()), |kind| self.upgrade(context, kind, topics))?;
+            self.admit(context, &id, metadata);
         }
-        self.refresh(turn, &id, topics);
-        let records = turn.out.records.len();
-        self.reconcile(turn, &id, owned.as_ref(), epoch);
-        self.renew_session(turn, &id);
-        let is_news = is_full
-            || turn.out.records.len() > records
-            || epoch != self.consumer.members[&id].holding.epoch;
-        Ok(self.answer(turn, id, is_news))
+        self.refresh(context, &id, topics);
+        let records = context.out.records.len();
+        self.reconcile(context, &id, owned.as_ref(), epoch);
+        self.renew_session(context, &id);
+        let has_changed = is_full
+            || context.out.records.len() > records
+            || epoch != self.consumer.members[&id].assignment.epoch;
+        Ok(self.answer(context, id, has_changed))
     }
 
     fn check_member(&self, r: &Heartbeat, owned: Option<&Partitions>) -> Result<(), ErrorCode> {
@@ -155,68 +155,77 @@ impl Group {
         let claimed = r
             .instance_id
             .as_ref()
-            .filter(|_| known.is_none_or(|m| m.profile.instance != r.instance_id));
+            .filter(|_| known.is_none_or(|m| m.metadata.instance != r.instance_id));
         let rival = claimed
             .and_then(|instance| self.consumer.of_instance(instance))
             .map(|id| &self.consumer.members[id]);
-        let holding = match (known, rival, r.member_epoch) {
+        let assignment = match (known, rival, r.member_epoch) {
             (None, Some(rival), JOINS)
-                if rival.holding.epoch != AWAY && rival.profile.classic.is_none() =>
+                if rival.assignment.epoch != AWAY && rival.metadata.classic.is_none() =>
             {
                 return Err(ErrorCode::UNRELEASED_INSTANCE_ID);
             }
             (None, _, JOINS) => return Ok(()),
             (_, Some(_), _) => return Err(ErrorCode::FENCED_INSTANCE_ID),
             (None, ..) => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
-            (Some(member), ..) => &member.holding,
+            (Some(member), ..) => &member.assignment,
         };
-        let holds = |p| holding.has(p);
-        let has_missed_answer = r.member_epoch == holding.previous_epoch
+        let holds = |p| assignment.has(p);
+        let has_missed_answer = r.member_epoch == assignment.previous_epoch
             && owned.is_some_and(|owned| owned.iter().all(holds));
-        if r.member_epoch <= JOINS || r.member_epoch == holding.epoch || has_missed_answer {
+        if r.member_epoch <= JOINS || r.member_epoch == assignment.epoch || has_missed_answer {
             Ok(())
         } else {
             Err(ErrorCode::FENCED_MEMBER_EPOCH)
         }
     }
 
-    fn take_leave(&mut self, turn: &mut Turn<'_>, id: String, member_epoch: i32) -> Answer {
+    fn take_leave(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        id: String,
+        member_epoch: i32,
+    ) -> Answer {
         if member_epoch == LEAVES {
-            self.dismiss(turn, &id, "it closed or unsubscribed");
+            self.dismiss(context, &id, "it closed or unsubscribed");
         } else {
-            let assigned = self.consumer.members[&id].holding.assigned.clone();
-            turn.alarms.cancel(&self.revocation_alarm(&id));
+            let assigned = self.consumer.members[&id].assignment.assigned.clone();
+            context.alarms.cancel(&self.revocation_alarm(&id));
             self.store(
-                turn,
-                Record::Holding(
+                context,
+                GroupRecord::CurrentAssignment(
                     id.clone(),
-                    Some(Holding { epoch: AWAY, assigned, ..Holding::default() }),
+                    Some(CurrentAssignment {
+                        epoch: AWAY,
+                        assigned,
+                        ..CurrentAssignment::default()
+                    }),
                 ),
             );
-            self.note(turn.now, format!("static member {id} is away, and keeps its partitions"));
+            self.note(context.now, format!("static member {id} is away, and keeps its partitions"));
         }
         Answer { member_id: Some(id), member_epoch, ..Default::default() }
     }
 
-    fn answer(&self, turn: &Turn<'_>, id: String, has_assignment: bool) -> Answer {
+    fn answer(&self, context: &ShardContext<'_>, id: String, has_assignment: bool) -> Answer {
         let member = &self.consumer.members[&id];
         let target = &self.consumer.target;
         let scans = member
-            .profile
+            .metadata
             .regex
             .as_ref()
             .and_then(|pattern| target.scans.get(pattern))
             .is_some_and(RegexScan::is_under_way);
         let waits = scans || target.version.is_none() || !self.consumer.has_arrived(&id);
         let usual_ms =
-            turn.config.consumer.times_of(&self.id, self.consumer.protocol()).heartbeat_ms;
+            context.config.consumer.times_of(&self.id, self.consumer.protocol()).heartbeat_ms;
         let topics = || {
-            by_topic(&member.holding.assigned)
+            by_topic(&member.assignment.assigned)
                 .into_iter()
                 .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
         };
         Answer {
-            member_epoch: member.holding.epoch,
+            member_epoch: member.assignment.epoch,
             heartbeat_interval_ms: if waits { usual_ms.min(WAITING_MS) } else { usual_ms },
             assignment: has_assignment.then(|| Assignment { topic_partitions: topics().collect() }),
             member_id: Some(id),

@@ -5,16 +5,16 @@
 //! which kind a group is, and is written after all that the new kind needs, and before the
 //! tombstones of the old one.
 
-use super::classic_members::{encoded, profile, with_ids};
+use super::classic_members::{encoded, member_metadata, with_ids};
 use super::reconcile::Refusal;
-use super::records::{Holding, Kind, Partitions, Record};
+use super::records::{CurrentAssignment, GroupRecord, Kind, Partitions};
 use super::state::{ConsumerMember, Target};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::context::ShardContext;
 use crate::group::records::{Id, StoredGroup, StoredMember, group_removed, group_stored};
 use crate::group::state::{Group, State};
 use crate::group::subscription::CONSUMER;
-use crate::group::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::decode_assignment;
 
@@ -23,12 +23,12 @@ impl Group {
     /// unless a share group is involved.
     pub(super) fn check_kind(
         &self,
-        turn: &Turn<'_>,
+        context: &ShardContext<'_>,
         protocol: Protocol,
         kind: Option<&Kind>,
     ) -> Result<(), Refusal> {
         let own = self.consumer.protocol();
-        let is_new = self.is_nothing() && !turn.offsets.has_any(&self.id);
+        let is_new = self.is_nothing() && !context.offsets.has_any(&self.id);
         let name = if self.consumer.is_active() { own.name() } else { "classic" };
         let refused = |advice| {
             Err((
@@ -46,8 +46,8 @@ impl Group {
                 invalid("The group runs another topology; stop all its members first.")
             }
             Some(kind)
-                if Record::Kind(kind.clone()).record(&self.id).bytes()
-                    > turn.config.max_record_bytes() =>
+                if GroupRecord::Kind(kind.clone()).encode(&self.id).bytes()
+                    > context.config.max_record_bytes() =>
             {
                 invalid("The topology exceeds max.message.bytes of __consumer_offsets.")
             }
@@ -58,7 +58,7 @@ impl Group {
     /// Makes this a group of a kind that fits, unless it is one.
     pub(super) fn upgrade(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         kind: Kind,
         topics: &dyn GroupTopics,
     ) -> Result<(), Refusal> {
@@ -70,7 +70,7 @@ impl Group {
         };
         let members = match self.state {
             State::Empty => Vec::new(),
-            _ if !turn.config.consumer.upgrades => {
+            _ if !context.config.consumer.upgrades => {
                 return Err(refused("group.consumer.migration.policy forbids its upgrade"));
             }
             State::Stable => self
@@ -83,36 +83,36 @@ impl Group {
                 ));
             }
         };
-        self.become_kind(turn, kind, members);
+        self.become_kind(context, kind, members);
         Ok(())
     }
 
     /// Stores the kind. A classic group is replaced by one with these members.
     pub(crate) fn become_kind(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         kind: Kind,
         members: Vec<(String, ConsumerMember)>,
     ) {
         if kind != self.consumer.kind {
-            self.store(turn, Record::Kind(kind));
+            self.store(context, GroupRecord::Kind(kind));
         }
         if self.consumer.is_active() {
             return;
         }
-        for (id, ConsumerMember { profile, holding }) in members {
-            self.store(turn, Record::Profile(id.clone(), Some(profile)));
-            self.store(turn, Record::Holding(id, Some(holding)));
+        for (id, ConsumerMember { metadata, assignment }) in members {
+            self.store(context, GroupRecord::MemberMetadata(id.clone(), Some(metadata)));
+            self.store(context, GroupRecord::CurrentAssignment(id, Some(assignment)));
         }
-        self.store(turn, Record::Epoch(Some(self.generation.max(1))));
+        self.store(context, GroupRecord::Epoch(Some(self.generation.max(1))));
         if self.stored.is_some() {
-            turn.record(group_removed(&self.id));
+            context.record(group_removed(&self.id));
             self.note(
-                turn.now,
+                context.now,
                 format!("the group uses the {} protocol now", self.consumer.protocol().name()),
             );
         }
-        turn.alarms.cancel(&self.sync_alarm());
+        context.alarms.cancel(&self.sync_alarm());
         self.start_over();
     }
 
@@ -123,7 +123,7 @@ impl Group {
         let mut all = Vec::new();
         let mut taken = Partitions::new();
         for (id, member) in &self.roster.members {
-            let (profile, revoking) = profile(member, topics)?;
+            let (metadata, revoking) = member_metadata(member, topics)?;
             let bytes = self.assignment(id);
             let given = if bytes.is_empty() {
                 Default::default()
@@ -139,57 +139,67 @@ impl Group {
             {
                 return None;
             }
-            let holding = Holding { epoch: self.generation, previous_epoch: 0, assigned, revoking };
-            all.push((id.to_string(), ConsumerMember { profile, holding }));
+            let assignment =
+                CurrentAssignment { epoch: self.generation, previous_epoch: 0, assigned, revoking };
+            all.push((id.to_string(), ConsumerMember { metadata, assignment }));
         }
         // A cooperative member may still have what it reported, if its leader gave that to nobody.
-        all.iter_mut().for_each(|(_, member)| member.holding.revoking.retain(|p| taken.insert(*p)));
+        all.iter_mut()
+            .for_each(|(_, member)| member.assignment.revoking.retain(|p| taken.insert(*p)));
         Some(all)
     }
 
     /// Makes this a classic group if it is stable and has no other members. Returns whether it did.
-    pub(crate) fn downgrade(&mut self, turn: &mut Turn<'_>, topics: &dyn GroupTopics) -> bool {
-        let is_due = self.consumer.members.values().all(|m| m.profile.classic.is_some())
+    pub(crate) fn downgrade(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        topics: &dyn GroupTopics,
+    ) -> bool {
+        let is_due = self.consumer.members.values().all(|m| m.metadata.classic.is_some())
             && self.consumer.is_stable()
             && self.consumer.kind != Kind::Share;
-        let Some(stored) = is_due.then(|| self.as_classic(turn, topics)).flatten() else {
+        let Some(stored) = is_due.then(|| self.as_classic(context, topics)).flatten() else {
             return false;
         };
         let record = group_stored(&self.id, &stored);
-        if record.bytes() > turn.config.max_record_bytes() {
+        if record.bytes() > context.config.max_record_bytes() {
             return false;
         }
-        turn.record(record);
-        self.store(turn, Record::Epoch(None));
+        context.record(record);
+        self.store(context, GroupRecord::Epoch(None));
         self.stored = Some(stored);
         self.consumer.target = Target::default();
-        self.take_over(turn);
+        self.take_over(context);
         if self.state == State::Stable {
             self.prepare_rebalance(
-                turn,
+                context,
                 "only classic members are left, and their assignor takes over",
             );
         }
         true
     }
 
-    fn as_classic(&self, turn: &Turn<'_>, topics: &dyn GroupTopics) -> Option<StoredGroup> {
+    fn as_classic(
+        &self,
+        context: &ShardContext<'_>,
+        topics: &dyn GroupTopics,
+    ) -> Option<StoredGroup> {
         let offered = self
             .consumer
             .members
             .values()
             .take(1)
-            .flat_map(|m| &m.profile.classic)
+            .flat_map(|m| &m.metadata.classic)
             .flat_map(|c| &c.protocols);
         let protocol = offered.map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
         let members =
-            self.consumer.members.iter().map(|(id, ConsumerMember { profile, holding })| {
-                let classic = profile.classic.as_ref()?;
+            self.consumer.members.iter().map(|(id, ConsumerMember { metadata, assignment })| {
+                let classic = metadata.classic.as_ref()?;
                 let member = StoredMember {
-                    instance: profile.instance.as_deref().map(Id::from),
-                    client_id: profile.client_id.clone(),
-                    client_host: profile.client_host.clone(),
-                    rebalance_timeout_ms: profile.rebalance_timeout_ms,
+                    instance: metadata.instance.as_deref().map(Id::from),
+                    client_id: metadata.client_id.clone(),
+                    client_host: metadata.client_host.clone(),
+                    rebalance_timeout_ms: metadata.rebalance_timeout_ms,
                     session_timeout_ms: classic.session_timeout_ms,
                     subscription: classic
                         .protocols
@@ -197,7 +207,7 @@ impl Group {
                         .find(|(name, _)| Some(name) == protocol)?
                         .1
                         .clone(),
-                    assignment: encoded(&holding.assigned, |id| topics.name(id).map(Into::into)),
+                    assignment: encoded(&assignment.assigned, |id| topics.name(id).map(Into::into)),
                 };
                 Some((Id::from(id.as_str()), member))
             });
@@ -210,30 +220,30 @@ impl Group {
             generation,
             protocol,
             leader: None,
-            since: Some(turn.now.wall),
+            since: Some(context.now.wall),
             members,
         })
     }
 
     /// Starts the timers of a group of either kind from its records, and removes what is left of
     /// the other kind.
-    pub(crate) fn take_over(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn take_over(&mut self, context: &mut ShardContext<'_>) {
         if !self.consumer.is_active() {
             while let Some(id) = self.consumer.members.keys().next().cloned() {
-                self.forget_member(turn, &id);
+                self.forget_member(context, &id);
             }
             if self.consumer.kind != Kind::Consumer {
-                self.store(turn, Record::Kind(Kind::Consumer));
+                self.store(context, GroupRecord::Kind(Kind::Consumer));
             }
-            return self.resume(turn);
+            return self.resume(context);
         }
         if self.stored.is_some() {
-            turn.record(group_removed(&self.id));
+            context.record(group_removed(&self.id));
         }
         for (id, member) in &self.consumer.members {
-            self.renew_session(turn, id);
-            if !member.holding.revoking.is_empty() {
-                self.await_revocation(turn, id);
+            self.renew_session(context, id);
+            if !member.assignment.revoking.is_empty() {
+                self.await_revocation(context, id);
             }
         }
     }

@@ -1,14 +1,14 @@
 //! Adds and removes the members of a consumer group, and moves each towards its target (Kafka:
 //! `CurrentAssignmentBuilder`).
 
-use super::records::{Holding, Kind, Partition, Partitions, Profile, Record};
+use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::state::{ConsumerGroup, Target};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::context::ShardContext;
 use crate::group::state::Group;
 use crate::group::streams::tasks::both;
 use crate::group::timers::Alarm;
-use crate::group::turn::Turn;
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_commit::OffsetCommitRequest;
 
@@ -17,24 +17,24 @@ pub(crate) type Refusal = (ErrorCode, String);
 
 impl Group {
     /// Adds a record to the decision, and applies it at once.
-    pub(crate) fn store(&mut self, turn: &mut Turn<'_>, record: Record) {
-        turn.record(record.record(&self.id));
+    pub(crate) fn store(&mut self, context: &mut ShardContext<'_>, record: GroupRecord) {
+        context.record(record.encode(&self.id));
         self.consumer.apply(record);
     }
 
-    /// Checks that the group has room for a member with this profile.
+    /// Checks that the group has room for a member with this metadata.
     pub(super) fn check_room(
         &self,
-        turn: &Turn<'_>,
+        context: &ShardContext<'_>,
         id: &str,
-        profile: &Profile,
+        metadata: &MemberMetadata,
     ) -> Result<(), Refusal> {
         let protocol = self.consumer.protocol();
         let members = self.consumer.members.len().max(self.roster.members.len());
-        let most = turn.config.consumer.max_size[protocol as usize];
+        let most = context.config.consumer.max_size[protocol as usize];
         let is_known = || {
             self.consumer.members.contains_key(id)
-                || profile.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
+                || metadata.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
         };
         if members >= most && !is_known() {
             return Err((
@@ -42,8 +42,10 @@ impl Group {
                 format!("The group has {most} members; raise group.{}.max.size.", protocol.name()),
             ));
         }
-        match Record::Profile(id.into(), Some(profile.clone())).record(&self.id).bytes()
-            <= turn.config.max_record_bytes()
+        match GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()))
+            .encode(&self.id)
+            .bytes()
+            <= context.config.max_record_bytes()
         {
             true => Ok(()),
             false => Err((
@@ -53,73 +55,78 @@ impl Group {
         }
     }
 
-    /// Stores the profile of a new or known member. A static member takes over from its
+    /// Stores the metadata of a new or known member. A static member takes over from its
     /// predecessor.
-    pub(super) fn admit(&mut self, turn: &mut Turn<'_>, id: &str, profile: Profile) {
-        let old = profile
+    pub(super) fn admit(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        id: &str,
+        metadata: MemberMetadata,
+    ) {
+        let old = metadata
             .instance
             .as_ref()
             .and_then(|i| self.consumer.of_instance(i))
             .filter(|old| *old != id)
             .cloned();
         let before = self.consumer.members.get(old.as_deref().unwrap_or(id)).cloned();
-        let differs = |a: &Profile, b: &Profile| {
+        let differs = |a: &MemberMetadata, b: &MemberMetadata| {
             (&a.topics, &a.regex, &a.assignor, &a.rack, &a.process)
                 != (&b.topics, &b.regex, &b.assignor, &b.rack, &b.process)
         };
         match &before {
             None => self.outdate(
-                turn,
+                context,
                 &format!(
                     "member {id} of client '{}' at {} joined",
-                    profile.client_id, profile.client_host
+                    metadata.client_id, metadata.client_host
                 ),
             ),
-            Some(known) if differs(&known.profile, &profile) => {
-                self.outdate(turn, &format!("member {id} changed its subscription"))
+            Some(known) if differs(&known.metadata, &metadata) => {
+                self.outdate(context, &format!("member {id} changed its subscription"))
             }
             Some(_) => {}
         }
         if let Some((old, before)) = old.zip(before) {
             let target = self.consumer.target.partitions.remove(&old);
             self.consumer.target.partitions.extend(target.map(|own| (id.to_owned(), own)));
-            self.forget_member(turn, &old);
-            self.store(turn, Record::Holding(id.into(), Some(before.holding)));
-            self.note(turn.now, format!("member {old} came back as {id}"));
+            self.forget_member(context, &old);
+            self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(before.assignment)));
+            self.note(context.now, format!("member {old} came back as {id}"));
         }
-        self.delay_first_target(turn);
-        self.drop_tasks_of_process(turn, id, profile.process_id());
-        self.store(turn, Record::Profile(id.into(), Some(profile)));
+        self.delay_first_target(context);
+        self.drop_tasks_of_process(context, id, metadata.process_id());
+        self.store(context, GroupRecord::MemberMetadata(id.into(), Some(metadata)));
     }
 
     /// Takes from a member that joins in another process the tasks that a thread of that process
     /// holds in either role. They need no revocation: a member that joins runs no task.
-    fn drop_tasks_of_process(&mut self, turn: &mut Turn<'_>, id: &str, process: &str) {
+    fn drop_tasks_of_process(&mut self, context: &mut ShardContext<'_>, id: &str, process: &str) {
         let Some(member) = self.consumer.members.get(id) else { return };
         if self.consumer.protocol() != Protocol::Streams {
             return;
         }
 
-        let mut holding = member.holding.clone();
+        let mut assignment = member.assignment.clone();
         let may_stay = |task: &Partition| !self.consumer.other_thread_holds(id, process, *task);
-        holding.assigned.retain(may_stay);
-        holding.revoking.retain(may_stay);
+        assignment.assigned.retain(may_stay);
+        assignment.revoking.retain(may_stay);
 
-        if holding != member.holding {
-            self.store(turn, Record::Holding(id.into(), Some(holding)));
+        if assignment != member.assignment {
+            self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(assignment)));
         }
     }
 
     /// Lets the first member of a streams group wait for others, since tasks with state are costly
     /// to move.
-    fn delay_first_target(&mut self, turn: &Turn<'_>) {
+    fn delay_first_target(&mut self, context: &ShardContext<'_>) {
         if self.is_empty() && self.consumer.protocol() == Protocol::Streams {
-            let delay_ms = turn.config.consumer.number(
+            let delay_ms = context.config.consumer.number(
                 &self.id,
                 Protocol::Streams,
                 "initial.rebalance.delay.ms",
             );
-            self.consumer.target.not_before = turn.now.mono.after_ms(delay_ms.into());
+            self.consumer.target.not_before = context.now.mono.after_ms(delay_ms.into());
         }
     }
 
@@ -127,19 +134,19 @@ impl Group {
     /// request.
     pub(super) fn reconcile(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         id: &str,
         owned: Option<&Partitions>,
         known: i32,
     ) {
-        let Some(next) = self.consumer.next_holding(id, owned, known) else { return };
-        turn.alarms.cancel(&self.revocation_alarm(id));
+        let Some(next) = self.consumer.next_assignment(id, owned, known) else { return };
+        context.alarms.cancel(&self.revocation_alarm(id));
         if !next.revoking.is_empty() {
-            self.await_revocation(turn, id);
+            self.await_revocation(context, id);
         }
-        self.store(turn, Record::Holding(id.into(), Some(next)));
+        self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(next)));
         if self.consumer.is_stable() {
-            self.rebalance_ends(turn, self.consumer.members.len());
+            self.rebalance_ends(context, self.consumer.members.len());
         }
     }
 
@@ -148,66 +155,70 @@ impl Group {
     }
 
     /// Gives a member its rebalance timeout, unless that is running.
-    pub(super) fn await_revocation(&self, turn: &mut Turn<'_>, id: &str) {
-        if !turn.alarms.is_set(&self.revocation_alarm(id)) {
-            turn.alarm(
+    pub(super) fn await_revocation(&self, context: &mut ShardContext<'_>, id: &str) {
+        if !context.alarms.is_set(&self.revocation_alarm(id)) {
+            context.alarm(
                 self.revocation_alarm(id),
-                self.consumer.members[id].profile.rebalance_timeout_ms,
+                self.consumer.members[id].metadata.rebalance_timeout_ms,
             );
         }
     }
 
-    fn session_ms(&self, turn: &Turn<'_>, id: &str) -> i32 {
+    fn session_ms(&self, context: &ShardContext<'_>, id: &str) -> i32 {
         let classic =
-            self.consumer.members.get(id).and_then(|member| member.profile.classic.as_ref());
+            self.consumer.members.get(id).and_then(|member| member.metadata.classic.as_ref());
         classic.map_or_else(
-            || turn.config.consumer.times_of(&self.id, self.consumer.protocol()).session_ms,
+            || context.config.consumer.times_of(&self.id, self.consumer.protocol()).session_ms,
             |classic| classic.session_timeout_ms,
         )
     }
 
-    pub(super) fn renew_session(&self, turn: &mut Turn<'_>, id: &str) {
-        turn.alarm(
+    pub(super) fn renew_session(&self, context: &mut ShardContext<'_>, id: &str) {
+        context.alarm(
             Alarm::Session { group: self.id.clone(), member: id.into() },
-            self.session_ms(turn, id),
+            self.session_ms(context, id),
         );
     }
 
-    pub(crate) fn session_ended(&mut self, turn: &mut Turn<'_>, id: &str) {
-        self.dismiss(turn, id, &format!("session timeout of {} ms", self.session_ms(turn, id)));
+    pub(crate) fn session_ended(&mut self, context: &mut ShardContext<'_>, id: &str) {
+        self.dismiss(
+            context,
+            id,
+            &format!("session timeout of {} ms", self.session_ms(context, id)),
+        );
     }
 
     /// Removes a member, if it is one.
-    pub(crate) fn dismiss(&mut self, turn: &mut Turn<'_>, id: &str, reason: &str) {
+    pub(crate) fn dismiss(&mut self, context: &mut ShardContext<'_>, id: &str, reason: &str) {
         if self.consumer.members.contains_key(id) {
-            self.forget_member(turn, id);
-            self.outdate(turn, &format!("member {id} left: {reason}"));
+            self.forget_member(context, id);
+            self.outdate(context, &format!("member {id} left: {reason}"));
             if self.consumer.members.is_empty() {
                 self.consumer.target = Target::default();
-                self.consumer.emptied = Some(turn.now.wall);
-                self.rebalance_ends(turn, 0);
+                self.consumer.emptied = Some(context.now.wall);
+                self.rebalance_ends(context, 0);
             }
         }
     }
 
-    pub(super) fn forget_member(&mut self, turn: &mut Turn<'_>, id: &str) {
-        turn.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.into() });
-        turn.alarms.cancel(&self.revocation_alarm(id));
+    pub(super) fn forget_member(&mut self, context: &mut ShardContext<'_>, id: &str) {
+        context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.into() });
+        context.alarms.cancel(&self.revocation_alarm(id));
         self.consumer.target.partitions.remove(id);
-        self.store(turn, Record::Holding(id.into(), None));
-        self.store(turn, Record::Profile(id.into(), None));
+        self.store(context, GroupRecord::CurrentAssignment(id.into(), None));
+        self.store(context, GroupRecord::MemberMetadata(id.into(), None));
     }
 }
 
 impl ConsumerGroup {
     /// Returns what a member holds next, or `None` if that stays.
-    pub(super) fn next_holding(
+    pub(super) fn next_assignment(
         &self,
         id: &str,
         owned: Option<&Partitions>,
         known: i32,
-    ) -> Option<Holding> {
-        let now = &self.members[id].holding;
+    ) -> Option<CurrentAssignment> {
+        let now = &self.members[id].assignment;
         let target = self.target_of(id);
         let still_has = |some: &Partitions| {
             !some.is_empty() && owned.is_none_or(|owned| !owned.is_disjoint(some))
@@ -217,14 +228,14 @@ impl ConsumerGroup {
         }
         let revoking = &now.assigned - target;
         if still_has(&revoking) && now.epoch > 0 {
-            return Some(Holding { assigned: &now.assigned & target, revoking, ..*now });
+            return Some(CurrentAssignment { assigned: &now.assigned & target, revoking, ..*now });
         }
         let is_free =
             |partition: &_| now.assigned.contains(partition) || self.is_free(id, *partition);
         let epoch = self.epoch?;
         let assigned = target.iter().copied().filter(is_free).collect();
         let previous_epoch = if epoch == now.epoch { now.previous_epoch } else { known };
-        Some(Holding { epoch, previous_epoch, assigned, revoking: Partitions::new() })
+        Some(CurrentAssignment { epoch, previous_epoch, assigned, revoking: Partitions::new() })
             .filter(|next| next != now)
     }
 
@@ -236,7 +247,7 @@ impl ConsumerGroup {
             Kind::Share => true,
             Kind::Streams(_) => {
                 let [_, standby] = both(partition);
-                let process = self.members[id].profile.process_id();
+                let process = self.members[id].metadata.process_id();
                 (has_no_owner || partition == standby)
                     && !self.other_thread_holds(id, process, partition)
             }
@@ -249,8 +260,8 @@ impl ConsumerGroup {
         let roles = both(task);
         self.members
             .iter()
-            .filter(|(other, member)| member.profile.process_id() == process && *other != id)
-            .any(|(_, member)| roles.iter().any(|task| member.holding.has(task)))
+            .filter(|(other, member)| member.metadata.process_id() == process && *other != id)
+            .any(|(_, member)| roles.iter().any(|task| member.assignment.has(task)))
     }
 
     /// Checks that the group has committed offsets: a share group has none.
@@ -281,7 +292,7 @@ impl ConsumerGroup {
                 self.topology().map_or(topics.id(name), |topology| topology.reader_of(name));
             let held = topic.and_then(|topic| self.owners.get(&(topic, index)));
             held.is_some_and(|(owner, since)| {
-                owner == id && (*since..member.holding.epoch).contains(&epoch)
+                owner == id && (*since..member.assignment.epoch).contains(&epoch)
             })
         };
         let has_held_all = || {
@@ -291,8 +302,8 @@ impl ConsumerGroup {
                 .all(|t| t.partitions.iter().all(|p| has_held(&t.name, p.partition_index)))
         };
         match () {
-            () if epoch >= 0 && (epoch == member.holding.epoch || has_held_all()) => Ok(()),
-            () if in_transaction || member.profile.classic.is_some() => {
+            () if epoch >= 0 && (epoch == member.assignment.epoch || has_held_all()) => Ok(()),
+            () if in_transaction || member.metadata.classic.is_some() => {
                 Err(ErrorCode::ILLEGAL_GENERATION)
             }
             () => Err(ErrorCode::STALE_MEMBER_EPOCH),
@@ -304,7 +315,9 @@ impl ConsumerGroup {
         self.check_has_offsets()?;
         match id.and_then(|id| self.members.get(id)) {
             _ if epoch < 0 || !self.is_active() => Ok(()),
-            Some(member) if member.holding.epoch == epoch || member.profile.classic.is_some() => {
+            Some(member)
+                if member.assignment.epoch == epoch || member.metadata.classic.is_some() =>
+            {
                 Ok(())
             }
             Some(_) => Err(ErrorCode::STALE_MEMBER_EPOCH),

@@ -16,9 +16,9 @@ use crate::ids::TopicId;
 /// `ConsumerGroupMetadataKey`, `ConsumerGroupMemberMetadataKey` and
 /// `ConsumerGroupCurrentMemberAssignmentKey`.
 const EPOCH_KEY: i16 = 3;
-const PROFILE_KEY: i16 = 5;
-const HOLDING_KEY: i16 = 8;
-/// The key of a [`Kind`], and the tag of a [`Process`] in a profile. Both values are postcard.
+const MEMBER_METADATA_KEY: i16 = 5;
+const CURRENT_ASSIGNMENT_KEY: i16 = 8;
+/// The key of a [`Kind`], and the tag of a [`Process`] in member metadata. Both values are postcard.
 const KIND_KEY: i16 = 1_000;
 const PROCESS_TAG: u32 = 1_000;
 
@@ -37,9 +37,9 @@ pub(crate) type Partition = (TopicId, i32);
 /// Several of them.
 pub(crate) type Partitions = BTreeSet<Partition>;
 
-/// What a member has said about itself.
+/// The subscription and the identity of a member (Kafka: `ConsumerGroupMemberMetadataValue`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Profile {
+pub(crate) struct MemberMetadata {
     pub instance: Option<String>,
     pub rack: Option<String>,
     pub client_id: String,
@@ -61,9 +61,10 @@ pub(crate) struct Classic {
     pub protocols: Vec<(String, Bytes)>,
 }
 
-/// The partitions that no other member may get.
+/// A member's epoch, and the partitions that no other member may get (Kafka:
+/// `ConsumerGroupCurrentMemberAssignmentValue`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Holding {
+pub(crate) struct CurrentAssignment {
     pub epoch: i32,
     /// The epoch that the member knows if it has missed the last response.
     pub previous_epoch: i32,
@@ -72,13 +73,13 @@ pub(crate) struct Holding {
     pub revoking: Partitions,
 }
 
-impl Profile {
+impl MemberMetadata {
     pub(crate) fn process_id(&self) -> &str {
         self.process.as_ref().map_or("", |process| &process.id)
     }
 }
 
-impl Holding {
+impl CurrentAssignment {
     pub(crate) fn has(&self, partition: &Partition) -> bool {
         self.assigned.contains(partition) || self.revoking.contains(partition)
     }
@@ -90,11 +91,11 @@ impl Holding {
 
 /// A record about a group or, with its id, about a member. `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Record {
+pub(crate) enum GroupRecord {
     Kind(Kind),
     Epoch(Option<i32>),
-    Profile(String, Option<Profile>),
-    Holding(String, Option<Holding>),
+    MemberMetadata(String, Option<MemberMetadata>),
+    CurrentAssignment(String, Option<CurrentAssignment>),
 }
 
 /// Groups partitions by topic.
@@ -107,22 +108,27 @@ pub(crate) fn by_topic<'a>(
         .collect()
 }
 
-impl Record {
-    pub(crate) fn record(&self, group: &str) -> CoordinatorRecord {
+impl GroupRecord {
+    /// Encodes the record for `__consumer_offsets`.
+    pub(crate) fn encode(&self, group: &str) -> CoordinatorRecord {
         let mut w = Writer::new(0);
         let (kind, member, has_value) = match self {
-            Record::Kind(kind) => {
+            GroupRecord::Kind(kind) => {
                 (KIND_KEY, None, (*kind != Kind::Consumer).then(|| w.raw(&encoded(kind))))
             }
-            Record::Epoch(epoch) => {
+            GroupRecord::Epoch(epoch) => {
                 (EPOCH_KEY, None, epoch.map(|epoch| write_epoch(&mut w, epoch)))
             }
-            Record::Profile(id, profile) => {
-                (PROFILE_KEY, Some(id), profile.as_ref().map(|p| write_profile(&mut w, p)))
-            }
-            Record::Holding(id, holding) => {
-                (HOLDING_KEY, Some(id), holding.as_ref().map(|h| write_holding(&mut w, h)))
-            }
+            GroupRecord::MemberMetadata(id, metadata) => (
+                MEMBER_METADATA_KEY,
+                Some(id),
+                metadata.as_ref().map(|p| write_metadata(&mut w, p)),
+            ),
+            GroupRecord::CurrentAssignment(id, assignment) => (
+                CURRENT_ASSIGNMENT_KEY,
+                Some(id),
+                assignment.as_ref().map(|h| write_assignment(&mut w, h)),
+            ),
         };
         let mut key = Writer::new(kind);
         key.string(group);
@@ -132,23 +138,31 @@ impl Record {
 
     /// Decodes a stored record, and returns it with its group id. Returns `None` if its key belongs
     /// to a classic group or to a committed offset.
-    pub(crate) fn read(stored: &CoordinatorRecord) -> Result<Option<(String, Record)>, Unreadable> {
+    pub(crate) fn read(
+        stored: &CoordinatorRecord,
+    ) -> Result<Option<(String, GroupRecord)>, Unreadable> {
         let mut key = Reader::new(&stored.key);
-        let kind @ (KIND_KEY | EPOCH_KEY | PROFILE_KEY | HOLDING_KEY) = key.version()? else {
+        let kind @ (KIND_KEY | EPOCH_KEY | MEMBER_METADATA_KEY | CURRENT_ASSIGNMENT_KEY) =
+            key.version()?
+        else {
             return Ok(None);
         };
         let group = key.string()?;
         let value = stored.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?;
         let mut value = value.map(|(reader, _)| reader);
         let record = match kind {
-            KIND_KEY => {
-                Record::Kind(value.as_mut().map(Reader::postcard).transpose()?.unwrap_or_default())
-            }
-            EPOCH_KEY => Record::Epoch(value.as_mut().map(Reader::i32).transpose()?),
-            PROFILE_KEY => {
-                Record::Profile(key.string()?, value.as_mut().map(read_profile).transpose()?)
-            }
-            _ => Record::Holding(key.string()?, value.as_mut().map(read_holding).transpose()?),
+            KIND_KEY => GroupRecord::Kind(
+                value.as_mut().map(Reader::postcard).transpose()?.unwrap_or_default(),
+            ),
+            EPOCH_KEY => GroupRecord::Epoch(value.as_mut().map(Reader::i32).transpose()?),
+            MEMBER_METADATA_KEY => GroupRecord::MemberMetadata(
+                key.string()?,
+                value.as_mut().map(read_metadata).transpose()?,
+            ),
+            _ => GroupRecord::CurrentAssignment(
+                key.string()?,
+                value.as_mut().map(read_assignment).transpose()?,
+            ),
         };
         Ok(Some((group, record)))
     }
@@ -180,17 +194,17 @@ fn write_optional(w: &mut Writer, text: &Option<String>) {
     }
 }
 
-fn write_profile(w: &mut Writer, profile: &Profile) {
-    write_optional(w, &profile.instance);
-    write_optional(w, &profile.rack);
-    w.compact_string(&profile.client_id);
-    w.compact_string(&profile.client_host);
-    write_list(w, &profile.topics, |w, topic| w.compact_string(topic));
-    write_optional(w, &profile.regex);
-    w.i32(profile.rebalance_timeout_ms);
-    write_optional(w, &profile.assignor);
-    w.varint(u32::from(profile.classic.is_some()) + u32::from(profile.process.is_some()));
-    if let Some(classic) = &profile.classic {
+fn write_metadata(w: &mut Writer, metadata: &MemberMetadata) {
+    write_optional(w, &metadata.instance);
+    write_optional(w, &metadata.rack);
+    w.compact_string(&metadata.client_id);
+    w.compact_string(&metadata.client_host);
+    write_list(w, &metadata.topics, |w, topic| w.compact_string(topic));
+    write_optional(w, &metadata.regex);
+    w.i32(metadata.rebalance_timeout_ms);
+    write_optional(w, &metadata.assignor);
+    w.varint(u32::from(metadata.classic.is_some()) + u32::from(metadata.process.is_some()));
+    if let Some(classic) = &metadata.classic {
         let mut inner = Writer::new(0);
         // The structure is not null.
         inner.i8(1);
@@ -203,11 +217,11 @@ fn write_profile(w: &mut Writer, profile: &Profile) {
         inner.varint(0);
         w.tagged(0, &inner.done()[size_of::<i16>()..]);
     }
-    profile.process.iter().for_each(|process| w.tagged(PROCESS_TAG, &encoded(process)));
+    metadata.process.iter().for_each(|process| w.tagged(PROCESS_TAG, &encoded(process)));
 }
 
-fn read_profile(r: &mut Reader<'_>) -> Result<Profile, Unreadable> {
-    let mut profile = Profile {
+fn read_metadata(r: &mut Reader<'_>) -> Result<MemberMetadata, Unreadable> {
+    let mut metadata = MemberMetadata {
         instance: r.nullable_string()?,
         rack: r.nullable_string()?,
         client_id: r.string()?,
@@ -221,7 +235,7 @@ fn read_profile(r: &mut Reader<'_>) -> Result<Profile, Unreadable> {
     };
     r.tags(|tag, r| {
         if tag == PROCESS_TAG {
-            profile.process = Some(r.postcard()?);
+            metadata.process = Some(r.postcard()?);
         } else if tag == 0 && r.i8()? > 0 {
             let session_timeout_ms = r.i32()?;
             let mut protocols = Vec::new();
@@ -229,19 +243,19 @@ fn read_profile(r: &mut Reader<'_>) -> Result<Profile, Unreadable> {
                 protocols.push((r.string()?, r.bytes()?));
                 r.end_of_struct()?;
             }
-            profile.classic = Some(Classic { session_timeout_ms, protocols });
+            metadata.classic = Some(Classic { session_timeout_ms, protocols });
         }
         Ok(())
     })?;
-    Ok(profile)
+    Ok(metadata)
 }
 
-fn write_holding(w: &mut Writer, holding: &Holding) {
-    w.i32(holding.epoch);
-    w.i32(holding.previous_epoch);
+fn write_assignment(w: &mut Writer, assignment: &CurrentAssignment) {
+    w.i32(assignment.epoch);
+    w.i32(assignment.previous_epoch);
     // Kafka's states STABLE and UNREVOKED_PARTITIONS.
-    w.i8((!holding.revoking.is_empty()).into());
-    for partitions in [&holding.assigned, &holding.revoking] {
+    w.i8((!assignment.revoking.is_empty()).into());
+    for partitions in [&assignment.assigned, &assignment.revoking] {
         write_list(w, by_topic(partitions), |w, (topic, indexes)| {
             w.raw(&topic.0);
             write_list(w, indexes, Writer::i32);
@@ -251,10 +265,14 @@ fn write_holding(w: &mut Writer, holding: &Holding) {
     w.varint(0);
 }
 
-fn read_holding(r: &mut Reader<'_>) -> Result<Holding, Unreadable> {
-    let mut holding = Holding { epoch: r.i32()?, previous_epoch: r.i32()?, ..Holding::default() };
+fn read_assignment(r: &mut Reader<'_>) -> Result<CurrentAssignment, Unreadable> {
+    let mut assignment = CurrentAssignment {
+        epoch: r.i32()?,
+        previous_epoch: r.i32()?,
+        ..CurrentAssignment::default()
+    };
     let _state = r.i8()?;
-    for partitions in [&mut holding.assigned, &mut holding.revoking] {
+    for partitions in [&mut assignment.assigned, &mut assignment.revoking] {
         for _ in 0..r.count()? {
             let topic = r.topic_id()?;
             for _ in 0..r.count()? {
@@ -263,5 +281,5 @@ fn read_holding(r: &mut Reader<'_>) -> Result<Holding, Unreadable> {
             r.end_of_struct()?;
         }
     }
-    Ok(holding)
+    Ok(assignment)
 }

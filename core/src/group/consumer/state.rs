@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::records::{Holding, Kind, Partition, Partitions, Profile, Record};
+use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::regex::RegexScan;
 use crate::config::consumer_groups::Protocol;
 use crate::group::streams::layout::Layout;
@@ -17,8 +17,8 @@ pub(crate) const AWAY: i32 = -2;
 /// A member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerMember {
-    pub profile: Profile,
-    pub holding: Holding,
+    pub metadata: MemberMetadata,
+    pub assignment: CurrentAssignment,
 }
 
 /// A consumer, share or streams group. Only [`ConsumerGroup::apply`] changes the fields before
@@ -70,34 +70,35 @@ pub(crate) struct Streams {
 
 impl ConsumerGroup {
     /// Applies a record. After compaction, any of the earlier ones may be missing.
-    pub(crate) fn apply(&mut self, record: Record) {
+    pub(crate) fn apply(&mut self, record: GroupRecord) {
         self.changes += 1;
         match record {
-            Record::Kind(kind) => self.kind = kind,
-            Record::Epoch(epoch) => self.epoch = epoch,
-            Record::Profile(id, Some(profile)) => {
-                self.members.entry(id).or_default().profile = profile
+            GroupRecord::Kind(kind) => self.kind = kind,
+            GroupRecord::Epoch(epoch) => self.epoch = epoch,
+            GroupRecord::MemberMetadata(id, Some(metadata)) => {
+                self.members.entry(id).or_default().metadata = metadata
             }
-            Record::Holding(id, Some(holding)) => self.hold(id, holding),
-            Record::Profile(id, None) | Record::Holding(id, None) => {
-                self.hold(id.clone(), Holding::default());
+            GroupRecord::CurrentAssignment(id, Some(assignment)) => self.hold(id, assignment),
+            GroupRecord::MemberMetadata(id, None) | GroupRecord::CurrentAssignment(id, None) => {
+                self.hold(id.clone(), CurrentAssignment::default());
                 self.members.remove(&id);
             }
         }
     }
 
-    fn hold(&mut self, id: String, holding: Holding) {
-        let own = &mut self.members.entry(id.clone()).or_default().holding;
+    fn hold(&mut self, id: String, assignment: CurrentAssignment) {
+        let own = &mut self.members.entry(id.clone()).or_default().assignment;
         let mut before = BTreeMap::new();
         for partition in own.all() {
             before.extend(
                 self.owners.extract_if(partition..=partition, |_, (owner, _)| *owner == id),
             );
         }
-        let since =
-            |p: &Partition| (*p, before.remove(p).unwrap_or_else(|| (id.clone(), holding.epoch)));
-        self.owners.extend(holding.all().map(since));
-        *own = holding;
+        let since = |p: &Partition| {
+            (*p, before.remove(p).unwrap_or_else(|| (id.clone(), assignment.epoch)))
+        };
+        self.owners.extend(assignment.all().map(since));
+        *own = assignment;
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -117,20 +118,22 @@ impl ConsumerGroup {
     }
 
     pub(crate) fn target_of(&self, id: &str) -> &Partitions {
-        self.target.partitions.get(id).unwrap_or_else(|| &self.members[id].holding.assigned)
+        self.target.partitions.get(id).unwrap_or_else(|| &self.members[id].assignment.assigned)
     }
 
     pub(crate) fn of_instance(&self, instance: &str) -> Option<&String> {
         self.members
             .iter()
-            .find(|(_, m)| m.profile.instance.as_deref() == Some(instance))
+            .find(|(_, m)| m.metadata.instance.as_deref() == Some(instance))
             .map(|(id, _)| id)
     }
 
     /// Returns the topics of all members, or `None` while a regular expression is not resolved.
     pub(crate) fn subscribed(&self) -> Option<BTreeSet<&str>> {
         let mut all = BTreeSet::new();
-        for Profile { topics, regex, .. } in self.members.values().map(|member| &member.profile) {
+        for MemberMetadata { topics, regex, .. } in
+            self.members.values().map(|member| &member.metadata)
+        {
             let matched = regex
                 .as_ref()
                 .map_or(Some(topics), |pattern| self.target.scans.get(pattern)?.topics.as_ref())?;
@@ -141,7 +144,7 @@ impl ConsumerGroup {
 
     /// Returns whether a member has exactly its target.
     pub(crate) fn has_arrived(&self, id: &str) -> bool {
-        let Holding { epoch, assigned, revoking, .. } = &self.members[id].holding;
+        let CurrentAssignment { epoch, assigned, revoking, .. } = &self.members[id].assignment;
         (Some(*epoch) == self.epoch || *epoch == AWAY)
             && revoking.is_empty()
             && assigned == self.target_of(id)

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::assignors::{self, Subscribed};
-use super::records::{Kind, Partitions, Record};
+use super::records::{GroupRecord, Kind, Partitions};
 use super::regex::RegexScan;
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::config::GroupConfig;
+use crate::group::context::ShardContext;
 use crate::group::state::Group;
 use crate::group::streams::{assignor, layout::Layout};
-use crate::group::turn::Turn;
 use crate::ids::TopicId;
 
 /// Between two computations, a group pauses for a millisecond for each member beyond these, up to
@@ -20,21 +20,26 @@ const FEW_MEMBERS: usize = 20;
 
 impl Group {
     /// Notes why the target must be computed again.
-    pub(super) fn outdate(&mut self, turn: &Turn<'_>, cause: &str) {
+    pub(super) fn outdate(&mut self, context: &ShardContext<'_>, cause: &str) {
         self.consumer.target.is_outdated = true;
         self.consumer.target.version = None;
-        self.rebalance_begins(turn.now, cause);
+        self.rebalance_begins(context.now, cause);
     }
 
     /// Looks for changed topics on behalf of a member, and computes the target if that is due.
-    pub(super) fn refresh(&mut self, turn: &mut Turn<'_>, member: &str, topics: &dyn GroupTopics) {
+    pub(super) fn refresh(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        member: &str,
+        topics: &dyn GroupTopics,
+    ) {
         let ConsumerGroup { members, target, kind, .. } = &mut self.consumer;
         if let Kind::Streams(topology) = kind
             && target.streams.version.replace(topics.version()) != Some(topics.version())
         {
             target.streams.layout = Layout::new(topology, topics);
         }
-        if let Some(pattern) = &members[member].profile.regex {
+        if let Some(pattern) = &members[member].metadata.regex {
             if !target.scans.contains_key(pattern) {
                 target.scans.extend(RegexScan::new(pattern).map(|scan| (pattern.clone(), scan)));
             }
@@ -43,37 +48,39 @@ impl Group {
             }
         }
         let is_current = target.version == Some(topics.version());
-        if !is_current && turn.now.mono >= target.not_before {
-            self.compute_target(turn, topics);
+        if !is_current && context.now.mono >= target.not_before {
+            self.compute_target(context, topics);
         }
     }
 
-    fn compute_target(&mut self, turn: &mut Turn<'_>, topics: &dyn GroupTopics) {
-        let (sizes, next) = self.consumer.compute(&self.id, turn.config, topics);
-        let longest_ms = turn.config.consumer.number(
+    fn compute_target(&mut self, context: &mut ShardContext<'_>, topics: &dyn GroupTopics) {
+        let (sizes, next) = self.consumer.compute(&self.id, context.config, topics);
+        let longest_ms = context.config.consumer.number(
             &self.id,
             self.consumer.protocol(),
             "assignment.interval.ms",
         );
         let moves = next.iter().any(|(id, own)| own != self.consumer.target_of(id));
         if moves && !self.consumer.target.is_outdated {
-            self.outdate(turn, &what_changed(&self.consumer.target.topics, &sizes));
+            self.outdate(context, &what_changed(&self.consumer.target.topics, &sizes));
         }
         if self.consumer.target.is_outdated {
             self.store(
-                turn,
-                Record::Epoch(self.consumer.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1))),
+                context,
+                GroupRecord::Epoch(
+                    self.consumer.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1)),
+                ),
             );
         }
         let ConsumerGroup { members, target, .. } = &mut self.consumer;
         let patterns: BTreeSet<&String> =
-            members.values().flat_map(|member| &member.profile.regex).collect();
+            members.values().flat_map(|member| &member.metadata.regex).collect();
         target.scans.retain(|pattern, _| patterns.contains(pattern));
         target.topics = sizes;
         target.partitions = next;
         target.version = Some(topics.version());
         target.is_outdated = false;
-        target.not_before = turn
+        target.not_before = context
             .now
             .mono
             .after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
@@ -86,7 +93,7 @@ impl ConsumerGroup {
     /// Returns the assignor that most members ask for.
     pub(super) fn assignor<'a>(&self, config: &'a GroupConfig) -> &'a str {
         let votes = |name: &&String| {
-            self.members.values().filter(|m| m.profile.assignor.as_ref() == Some(name)).count()
+            self.members.values().filter(|m| m.metadata.assignor.as_ref() == Some(name)).count()
         };
         config.consumer.assignors.iter().rev().max_by_key(votes).map_or("uniform", String::as_str)
     }
@@ -98,16 +105,16 @@ impl ConsumerGroup {
         member: &'a ConsumerMember,
         topics: &'a dyn GroupTopics,
     ) -> BTreeSet<&'a str> {
-        let mut all: BTreeSet<&str> = member.profile.topics.iter().map(String::as_str).collect();
+        let mut all: BTreeSet<&str> = member.metadata.topics.iter().map(String::as_str).collect();
         match member
-            .profile
+            .metadata
             .regex
             .as_ref()
             .map(|pattern| self.target.scans.get(pattern)?.topics.as_ref())
         {
             Some(Some(matched)) => all.extend(matched.iter().map(String::as_str)),
             Some(None) => {
-                all.extend(member.holding.assigned.iter().filter_map(|(id, _)| topics.name(*id)))
+                all.extend(member.assignment.assigned.iter().filter_map(|(id, _)| topics.name(*id)))
             }
             None => {}
         }
@@ -122,7 +129,7 @@ impl ConsumerGroup {
     ) -> (Sizes, BTreeMap<String, Partitions>) {
         // A static member keeps its place under a new id.
         let mut members: Vec<_> = self.members.iter().collect();
-        members.sort_by_key(|(_, member)| &member.profile.instance);
+        members.sort_by_key(|(_, member)| &member.metadata.instance);
         let mut readers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, (_, member)) in members.iter().enumerate() {
             self.subscription(member, topics)
@@ -143,7 +150,7 @@ impl ConsumerGroup {
         let is_near = |at: usize, partition| {
             members[at]
                 .1
-                .profile
+                .metadata
                 .rack
                 .as_ref()
                 .is_none_or(|rack| topics.is_in_rack(partition, rack))
@@ -152,7 +159,7 @@ impl ConsumerGroup {
             _ if self.kind == Kind::Share => assignors::shared(&subscribed, members.len()),
             _ if self.topology().is_some() => {
                 let processes: Vec<&str> =
-                    members.iter().map(|(_, m)| m.profile.process_id()).collect();
+                    members.iter().map(|(_, m)| m.metadata.process_id()).collect();
                 let standbys =
                     config.consumer.number(group, Protocol::Streams, "num.standby.replicas");
                 assignor::assign(

@@ -3,8 +3,8 @@
 use super::exists;
 use super::records::{Committed, offset_committed};
 use crate::coordinator::TopicView;
+use crate::group::context::ShardContext;
 use crate::group::records::Id;
-use crate::group::turn::Turn;
 use crate::time::{Now, Timestamp};
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_commit as oc;
@@ -16,14 +16,14 @@ const RECORD_BYTES: usize = 100;
 /// Decides each partition of an OffsetCommit. `verdict` is the result for the whole group: whether
 /// the sender may commit.
 pub(crate) fn commit(
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
     request: oc::OffsetCommitRequest,
     verdict: Result<(), ErrorCode>,
     topics: &dyn TopicView,
 ) -> oc::OffsetCommitResponse {
     let group = Id::from(request.group_id);
-    let expires = expiry(turn.now, request.retention_time_ms);
-    let mut room = turn.config.max_commit_bytes;
+    let expires = expiry(context.now, request.retention_time_ms);
+    let mut room = context.config.max_commit_bytes;
     let mut decide = |topic: &str, p: oc::OffsetCommitRequestPartition| {
         if !exists(topics, topic, p.partition_index) {
             return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -32,7 +32,7 @@ pub(crate) fn commit(
             return error;
         }
         let metadata = p.committed_metadata.unwrap_or_default();
-        if is_longer(&metadata, turn.config.offset_metadata_max_bytes) {
+        if is_longer(&metadata, context.config.offset_metadata_max_bytes) {
             return ErrorCode::OFFSET_METADATA_TOO_LARGE;
         }
         // The size is checked before the record is created.
@@ -44,8 +44,9 @@ pub(crate) fn commit(
         room = left;
         let offset = p.committed_offset;
         let leader_epoch = p.committed_leader_epoch;
-        let value = Committed { offset, leader_epoch, metadata, committed: turn.now.wall, expires };
-        turn.record(offset_committed(&group, topic, p.partition_index, &value));
+        let value =
+            Committed { offset, leader_epoch, metadata, committed: context.now.wall, expires };
+        context.record(offset_committed(&group, topic, p.partition_index, &value));
         ErrorCode::NONE
     };
     let answer = request.topics.into_iter().map(|topic| {

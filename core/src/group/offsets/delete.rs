@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::exists;
 use super::records::offset_removed;
 use crate::coordinator::TopicView;
-use crate::group::turn::Turn;
+use crate::group::context::ShardContext;
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_delete as od;
 
@@ -31,12 +31,12 @@ impl InUse<'_> {
 
 /// Deletes committed offsets of topics that are not in use (`OffsetMetadataManager.deleteOffsets`).
 pub(crate) fn delete(
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
     request: od::OffsetDeleteRequest,
     in_use: &InUse<'_>,
     topics: &dyn TopicView,
 ) -> od::OffsetDeleteResponse {
-    let offsets = turn.offsets;
+    let offsets = context.offsets;
     let group = request.group_id;
     let known = offsets.places(&group);
     let mut delete = |topic: &str, partition: i32| {
@@ -45,7 +45,7 @@ pub(crate) fn delete(
         } else if in_use.contains(topic) {
             return ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC;
         } else if known.contains(&(topic, partition)) {
-            turn.record(offset_removed(&group, topic, partition));
+            context.record(offset_removed(&group, topic, partition));
         }
         ErrorCode::NONE
     };
@@ -64,20 +64,20 @@ pub(crate) fn delete(
 }
 
 /// Deletes all offsets of a group.
-pub(crate) fn remove_all(turn: &mut Turn<'_>, group: &str) {
-    remove_if(turn, group, |_, _| true);
+pub(crate) fn remove_all(context: &mut ShardContext<'_>, group: &str) {
+    remove_if(context, group, |_, _| true);
 }
 
 /// Deletes the offsets of a group in topics and partitions that do not exist.
-pub(crate) fn forget_missing(turn: &mut Turn<'_>, group: &str, topics: &dyn TopicView) {
-    remove_if(turn, group, |topic, partition| !exists(topics, topic, partition));
+pub(crate) fn forget_missing(context: &mut ShardContext<'_>, group: &str, topics: &dyn TopicView) {
+    remove_if(context, group, |topic, partition| !exists(topics, topic, partition));
 }
 
-fn remove_if(turn: &mut Turn<'_>, group: &str, matches: impl Fn(&str, i32) -> bool) {
-    let offsets = turn.offsets;
+fn remove_if(context: &mut ShardContext<'_>, group: &str, matches: impl Fn(&str, i32) -> bool) {
+    let offsets = context.offsets;
     for (topic, partition) in offsets.places(group) {
         if matches(topic, partition) {
-            turn.record(offset_removed(group, topic, partition));
+            context.record(offset_removed(group, topic, partition));
         }
     }
 }

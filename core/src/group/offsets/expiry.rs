@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::records::{Committed, offset_removed};
-use crate::group::turn::Turn;
+use crate::group::context::ShardContext;
 use crate::time::Timestamp;
 
 /// The start of the retention time of a group's offsets.
@@ -18,14 +18,14 @@ pub(crate) enum Since<'a> {
 
 /// Deletes the expired offsets of a group. Returns whether any offset is left. An offset does not
 /// expire while a transaction may replace it.
-pub(crate) fn expire(turn: &mut Turn<'_>, group: &str, since: &Since<'_>) -> bool {
-    let offsets = turn.offsets;
+pub(crate) fn expire(context: &mut ShardContext<'_>, group: &str, since: &Since<'_>) -> bool {
+    let offsets = context.offsets;
     let mut left = offsets.pending().has_group(group);
     for (topic, partitions) in offsets.of(group).into_iter().flatten() {
         for (partition, committed) in partitions {
             let is_pending = offsets.pending().has(group, topic, *partition);
-            if !is_pending && has_expired(turn, since, topic, committed) {
-                turn.record(offset_removed(group, topic, *partition));
+            if !is_pending && has_expired(context, since, topic, committed) {
+                context.record(offset_removed(group, topic, *partition));
             } else {
                 left = true;
             }
@@ -34,7 +34,12 @@ pub(crate) fn expire(turn: &mut Turn<'_>, group: &str, since: &Since<'_>) -> boo
     left
 }
 
-fn has_expired(turn: &Turn<'_>, since: &Since<'_>, topic: &str, committed: &Committed) -> bool {
+fn has_expired(
+    context: &ShardContext<'_>,
+    since: &Since<'_>,
+    topic: &str,
+    committed: &Committed,
+) -> bool {
     let base = match since {
         Since::Never => return false,
         Since::Commit(in_use) if in_use.contains(topic) => return false,
@@ -42,7 +47,7 @@ fn has_expired(turn: &Turn<'_>, since: &Since<'_>, topic: &str, committed: &Comm
         Since::Moment(moment) => *moment,
     };
     match committed.expires {
-        Some(expires) => turn.now.wall >= expires,
-        None => turn.now.wall.0.saturating_sub(base.0) >= turn.config.offsets_retention_ms,
+        Some(expires) => context.now.wall >= expires,
+        None => context.now.wall.0.saturating_sub(base.0) >= context.config.offsets_retention_ms,
     }
 }

@@ -10,10 +10,10 @@ use crate::wire::messages::offset_fetch as of;
 const NO_OFFSET: i64 = -1;
 
 /// The requested partitions by topic, or `None` for all that have a committed offset.
-pub(crate) type Asked = Option<Vec<(String, Vec<i32>)>>;
+pub(crate) type RequestedPartitions = Option<Vec<(String, Vec<i32>)>>;
 
 /// Takes the requested partitions out of a request for one group.
-pub(crate) fn asked(request: &mut of::OffsetFetchRequestGroup) -> Asked {
+pub(crate) fn asked(request: &mut of::OffsetFetchRequestGroup) -> RequestedPartitions {
     let topics = request.topics.take()?;
     Some(topics.into_iter().map(|t| (t.name, t.partition_indexes)).collect())
 }
@@ -22,7 +22,7 @@ pub(crate) fn asked(request: &mut of::OffsetFetchRequestGroup) -> Asked {
 /// (`OffsetMetadataManager.fetchOffsets`).
 pub(crate) fn fetched(
     offsets: Option<&ByTopic>,
-    asked: Asked,
+    asked: RequestedPartitions,
 ) -> Vec<of::OffsetFetchResponseTopics> {
     let Some(asked) = asked else {
         return offsets.map_or_else(Vec::new, all_offsets);
@@ -88,6 +88,9 @@ fn partition(
 
 /// Returns the topics in the response for a group that is refused. Version 1 has only errors per
 /// partition, so the partitions must be listed there (KAFKA-19439).
-pub(crate) fn refused(asked: Asked, beside: bool) -> Vec<of::OffsetFetchResponseTopics> {
+pub(crate) fn refused(
+    asked: RequestedPartitions,
+    beside: bool,
+) -> Vec<of::OffsetFetchResponseTopics> {
     if beside { Vec::new() } else { fetched(None, asked) }
 }

@@ -8,9 +8,9 @@ use crate::group::records::Id;
 use crate::ids::ProducerId;
 
 /// A partition, by topic name and index.
-type Place = (String, i32);
+type TopicPartition = (String, i32);
 /// The pending offsets of one producer in one group.
-pub(super) type OfProducer = BTreeMap<Place, Pending>;
+pub(super) type OfProducer = BTreeMap<TopicPartition, Pending>;
 
 /// A pending offset.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,8 +40,8 @@ impl PendingOffsets {
     /// Returns whether a partition has a pending offset.
     pub(crate) fn has(&self, group: &str, topic: &str, partition: i32) -> bool {
         let Some(of_group) = self.groups.get(group) else { return false };
-        let place = (topic.to_owned(), partition);
-        of_group.values().any(|offsets| offsets.contains_key(&place))
+        let key = (topic.to_owned(), partition);
+        of_group.values().any(|offsets| offsets.contains_key(&key))
     }
 
     /// Returns the partitions of a group that have pending offsets. A partition may be repeated.
@@ -64,12 +64,12 @@ impl PendingOffsets {
         &mut self,
         producer: ProducerId,
         group: &Id,
-        place: Place,
+        key: TopicPartition,
         value: Committed,
     ) {
         self.last += 1;
         let offsets = self.groups.entry(group.clone()).or_default().entry(producer).or_default();
-        offsets.insert(place, Pending { number: self.last, value });
+        offsets.insert(key, Pending { number: self.last, value });
         self.producers.entry(producer).or_default().insert(group.clone());
     }
 
@@ -95,10 +95,10 @@ impl PendingOffsets {
     /// Forgets the pending offsets of a partition that are older than the one with this number.
     pub(super) fn forget_before(&mut self, group: &str, topic: &str, partition: i32, number: u64) {
         let Some(all) = self.groups.get_mut(group) else { return };
-        let place = (topic.to_owned(), partition);
+        let key = (topic.to_owned(), partition);
         all.retain(|producer, offsets| {
-            if offsets.get(&place).is_some_and(|pending| pending.number < number) {
-                offsets.remove(&place);
+            if offsets.get(&key).is_some_and(|pending| pending.number < number) {
+                offsets.remove(&key);
             }
             if offsets.is_empty()
                 && let Some(groups) = self.producers.get_mut(producer)

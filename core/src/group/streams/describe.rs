@@ -41,20 +41,20 @@ impl ConsumerGroup {
             standby_tasks: topology.named(own, Role::Standby),
             warmup_tasks: Vec::new(),
         };
-        let ConsumerMember { profile, holding } = self.members[id].clone();
-        let process = profile.process.unwrap_or_default();
+        let ConsumerMember { metadata, assignment } = self.members[id].clone();
+        let process = metadata.process.unwrap_or_default();
         Member {
             member_id: id.into(),
-            member_epoch: holding.epoch,
+            member_epoch: assignment.epoch,
             topology_epoch: topology.epoch,
             process_id: process.id,
             user_endpoint: process.endpoint.map(|(host, port)| Endpoint { host, port }),
             client_tags: pairs(process.tags),
-            instance_id: profile.instance,
-            rack_id: profile.rack,
-            client_id: profile.client_id,
-            client_host: profile.client_host,
-            assignment: tasks(&holding.assigned),
+            instance_id: metadata.instance,
+            rack_id: metadata.rack,
+            client_id: metadata.client_id,
+            client_host: metadata.client_host,
+            assignment: tasks(&assignment.assigned),
             target_assignment: tasks(self.target_of(id)),
             ..Default::default()
         }

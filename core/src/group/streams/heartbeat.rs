@@ -11,8 +11,8 @@ use crate::coordinator::GroupTopics;
 use crate::group::consumer::heartbeat::{JOINS, Sender};
 use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::records::{Kind, Partitions, by_topic};
+use crate::group::context::ShardContext;
 use crate::group::state::Group;
-use crate::group::turn::Turn;
 use crate::mix::mix;
 use crate::wire::ErrorCode;
 use crate::wire::messages::consumer_group_heartbeat::{
@@ -89,7 +89,7 @@ impl Group {
     /// Handles the request.
     pub(crate) fn streams_heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         from: &Client,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
@@ -111,9 +111,9 @@ impl Group {
         let request = as_consumer(r, topology)?;
         let sender =
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
-        let beat = self.consumer_heartbeat(turn, sender, request, topics)?;
+        let beat = self.consumer_heartbeat(context, sender, request, topics)?;
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
-            self.note(turn.now, format!("member {member_id} asked all members to shut down"));
+            self.note(context.now, format!("member {member_id} asked all members to shut down"));
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
         let mut answer = Answer {
@@ -123,22 +123,24 @@ impl Group {
             ..Default::default()
         };
         if answer.member_epoch > JOINS {
-            self.add_tasks(turn, &mut answer, known_endpoints);
-            self.add_status(turn, &mut answer);
+            self.add_tasks(context, &mut answer, known_endpoints);
+            self.add_status(context, &mut answer);
         }
         Ok(answer)
     }
 
     /// Every response has the tasks: a request does not show whether the last one was lost.
-    fn add_tasks(&self, turn: &Turn<'_>, answer: &mut Answer, known_endpoints: i32) {
+    fn add_tasks(&self, context: &ShardContext<'_>, answer: &mut Answer, known_endpoints: i32) {
         let Some(topology) = self.consumer.topology() else { return };
         let own = |role| {
-            Some(topology.named(&self.consumer.members[&answer.member_id].holding.assigned, role))
+            Some(
+                topology.named(&self.consumer.members[&answer.member_id].assignment.assigned, role),
+            )
         };
         answer.active_tasks = own(Role::Active);
         answer.standby_tasks = own(Role::Standby);
         answer.warmup_tasks = Some(Vec::new());
-        let version = mix(turn.config.id_seed ^ self.consumer.changes)
+        let version = mix(context.config.id_seed ^ self.consumer.changes)
             ^ self.consumer.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;
         answer.partitions_by_user_endpoint = (answer.endpoint_information_epoch != known_endpoints)
@@ -148,9 +150,9 @@ impl Group {
     fn endpoints(&self, topology: &Topology) -> Vec<EndpointToPartitions> {
         let mut all: BTreeMap<&(String, u16), Partitions> = BTreeMap::new();
         for member in self.consumer.members.values() {
-            let endpoint = member.profile.process.iter().flat_map(|process| &process.endpoint);
+            let endpoint = member.metadata.process.iter().flat_map(|process| &process.endpoint);
             endpoint.for_each(|endpoint| {
-                all.entry(endpoint).or_default().extend(&member.holding.assigned)
+                all.entry(endpoint).or_default().extend(&member.assignment.assigned)
             });
         }
         let each = all.into_iter().map(|((host, port), tasks)| {
@@ -176,10 +178,10 @@ impl Group {
         each.collect()
     }
 
-    fn add_status(&mut self, turn: &mut Turn<'_>, answer: &mut Answer) {
+    fn add_status(&mut self, context: &mut ShardContext<'_>, answer: &mut Answer) {
         let target = &mut self.consumer.target;
-        let now = turn.now.mono;
-        let usual_ms = turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
+        let now = context.now.mono;
+        let usual_ms = context.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
         let streams = &mut target.streams;
         let all = answer.status.insert(Vec::new());
         if let Some(mut problem) = streams.layout.problem.clone() {
@@ -211,7 +213,8 @@ impl Group {
         all.extend(streams.shutdown_by.as_ref().map(shutdown));
         if !streams.layout.missing.is_empty() && streams.creates_from <= now {
             streams.creates_from = now.after_ms(CREATION_MS.into());
-            turn.out.missing_topics = Some((self.id.to_string(), streams.layout.missing.clone()));
+            context.out.missing_topics =
+                Some((self.id.to_string(), streams.layout.missing.clone()));
         }
     }
 }
