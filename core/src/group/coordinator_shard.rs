@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
+use super::classic::state::State;
 use super::consumer::records::GroupRecord;
 use super::context::ShardContext;
 use super::offsets::{Offsets, read_committed};
 use super::records::{self, Id, Key};
-use super::state::{Group, State};
+use super::state::Group;
 use super::timers::{Alarm, Alarms};
 use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
 use crate::ids::ProducerId;
@@ -31,13 +32,13 @@ pub(crate) struct Shard {
 impl Shard {
     fn forget_group(&mut self, group: &str) {
         let Some(known) = self.groups.get_mut(group) else { return };
-        known.stored = None;
-        if known.state == State::Empty {
-            for member in &known.roster.pending {
+        known.classic.stored = None;
+        if known.classic.state == State::Empty {
+            for member in &known.classic.roster.pending {
                 let member = member.clone();
                 self.alarms.cancel(&Alarm::Session { group: known.id.clone(), member });
             }
-            known.start_over();
+            known.classic.start_over();
         }
         self.tidy(group);
     }
@@ -81,7 +82,7 @@ impl Replicated for Shard {
             Key::Group { group } => match &record.value {
                 Some(value) => {
                     let stored = records::read_group(value)?;
-                    entry(&mut self.groups, &group).stored = Some(stored);
+                    entry(&mut self.groups, &group).classic.stored = Some(stored);
                 }
                 None => self.forget_group(&group),
             },
@@ -143,17 +144,26 @@ pub(crate) fn on_alarm(
             context.alarms.set(Alarm::Expiry, a_moment_later(context))
         }
         Alarm::Expiry => *cursor = look_for_expired(groups, cursor.take(), context),
-        Alarm::Join { group } => with(groups, &group, |g| g.on_join_alarm(context)),
-        Alarm::Sync { group } => with(groups, &group, |g| g.on_sync_alarm(context)),
+        Alarm::Join { group } => {
+            with(groups, &group, |g| g.classic.on_join_alarm(context, &mut g.history))
+        }
+        Alarm::Sync { group } => {
+            with(groups, &group, |g| g.classic.on_sync_alarm(context, &mut g.history))
+        }
         Alarm::Session { group, member } => with(groups, &group, |g| {
             if g.consumer.is_active() {
-                g.session_ended(context, &member)
+                g.consumer.session_ended(context, &mut g.history, &member)
             } else {
-                g.on_session_alarm(context, &member)
+                g.classic.on_session_alarm(context, &mut g.history, &member)
             }
         }),
         Alarm::Revocation { group, member } => with(groups, &group, |g| {
-            g.dismiss(context, &member, "it kept partitions beyond its rebalance timeout")
+            g.consumer.dismiss(
+                context,
+                &mut g.history,
+                &member,
+                "it kept partitions beyond its rebalance timeout",
+            )
         }),
     }
 }

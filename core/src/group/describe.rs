@@ -1,9 +1,10 @@
 //! DescribeGroups, ListGroups and DeleteGroups.
 
+use super::classic::members::Member;
+use super::classic::state::{ClassicGroup, State};
 use super::context::ShardContext;
-use super::members::Member;
 use super::offsets;
-use super::state::{Group, State};
+use super::state::Group;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
@@ -16,7 +17,7 @@ pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 <<
 
 /// Describes a group. Metadata and assignments are included only in the Stable state, when they are
 /// valid.
-pub(crate) fn describe(group: &Group) -> DescribedGroup {
+pub(crate) fn describe(group: &ClassicGroup) -> DescribedGroup {
     let stable = group.state == State::Stable;
     let members =
         group.roster.members.iter().map(|(id, member)| described_member(group, id, member));
@@ -30,7 +31,7 @@ pub(crate) fn describe(group: &Group) -> DescribedGroup {
     }
 }
 
-fn described_member(group: &Group, id: &str, member: &Member) -> DescribedGroupMember {
+fn described_member(group: &ClassicGroup, id: &str, member: &Member) -> DescribedGroupMember {
     let described = DescribedGroupMember {
         member_id: id.to_owned(),
         group_instance_id: member.instance.as_deref().map(str::to_owned),
@@ -81,9 +82,11 @@ pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedG
             group.consumer.protocol().name(),
             group.consumer.protocol().name(),
         ),
-        false => {
-            (group.state.name(), CLASSIC, group.roster.protocol_type.as_deref().unwrap_or_default())
-        }
+        false => (
+            group.classic.state.name(),
+            CLASSIC,
+            group.classic.roster.protocol_type.as_deref().unwrap_or_default(),
+        ),
     };
     if !passes(&request.states_filter, state) || !passes(&request.types_filter, kind) {
         return None;

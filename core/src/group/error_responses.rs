@@ -1,6 +1,6 @@
 //! Error responses for whole requests. Each API has its own place for an error of the coordinator.
 
-use super::answers::{join_refused, sync_refused};
+use super::classic::answers::{join_refused, sync_refused};
 use crate::wire::messages as m;
 use crate::wire::{ApiKey, ErrorCode, Request, Response};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::answers::{join_refused, sync_refused};
+use super::classic::answers::{join_refused, sync_refused};
 use super::config::GroupConfig;
 use super::context::{Parks, ShardContext};
 use super::coordinator_shard::{Shard, look_for_expired, on_alarm};
@@ -136,7 +136,8 @@ impl Groups {
     pub fn gone(&mut self, conn: ConnId) {
         for (to, waiter) in self.parks.gone(conn) {
             let group = self.shards.state_mut(waiter.shard).groups.get_mut(&waiter.group);
-            let Some(member) = group.and_then(|g| g.roster.members.get_mut(&waiter.member)) else {
+            let Some(member) = group.and_then(|g| g.classic.roster.members.get_mut(&waiter.member))
+            else {
                 panic!("{to:?} waited for a member that is not there");
             };
             for parked in [&mut member.joining, &mut member.syncing].into_iter().flatten() {
@@ -170,7 +171,10 @@ impl Groups {
     /// it rebalanced.
     pub fn history(&self, group_id: &str) -> Result<Vec<(Timestamp, String)>, ErrorCode> {
         let shard = self.shards.state(self.shards.check(group_id)?);
-        Ok(shard.groups.get(group_id).map_or_else(Vec::new, |g| g.history().cloned().collect()))
+        Ok(shard
+            .groups
+            .get(group_id)
+            .map_or_else(Vec::new, |g| g.history.events().cloned().collect()))
     }
 
     /// Returns the groups of a shard, and the context for handling one input.
@@ -211,12 +215,13 @@ impl Coordinator for Groups {
         for group in groups.values_mut() {
             group.take_over(&mut context);
             if !group.is_empty() {
-                group.note(now, "the coordinator has moved here, or has restarted".into());
+                group.history.note(now, "the coordinator has moved here, or has restarted".into());
             }
             offsets::forget_missing(&mut context, &group.id, topics);
-            if group.roster.members.len() > context.config.max_size {
-                group.prepare_rebalance(
+            if group.classic.roster.members.len() > context.config.max_size {
+                group.classic.prepare_rebalance(
                     &mut context,
+                    &mut group.history,
                     "the group is larger than group.max.size allows now",
                 );
             }
@@ -232,7 +237,7 @@ impl Coordinator for Groups {
         for (to, waiter) in waiting {
             let member = groups
                 .get_mut(&waiter.group)
-                .and_then(|g| g.roster.members.get_mut(&waiter.member));
+                .and_then(|g| g.classic.roster.members.get_mut(&waiter.member));
             let Some(member) = member else {
                 panic!("{to:?} waits for a member that is not there")
             };

@@ -51,7 +51,7 @@ impl Groups {
                 room = room.saturating_sub(taken.len().max(1));
                 page.push(GroupOffsets {
                     id: id.to_string(),
-                    members: group.roster.members.len() + group.consumer.members.len(),
+                    members: group.classic.roster.members.len() + group.consumer.members.len(),
                     offsets: taken,
                 });
                 if let Some((topic, partition, _)) = next {

@@ -1,6 +1,6 @@
 //! Consumer groups: membership, assignments and committed offsets, as a state machine
-//! without I/O. The files here have the classic protocol and what both share; `consumer/` has the
-//! protocol of KIP-848, which `streams/` and the members of share groups build on.
+//! without I/O. `classic/` has the classic protocol, and `consumer/` that of KIP-848, which
+//! `streams/` and the members of share groups build on. The files here have what they share.
 //!
 //! A request handler decides records for `__consumer_offsets`, and answers that wait until these
 //! records are committed. Hard state changes only when a record is applied: this is the stored
@@ -12,7 +12,7 @@
 //! Deadlines use the monotonic clock, so a jump of the wall clock does not end a session. Only
 //! offset retention uses the wall clock, because it lasts longer than any process.
 
-mod answers;
+mod classic;
 mod config;
 mod consumer;
 mod context;
@@ -21,22 +21,16 @@ mod describe;
 mod error_responses;
 mod groups;
 mod heartbeat_requests;
-mod join;
-mod leave;
+mod history;
 mod member_ids;
-mod members;
 mod metrics;
 mod offset_rules;
 mod offsets;
-mod rebalance;
 mod records;
 mod requests;
 mod share_members;
 mod state;
-mod static_members;
 mod streams;
-mod subscription;
-mod sync;
 mod timers;
 mod view;
 

@@ -1,13 +1,13 @@
 //! The requests of the group coordinator's APIs.
 
-use super::answers::{join_refused, sync_refused};
+use super::classic::answers::{join_refused, sync_refused};
+use super::classic::join::Join;
 use super::consumer::records::Kind;
 use super::coordinator_shard::Shard;
 use super::describe;
 use super::error_responses::refusal;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
-use super::join::Join;
 use super::offsets;
 use super::records::Id;
 use super::state::Group;
@@ -102,7 +102,7 @@ impl Groups {
                             .classic_heartbeat(&mut context, &r, origin.topics)
                             .err()
                             .unwrap_or(ErrorCode::NONE),
-                        false => g.heartbeat(&mut context, &r),
+                        false => g.classic.heartbeat(&mut context, &r),
                     });
                 context.answer(
                     origin.to,
@@ -159,7 +159,7 @@ impl Groups {
                 answer.unwrap_or_else(|error| join_refused(&join.member_id, error)),
             );
         }
-        group.join(&mut context, join);
+        group.classic.join(&mut context, &mut group.history, join);
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&id);
         }
@@ -175,10 +175,16 @@ impl Groups {
         let (groups, mut context) = self.context(shard, origin.now, out);
         match groups.get_mut(r.group_id.as_str()) {
             Some(group) if group.consumer.is_active() => {
-                let answer = group.classic_sync(&mut context, &r, origin.topics);
+                let answer = group.consumer.classic_sync(&mut context, &r, origin.topics);
                 context.answer(origin.to, answer.unwrap_or_else(sync_refused));
             }
-            Some(group) => group.sync(&mut context, origin.to, origin.version_flags, r),
+            Some(group) => group.classic.sync(
+                &mut context,
+                &mut group.history,
+                origin.to,
+                origin.version_flags,
+                r,
+            ),
             None => context.answer(origin.to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
         }
     }
@@ -195,9 +201,9 @@ impl Groups {
             Some(group) if group.consumer.is_active() => request
                 .members
                 .into_iter()
-                .map(|one| group.classic_leave(&mut context, one))
+                .map(|one| group.consumer.classic_leave(&mut context, &mut group.history, one))
                 .collect(),
-            Some(group) => group.leave(&mut context, request.members),
+            Some(group) => group.classic.leave(&mut context, &mut group.history, request.members),
             None => request.members.into_iter().map(unknown_leaver).collect(),
         };
         context.answer(
@@ -250,8 +256,8 @@ impl Groups {
             Some(group) if group.consumer.is_active() => {
                 group.consumer.check_commit(&request, in_transaction, origin.topics)
             }
-            Some(group) if in_transaction => group.check_txn_commit(&request),
-            Some(group) => group.check_commit(&request),
+            Some(group) if in_transaction => group.classic.check_txn_commit(&request),
+            Some(group) => group.classic.check_commit(&request),
             None if request.generation_id_or_member_epoch < 0 && full => {
                 Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
             }
@@ -262,7 +268,7 @@ impl Groups {
             None => Err(ErrorCode::ILLEGAL_GENERATION),
         });
         if let (Ok(()), Some(group)) = (verdict, group) {
-            group.commit_is_heartbeat(&mut context, &request.member_id);
+            group.classic.commit_is_heartbeat(&mut context, &request.member_id);
         }
         let answer = offsets::commit(&mut context, request, verdict, origin.topics);
         (answer, if standing.is_ok() { vec![shard] } else { Vec::new() })
@@ -353,7 +359,7 @@ impl Groups {
                     ..group.consumer.describe_as_classic(&self.config, &name)
                 }
             }
-            Ok(Some(group)) => describe::describe(group),
+            Ok(Some(group)) => describe::describe(&group.classic),
             Ok(None) => describe::describe_missing(
                 group_id,
                 origin.version_flags.describe_tells_missing_group,

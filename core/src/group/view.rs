@@ -60,7 +60,7 @@ impl Groups {
 }
 
 fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
-    let stored = group.stored.as_ref().filter(|s| s.generation == group.generation);
+    let stored = group.classic.stored.as_ref().filter(|s| s.generation == group.classic.generation);
     let assignment = |id: &str| {
         let member = stored.and_then(|s| s.members.get(id));
         member.map(|m| m.assignment.clone()).unwrap_or_default()
@@ -71,10 +71,15 @@ fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
     });
     GroupView {
         id: group.id.to_string(),
-        state: if group.consumer.is_active() { group.consumer.state() } else { group.state.name() },
+        state: if group.consumer.is_active() {
+            group.consumer.state()
+        } else {
+            group.classic.state.name()
+        },
         is_shared: group.consumer.protocol() == Protocol::Share,
-        generation: group.generation,
+        generation: group.classic.generation,
         members: group
+            .classic
             .roster
             .members
             .iter()

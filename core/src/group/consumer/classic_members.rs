@@ -7,12 +7,13 @@ use super::heartbeat::MAX_ID_BYTES;
 use super::records::{Classic, Kind, MemberMetadata, Partition, Partitions, by_topic};
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
-use crate::group::answers::join_refused;
+use crate::group::classic::answers::join_refused;
+use crate::group::classic::join::{Join, start_of};
+use crate::group::classic::members::Member;
+use crate::group::classic::subscription::CONSUMER;
 use crate::group::context::ShardContext;
-use crate::group::join::{Join, start_of};
-use crate::group::members::Member;
+use crate::group::history::History;
 use crate::group::state::Group;
-use crate::group::subscription::CONSUMER;
 use crate::wire::consumer_protocol::{decode_subscription, encode_assignment};
 use crate::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment,
@@ -116,6 +117,59 @@ impl ConsumerGroup {
             _ => Ok(()),
         }
     }
+
+    /// Handles SyncGroup.
+    pub(crate) fn classic_sync(
+        &self,
+        context: &mut ShardContext<'_>,
+        r: &m::sync_group::SyncGroupRequest,
+        topics: &dyn GroupTopics,
+    ) -> Result<m::sync_group::SyncGroupResponse, ErrorCode> {
+        self.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
+        let assignment = &self.members[&r.member_id].assignment;
+        if assignment.revoking.is_empty() {
+            context.alarms.cancel(&self.revocation_alarm(&r.member_id));
+        }
+        self.renew_session(context, &r.member_id);
+        let assignment = encoded(&assignment.assigned, |id| {
+            topics.name(id).filter(|name| topics.is_visible(name)).map(Into::into)
+        });
+        let protocol_type = r.protocol_type.clone();
+        let protocol_name = r.protocol_name.clone();
+        Ok(m::sync_group::SyncGroupResponse {
+            protocol_type,
+            protocol_name,
+            assignment,
+            ..Default::default()
+        })
+    }
+
+    /// Handles one member of LeaveGroup. An administrator may remove members of both protocols with
+    /// it.
+    pub(crate) fn classic_leave(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        leaving: m::leave_group::MemberIdentity,
+    ) -> m::leave_group::MemberResponse {
+        let m::leave_group::MemberIdentity { member_id, group_instance_id, reason } = leaving;
+        let by_instance = group_instance_id
+            .as_ref()
+            .filter(|_| member_id.is_empty())
+            .and_then(|i| self.of_instance(i));
+        let id = by_instance.unwrap_or(&member_id).clone();
+        let error_code =
+            self.member(&id, group_instance_id.as_deref()).err().unwrap_or(ErrorCode::NONE);
+        if error_code.is_none() {
+            self.dismiss(
+                context,
+                history,
+                &id,
+                &start_of(reason.as_deref().unwrap_or("LeaveGroup")),
+            );
+        }
+        m::leave_group::MemberResponse { member_id, group_instance_id, error_code }
+    }
 }
 
 impl Group {
@@ -146,12 +200,12 @@ impl Group {
             self.consumer.member(&id, join.instance.as_deref())?;
         }
         self.check_room(context, &id, &metadata).map_err(|(code, _)| code)?;
-        self.admit(context, &id, metadata);
-        self.refresh(context, &id, topics);
-        self.reconcile(context, &id, Some(&owned), 0);
-        self.renew_session(context, &id);
+        self.consumer.admit(context, &mut self.history, &id, metadata);
+        self.consumer.refresh(context, &mut self.history, &id, topics);
+        self.consumer.reconcile(context, &mut self.history, &id, Some(&owned), 0);
+        self.consumer.renew_session(context, &id);
         // The same timer waits for its SyncGroup.
-        self.await_revocation(context, &id);
+        self.consumer.await_revocation(context, &id);
         let protocol_type = Some(CONSUMER.into());
         let protocol_name = Some(protocol.clone());
         let generation_id = self.consumer.members[&id].assignment.epoch;
@@ -164,32 +218,6 @@ impl Group {
         })
     }
 
-    /// Handles SyncGroup.
-    pub(crate) fn classic_sync(
-        &self,
-        context: &mut ShardContext<'_>,
-        r: &m::sync_group::SyncGroupRequest,
-        topics: &dyn GroupTopics,
-    ) -> Result<m::sync_group::SyncGroupResponse, ErrorCode> {
-        self.consumer.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
-        let assignment = &self.consumer.members[&r.member_id].assignment;
-        if assignment.revoking.is_empty() {
-            context.alarms.cancel(&self.revocation_alarm(&r.member_id));
-        }
-        self.renew_session(context, &r.member_id);
-        let assignment = encoded(&assignment.assigned, |id| {
-            topics.name(id).filter(|name| topics.is_visible(name)).map(Into::into)
-        });
-        let protocol_type = r.protocol_type.clone();
-        let protocol_name = r.protocol_name.clone();
-        Ok(m::sync_group::SyncGroupResponse {
-            protocol_type,
-            protocol_name,
-            assignment,
-            ..Default::default()
-        })
-    }
-
     /// Handles Heartbeat. The member is told to join again whenever that would move it.
     pub(crate) fn classic_heartbeat(
         &mut self,
@@ -198,37 +226,13 @@ impl Group {
         topics: &dyn GroupTopics,
     ) -> Result<(), ErrorCode> {
         self.consumer.check_generation(&r.member_id, &r.group_instance_id, r.generation_id)?;
-        self.renew_session(context, &r.member_id);
-        self.refresh(context, &r.member_id, topics);
+        self.consumer.renew_session(context, &r.member_id);
+        self.consumer.refresh(context, &mut self.history, &r.member_id, topics);
         if self.consumer.next_assignment(&r.member_id, Some(&Partitions::new()), 0).is_some() {
-            self.await_revocation(context, &r.member_id);
+            self.consumer.await_revocation(context, &r.member_id);
         } else if !(context.config.consumer.downgrades && self.downgrade(context, topics)) {
             return Ok(());
         }
         Err(ErrorCode::REBALANCE_IN_PROGRESS)
-    }
-
-    /// Handles one member of LeaveGroup. An administrator may remove members of both protocols with
-    /// it.
-    pub(crate) fn classic_leave(
-        &mut self,
-        context: &mut ShardContext<'_>,
-        leaving: m::leave_group::MemberIdentity,
-    ) -> m::leave_group::MemberResponse {
-        let m::leave_group::MemberIdentity { member_id, group_instance_id, reason } = leaving;
-        let by_instance = group_instance_id
-            .as_ref()
-            .filter(|_| member_id.is_empty())
-            .and_then(|i| self.consumer.of_instance(i));
-        let id = by_instance.unwrap_or(&member_id).clone();
-        let error_code = self
-            .consumer
-            .member(&id, group_instance_id.as_deref())
-            .err()
-            .unwrap_or(ErrorCode::NONE);
-        if error_code.is_none() {
-            self.dismiss(context, &id, &start_of(reason.as_deref().unwrap_or("LeaveGroup")));
-        }
-        m::leave_group::MemberResponse { member_id, group_instance_id, error_code }
     }
 }

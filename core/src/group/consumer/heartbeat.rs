@@ -4,12 +4,13 @@
 use super::reconcile::Refusal;
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partitions, by_topic};
 use super::regex::RegexScan;
-use super::state::AWAY;
+use super::state::{AWAY, ConsumerGroup};
 use crate::caller::Client;
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::classic::join::start_of;
 use crate::group::context::ShardContext;
-use crate::group::join::start_of;
+use crate::group::history::History;
 use crate::group::state::Group;
 use crate::group::streams::topology::Process;
 use crate::wire::ErrorCode;
@@ -125,40 +126,76 @@ impl Group {
         };
         let owned: Option<Partitions> =
             r.topic_partitions.as_ref().map(|all| all.iter().flat_map(each).collect());
-        self.check_member(&r, owned.as_ref()).map_err(|code| (code, code.message().into()))?;
+        self.consumer
+            .check_member(&r, owned.as_ref())
+            .map_err(|code| (code, code.message().into()))?;
         let id = r.member_id.clone();
         let epoch = r.member_epoch;
         let is_full = is_full(&r);
         if epoch < JOINS {
-            return Ok(self.take_leave(context, id, epoch));
+            return Ok(self.consumer.take_leave(context, &mut self.history, id, epoch));
         }
         let known = self.consumer.members.get(&id).map(|member| &member.metadata);
         if let Some(metadata) = updated(known, from, process, r) {
             let scan = metadata.regex.as_deref().map(RegexScan::new).transpose();
-            scan.map_err(|why| (ErrorCode::INVALID_REGULAR_EXPRESSION, why))?;
+            scan.map_err(|why| (ErrorCode::INVALID_REGULAR_EXPRESSION, why.to_string()))?;
             self.check_room(context, &id, &metadata)?;
             kind.map_or(Ok(()), |kind| self.upgrade(context, kind, topics))?;
-            self.admit(context, &id, metadata);
+            self.consumer.admit(context, &mut self.history, &id, metadata);
         }
-        self.refresh(context, &id, topics);
+        self.consumer.refresh(context, &mut self.history, &id, topics);
         let records = context.out.records.len();
-        self.reconcile(context, &id, owned.as_ref(), epoch);
-        self.renew_session(context, &id);
+        self.consumer.reconcile(context, &mut self.history, &id, owned.as_ref(), epoch);
+        self.consumer.renew_session(context, &id);
         let has_changed = is_full
             || context.out.records.len() > records
             || epoch != self.consumer.members[&id].assignment.epoch;
-        Ok(self.answer(context, id, has_changed))
+        Ok(self.consumer.answer(context, id, has_changed))
     }
 
+    /// Checks that the group has room for a member with this metadata.
+    pub(super) fn check_room(
+        &self,
+        context: &ShardContext<'_>,
+        id: &str,
+        metadata: &MemberMetadata,
+    ) -> Result<(), Refusal> {
+        let protocol = self.consumer.protocol();
+        let members = self.consumer.members.len().max(self.classic.roster.members.len());
+        let most = context.config.consumer.max_size[protocol as usize];
+        let is_known = || {
+            self.consumer.members.contains_key(id)
+                || metadata.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
+        };
+        if members >= most && !is_known() {
+            return Err((
+                ErrorCode::GROUP_MAX_SIZE_REACHED,
+                format!("The group has {most} members; raise group.{}.max.size.", protocol.name()),
+            ));
+        }
+        match GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()))
+            .encode(&self.id)
+            .bytes()
+            <= context.config.max_record_bytes()
+        {
+            true => Ok(()),
+            false => Err((
+                ErrorCode::INVALID_REQUEST,
+                "The subscription exceeds max.message.bytes of __consumer_offsets.".into(),
+            )),
+        }
+    }
+}
+
+impl ConsumerGroup {
     fn check_member(&self, r: &Heartbeat, owned: Option<&Partitions>) -> Result<(), ErrorCode> {
-        let known = self.consumer.members.get(&r.member_id);
+        let known = self.members.get(&r.member_id);
         let claimed = r
             .instance_id
             .as_ref()
             .filter(|_| known.is_none_or(|m| m.metadata.instance != r.instance_id));
-        let rival = claimed
-            .and_then(|instance| self.consumer.of_instance(instance))
-            .map(|id| &self.consumer.members[id]);
+        let rival =
+            claimed.and_then(|instance| self.of_instance(instance)).map(|id| &self.members[id]);
         let assignment = match (known, rival, r.member_epoch) {
             (None, Some(rival), JOINS)
                 if rival.assignment.epoch != AWAY && rival.metadata.classic.is_none() =>
@@ -183,13 +220,14 @@ impl Group {
     fn take_leave(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         id: String,
         member_epoch: i32,
     ) -> Answer {
         if member_epoch == LEAVES {
-            self.dismiss(context, &id, "it closed or unsubscribed");
+            self.dismiss(context, history, &id, "it closed or unsubscribed");
         } else {
-            let assigned = self.consumer.members[&id].assignment.assigned.clone();
+            let assigned = self.members[&id].assignment.assigned.clone();
             context.alarms.cancel(&self.revocation_alarm(&id));
             self.store(
                 context,
@@ -202,23 +240,23 @@ impl Group {
                     }),
                 ),
             );
-            self.note(context.now, format!("static member {id} is away, and keeps its partitions"));
+            history
+                .note(context.now, format!("static member {id} is away, and keeps its partitions"));
         }
         Answer { member_id: Some(id), member_epoch, ..Default::default() }
     }
 
     fn answer(&self, context: &ShardContext<'_>, id: String, has_assignment: bool) -> Answer {
-        let member = &self.consumer.members[&id];
-        let target = &self.consumer.target;
+        let member = &self.members[&id];
+        let target = &self.target;
         let scans = member
             .metadata
             .regex
             .as_ref()
             .and_then(|pattern| target.scans.get(pattern))
             .is_some_and(RegexScan::is_under_way);
-        let waits = scans || target.version.is_none() || !self.consumer.has_arrived(&id);
-        let usual_ms =
-            context.config.consumer.times_of(&self.id, self.consumer.protocol()).heartbeat_ms;
+        let waits = scans || target.version.is_none() || !self.has_arrived(&id);
+        let usual_ms = context.config.consumer.times_of(&self.id, self.protocol()).heartbeat_ms;
         let topics = || {
             by_topic(&member.assignment.assigned)
                 .into_iter()

@@ -11,10 +11,11 @@ use super::records::{CurrentAssignment, GroupRecord, Kind, Partitions};
 use super::state::{ConsumerMember, Target};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::classic::state::State;
+use crate::group::classic::subscription::CONSUMER;
 use crate::group::context::ShardContext;
 use crate::group::records::{Id, StoredGroup, StoredMember, group_removed, group_stored};
-use crate::group::state::{Group, State};
-use crate::group::subscription::CONSUMER;
+use crate::group::state::Group;
 use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::decode_assignment;
 
@@ -68,7 +69,7 @@ impl Group {
                 format!("This is a classic group, and {why}; stop its members first."),
             )
         };
-        let members = match self.state {
+        let members = match self.classic.state {
             State::Empty => Vec::new(),
             _ if !context.config.consumer.upgrades => {
                 return Err(refused("group.consumer.migration.policy forbids its upgrade"));
@@ -95,36 +96,36 @@ impl Group {
         members: Vec<(String, ConsumerMember)>,
     ) {
         if kind != self.consumer.kind {
-            self.store(context, GroupRecord::Kind(kind));
+            self.consumer.store(context, GroupRecord::Kind(kind));
         }
         if self.consumer.is_active() {
             return;
         }
         for (id, ConsumerMember { metadata, assignment }) in members {
-            self.store(context, GroupRecord::MemberMetadata(id.clone(), Some(metadata)));
-            self.store(context, GroupRecord::CurrentAssignment(id, Some(assignment)));
+            self.consumer.store(context, GroupRecord::MemberMetadata(id.clone(), Some(metadata)));
+            self.consumer.store(context, GroupRecord::CurrentAssignment(id, Some(assignment)));
         }
-        self.store(context, GroupRecord::Epoch(Some(self.generation.max(1))));
-        if self.stored.is_some() {
+        self.consumer.store(context, GroupRecord::Epoch(Some(self.classic.generation.max(1))));
+        if self.classic.stored.is_some() {
             context.record(group_removed(&self.id));
-            self.note(
+            self.history.note(
                 context.now,
                 format!("the group uses the {} protocol now", self.consumer.protocol().name()),
             );
         }
-        context.alarms.cancel(&self.sync_alarm());
-        self.start_over();
+        context.alarms.cancel(&self.classic.sync_alarm());
+        self.classic.start_over();
     }
 
     /// Returns the members of a stable classic group, or `None` if the coordinator cannot take over
     /// from their assignor.
     fn as_consumers(&self, topics: &dyn GroupTopics) -> Option<Vec<(String, ConsumerMember)>> {
-        self.roster.protocol_type.as_ref().filter(|kind| *kind == CONSUMER)?;
+        self.classic.roster.protocol_type.as_ref().filter(|kind| *kind == CONSUMER)?;
         let mut all = Vec::new();
         let mut taken = Partitions::new();
-        for (id, member) in &self.roster.members {
+        for (id, member) in &self.classic.roster.members {
             let (metadata, revoking) = member_metadata(member, topics)?;
-            let bytes = self.assignment(id);
+            let bytes = self.classic.assignment(id);
             let given = if bytes.is_empty() {
                 Default::default()
             } else {
@@ -139,8 +140,12 @@ impl Group {
             {
                 return None;
             }
-            let assignment =
-                CurrentAssignment { epoch: self.generation, previous_epoch: 0, assigned, revoking };
+            let assignment = CurrentAssignment {
+                epoch: self.classic.generation,
+                previous_epoch: 0,
+                assigned,
+                revoking,
+            };
             all.push((id.to_string(), ConsumerMember { metadata, assignment }));
         }
         // A cooperative member may still have what it reported, if its leader gave that to nobody.
@@ -166,13 +171,14 @@ impl Group {
             return false;
         }
         context.record(record);
-        self.store(context, GroupRecord::Epoch(None));
-        self.stored = Some(stored);
+        self.consumer.store(context, GroupRecord::Epoch(None));
+        self.classic.stored = Some(stored);
         self.consumer.target = Target::default();
         self.take_over(context);
-        if self.state == State::Stable {
-            self.prepare_rebalance(
+        if self.classic.state == State::Stable {
+            self.classic.prepare_rebalance(
                 context,
+                &mut self.history,
                 "only classic members are left, and their assignor takes over",
             );
         }
@@ -230,20 +236,20 @@ impl Group {
     pub(crate) fn take_over(&mut self, context: &mut ShardContext<'_>) {
         if !self.consumer.is_active() {
             while let Some(id) = self.consumer.members.keys().next().cloned() {
-                self.forget_member(context, &id);
+                self.consumer.forget_member(context, &id);
             }
             if self.consumer.kind != Kind::Consumer {
-                self.store(context, GroupRecord::Kind(Kind::Consumer));
+                self.consumer.store(context, GroupRecord::Kind(Kind::Consumer));
             }
-            return self.resume(context);
+            return self.classic.resume(context);
         }
-        if self.stored.is_some() {
+        if self.classic.stored.is_some() {
             context.record(group_removed(&self.id));
         }
         for (id, member) in &self.consumer.members {
-            self.renew_session(context, id);
+            self.consumer.renew_session(context, id);
             if !member.assignment.revoking.is_empty() {
-                self.await_revocation(context, id);
+                self.consumer.await_revocation(context, id);
             }
         }
     }

@@ -6,7 +6,7 @@ use super::state::{ConsumerGroup, Target};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::context::ShardContext;
-use crate::group::state::Group;
+use crate::group::history::History;
 use crate::group::streams::tasks::both;
 use crate::group::timers::Alarm;
 use crate::wire::ErrorCode;
@@ -15,44 +15,11 @@ use crate::wire::messages::offset_commit::OffsetCommitRequest;
 /// An error code and its message.
 pub(crate) type Refusal = (ErrorCode, String);
 
-impl Group {
+impl ConsumerGroup {
     /// Adds a record to the decision, and applies it at once.
     pub(crate) fn store(&mut self, context: &mut ShardContext<'_>, record: GroupRecord) {
         context.record(record.encode(&self.id));
-        self.consumer.apply(record);
-    }
-
-    /// Checks that the group has room for a member with this metadata.
-    pub(super) fn check_room(
-        &self,
-        context: &ShardContext<'_>,
-        id: &str,
-        metadata: &MemberMetadata,
-    ) -> Result<(), Refusal> {
-        let protocol = self.consumer.protocol();
-        let members = self.consumer.members.len().max(self.roster.members.len());
-        let most = context.config.consumer.max_size[protocol as usize];
-        let is_known = || {
-            self.consumer.members.contains_key(id)
-                || metadata.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
-        };
-        if members >= most && !is_known() {
-            return Err((
-                ErrorCode::GROUP_MAX_SIZE_REACHED,
-                format!("The group has {most} members; raise group.{}.max.size.", protocol.name()),
-            ));
-        }
-        match GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()))
-            .encode(&self.id)
-            .bytes()
-            <= context.config.max_record_bytes()
-        {
-            true => Ok(()),
-            false => Err((
-                ErrorCode::INVALID_REQUEST,
-                "The subscription exceeds max.message.bytes of __consumer_offsets.".into(),
-            )),
-        }
+        self.apply(record);
     }
 
     /// Stores the metadata of a new or known member. A static member takes over from its
@@ -60,16 +27,17 @@ impl Group {
     pub(super) fn admit(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         id: &str,
         metadata: MemberMetadata,
     ) {
         let old = metadata
             .instance
             .as_ref()
-            .and_then(|i| self.consumer.of_instance(i))
+            .and_then(|i| self.of_instance(i))
             .filter(|old| *old != id)
             .cloned();
-        let before = self.consumer.members.get(old.as_deref().unwrap_or(id)).cloned();
+        let before = self.members.get(old.as_deref().unwrap_or(id)).cloned();
         let differs = |a: &MemberMetadata, b: &MemberMetadata| {
             (&a.topics, &a.regex, &a.assignor, &a.rack, &a.process)
                 != (&b.topics, &b.regex, &b.assignor, &b.rack, &b.process)
@@ -77,22 +45,23 @@ impl Group {
         match &before {
             None => self.outdate(
                 context,
+                history,
                 &format!(
                     "member {id} of client '{}' at {} joined",
                     metadata.client_id, metadata.client_host
                 ),
             ),
             Some(known) if differs(&known.metadata, &metadata) => {
-                self.outdate(context, &format!("member {id} changed its subscription"))
+                self.outdate(context, history, &format!("member {id} changed its subscription"))
             }
             Some(_) => {}
         }
         if let Some((old, before)) = old.zip(before) {
-            let target = self.consumer.target.partitions.remove(&old);
-            self.consumer.target.partitions.extend(target.map(|own| (id.to_owned(), own)));
+            let target = self.target.partitions.remove(&old);
+            self.target.partitions.extend(target.map(|own| (id.to_owned(), own)));
             self.forget_member(context, &old);
             self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(before.assignment)));
-            self.note(context.now, format!("member {old} came back as {id}"));
+            history.note(context.now, format!("member {old} came back as {id}"));
         }
         self.delay_first_target(context);
         self.drop_tasks_of_process(context, id, metadata.process_id());
@@ -102,13 +71,13 @@ impl Group {
     /// Takes from a member that joins in another process the tasks that a thread of that process
     /// holds in either role. They need no revocation: a member that joins runs no task.
     fn drop_tasks_of_process(&mut self, context: &mut ShardContext<'_>, id: &str, process: &str) {
-        let Some(member) = self.consumer.members.get(id) else { return };
-        if self.consumer.protocol() != Protocol::Streams {
+        let Some(member) = self.members.get(id) else { return };
+        if self.protocol() != Protocol::Streams {
             return;
         }
 
         let mut assignment = member.assignment.clone();
-        let may_stay = |task: &Partition| !self.consumer.other_thread_holds(id, process, *task);
+        let may_stay = |task: &Partition| !self.other_thread_holds(id, process, *task);
         assignment.assigned.retain(may_stay);
         assignment.revoking.retain(may_stay);
 
@@ -120,13 +89,13 @@ impl Group {
     /// Lets the first member of a streams group wait for others, since tasks with state are costly
     /// to move.
     fn delay_first_target(&mut self, context: &ShardContext<'_>) {
-        if self.is_empty() && self.consumer.protocol() == Protocol::Streams {
+        if self.members.is_empty() && self.protocol() == Protocol::Streams {
             let delay_ms = context.config.consumer.number(
                 &self.id,
                 Protocol::Streams,
                 "initial.rebalance.delay.ms",
             );
-            self.consumer.target.not_before = context.now.mono.after_ms(delay_ms.into());
+            self.target.not_before = context.now.mono.after_ms(delay_ms.into());
         }
     }
 
@@ -135,18 +104,19 @@ impl Group {
     pub(super) fn reconcile(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         id: &str,
         owned: Option<&Partitions>,
         known: i32,
     ) {
-        let Some(next) = self.consumer.next_assignment(id, owned, known) else { return };
+        let Some(next) = self.next_assignment(id, owned, known) else { return };
         context.alarms.cancel(&self.revocation_alarm(id));
         if !next.revoking.is_empty() {
             self.await_revocation(context, id);
         }
         self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(next)));
-        if self.consumer.is_stable() {
-            self.rebalance_ends(context, self.consumer.members.len());
+        if self.is_stable() {
+            history.rebalance_ends(context, self.members.len());
         }
     }
 
@@ -157,18 +127,15 @@ impl Group {
     /// Gives a member its rebalance timeout, unless that is running.
     pub(super) fn await_revocation(&self, context: &mut ShardContext<'_>, id: &str) {
         if !context.alarms.is_set(&self.revocation_alarm(id)) {
-            context.alarm(
-                self.revocation_alarm(id),
-                self.consumer.members[id].metadata.rebalance_timeout_ms,
-            );
+            context
+                .alarm(self.revocation_alarm(id), self.members[id].metadata.rebalance_timeout_ms);
         }
     }
 
     fn session_ms(&self, context: &ShardContext<'_>, id: &str) -> i32 {
-        let classic =
-            self.consumer.members.get(id).and_then(|member| member.metadata.classic.as_ref());
+        let classic = self.members.get(id).and_then(|member| member.metadata.classic.as_ref());
         classic.map_or_else(
-            || context.config.consumer.times_of(&self.id, self.consumer.protocol()).session_ms,
+            || context.config.consumer.times_of(&self.id, self.protocol()).session_ms,
             |classic| classic.session_timeout_ms,
         )
     }
@@ -180,23 +147,35 @@ impl Group {
         );
     }
 
-    pub(crate) fn session_ended(&mut self, context: &mut ShardContext<'_>, id: &str) {
+    pub(crate) fn session_ended(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        id: &str,
+    ) {
         self.dismiss(
             context,
+            history,
             id,
             &format!("session timeout of {} ms", self.session_ms(context, id)),
         );
     }
 
     /// Removes a member, if it is one.
-    pub(crate) fn dismiss(&mut self, context: &mut ShardContext<'_>, id: &str, reason: &str) {
-        if self.consumer.members.contains_key(id) {
+    pub(crate) fn dismiss(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        id: &str,
+        reason: &str,
+    ) {
+        if self.members.contains_key(id) {
             self.forget_member(context, id);
-            self.outdate(context, &format!("member {id} left: {reason}"));
-            if self.consumer.members.is_empty() {
-                self.consumer.target = Target::default();
-                self.consumer.emptied = Some(context.now.wall);
-                self.rebalance_ends(context, 0);
+            self.outdate(context, history, &format!("member {id} left: {reason}"));
+            if self.members.is_empty() {
+                self.target = Target::default();
+                self.emptied = Some(context.now.wall);
+                history.rebalance_ends(context, 0);
             }
         }
     }
@@ -204,13 +183,11 @@ impl Group {
     pub(super) fn forget_member(&mut self, context: &mut ShardContext<'_>, id: &str) {
         context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.into() });
         context.alarms.cancel(&self.revocation_alarm(id));
-        self.consumer.target.partitions.remove(id);
+        self.target.partitions.remove(id);
         self.store(context, GroupRecord::CurrentAssignment(id.into(), None));
         self.store(context, GroupRecord::MemberMetadata(id.into(), None));
     }
-}
 
-impl ConsumerGroup {
     /// Returns what a member holds next, or `None` if that stays.
     pub(super) fn next_assignment(
         &self,

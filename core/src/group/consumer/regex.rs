@@ -12,6 +12,11 @@ const MAX_BYTES: usize = 64 << 10;
 /// The bytes of topic names that one heartbeat matches.
 const BYTES_AT_ONCE: usize = 8 << 10;
 
+/// The error for a subscription that does not compile.
+#[derive(Debug, thiserror::Error)]
+#[error("The subscription is not a valid regular expression: {0}.")]
+pub(super) struct InvalidRegex(regex_lite::Error);
+
 /// An expression, and the topics that it matches.
 #[derive(Debug)]
 pub(crate) struct RegexScan {
@@ -27,11 +32,10 @@ pub(crate) struct RegexScan {
 
 impl RegexScan {
     /// Compiles an expression that must match whole names.
-    pub(super) fn new(pattern: &str) -> Result<RegexScan, String> {
+    pub(super) fn new(pattern: &str) -> Result<RegexScan, InvalidRegex> {
         let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_BYTES).build();
         let regex = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
-        let regex = regex
-            .map_err(|why| format!("The subscription is not a valid regular expression: {why}."))?;
+        let regex = regex.map_err(InvalidRegex)?;
         Ok(RegexScan { regex, topics: None, version: None, pass: None })
     }
 

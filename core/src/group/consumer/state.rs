@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::regex::RegexScan;
 use crate::config::consumer_groups::Protocol;
+use crate::group::records::Id;
 use crate::group::streams::layout::Layout;
 use crate::group::streams::topology::Topology;
 use crate::ids::TopicId;
@@ -25,6 +26,7 @@ pub(crate) struct ConsumerMember {
 /// `target`.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerGroup {
+    pub id: Id,
     /// `None` while the group is a classic one.
     pub epoch: Option<i32>,
     pub kind: Kind,
@@ -69,6 +71,10 @@ pub(crate) struct Streams {
 }
 
 impl ConsumerGroup {
+    pub(crate) fn new(id: Id) -> ConsumerGroup {
+        ConsumerGroup { id, ..ConsumerGroup::default() }
+    }
+
     /// Applies a record. After compaction, any of the earlier ones may be missing.
     pub(crate) fn apply(&mut self, record: GroupRecord) {
         self.changes += 1;

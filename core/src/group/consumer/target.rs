@@ -10,7 +10,7 @@ use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::config::GroupConfig;
 use crate::group::context::ShardContext;
-use crate::group::state::Group;
+use crate::group::history::History;
 use crate::group::streams::{assignor, layout::Layout};
 use crate::ids::TopicId;
 
@@ -18,22 +18,31 @@ use crate::ids::TopicId;
 /// its `assignment.interval.ms`.
 const FEW_MEMBERS: usize = 20;
 
-impl Group {
+/// The id and the number of partitions of each topic, by name.
+type Sizes = BTreeMap<String, (TopicId, i32)>;
+
+impl ConsumerGroup {
     /// Notes why the target must be computed again.
-    pub(super) fn outdate(&mut self, context: &ShardContext<'_>, cause: &str) {
-        self.consumer.target.is_outdated = true;
-        self.consumer.target.version = None;
-        self.rebalance_begins(context.now, cause);
+    pub(super) fn outdate(
+        &mut self,
+        context: &ShardContext<'_>,
+        history: &mut History,
+        cause: &str,
+    ) {
+        self.target.is_outdated = true;
+        self.target.version = None;
+        history.rebalance_begins(context.now, cause);
     }
 
     /// Looks for changed topics on behalf of a member, and computes the target if that is due.
     pub(super) fn refresh(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         member: &str,
         topics: &dyn GroupTopics,
     ) {
-        let ConsumerGroup { members, target, kind, .. } = &mut self.consumer;
+        let ConsumerGroup { members, target, kind, .. } = self;
         if let Kind::Streams(topology) = kind
             && target.streams.version.replace(topics.version()) != Some(topics.version())
         {
@@ -49,30 +58,30 @@ impl Group {
         }
         let is_current = target.version == Some(topics.version());
         if !is_current && context.now.mono >= target.not_before {
-            self.compute_target(context, topics);
+            self.compute_target(context, history, topics);
         }
     }
 
-    fn compute_target(&mut self, context: &mut ShardContext<'_>, topics: &dyn GroupTopics) {
-        let (sizes, next) = self.consumer.compute(&self.id, context.config, topics);
-        let longest_ms = context.config.consumer.number(
-            &self.id,
-            self.consumer.protocol(),
-            "assignment.interval.ms",
-        );
-        let moves = next.iter().any(|(id, own)| own != self.consumer.target_of(id));
-        if moves && !self.consumer.target.is_outdated {
-            self.outdate(context, &what_changed(&self.consumer.target.topics, &sizes));
+    fn compute_target(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        topics: &dyn GroupTopics,
+    ) {
+        let (sizes, next) = self.compute(&self.id, context.config, topics);
+        let longest_ms =
+            context.config.consumer.number(&self.id, self.protocol(), "assignment.interval.ms");
+        let moves = next.iter().any(|(id, own)| own != self.target_of(id));
+        if moves && !self.target.is_outdated {
+            self.outdate(context, history, &what_changed(&self.target.topics, &sizes));
         }
-        if self.consumer.target.is_outdated {
+        if self.target.is_outdated {
             self.store(
                 context,
-                GroupRecord::Epoch(
-                    self.consumer.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1)),
-                ),
+                GroupRecord::Epoch(self.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1))),
             );
         }
-        let ConsumerGroup { members, target, .. } = &mut self.consumer;
+        let ConsumerGroup { members, target, .. } = self;
         let patterns: BTreeSet<&String> =
             members.values().flat_map(|member| &member.metadata.regex).collect();
         target.scans.retain(|pattern, _| patterns.contains(pattern));
@@ -85,11 +94,7 @@ impl Group {
             .mono
             .after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
     }
-}
 
-type Sizes = BTreeMap<String, (TopicId, i32)>;
-
-impl ConsumerGroup {
     /// Returns the assignor that most members ask for.
     pub(super) fn assignor<'a>(&self, config: &'a GroupConfig) -> &'a str {
         let votes = |name: &&String| {

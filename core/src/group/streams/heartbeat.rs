@@ -11,6 +11,7 @@ use crate::coordinator::GroupTopics;
 use crate::group::consumer::heartbeat::{JOINS, Sender};
 use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::records::{Kind, Partitions, by_topic};
+use crate::group::consumer::state::ConsumerGroup;
 use crate::group::context::ShardContext;
 use crate::group::state::Group;
 use crate::mix::mix;
@@ -40,7 +41,7 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
         .take()
         .map(Topology::new)
         .transpose()
-        .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.into()))?;
+        .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.to_string()))?;
     let endpoint = r.user_endpoint.take().map(|at| (at.host, at.port));
     let tags = by_key(r.client_tags.take().unwrap_or_default());
     let process = r.process_id.take().filter(|_| joins).map(|id| Process { id, endpoint, tags });
@@ -113,7 +114,8 @@ impl Group {
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
         let beat = self.consumer_heartbeat(context, sender, request, topics)?;
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
-            self.note(context.now, format!("member {member_id} asked all members to shut down"));
+            self.history
+                .note(context.now, format!("member {member_id} asked all members to shut down"));
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
         let mut answer = Answer {
@@ -123,25 +125,24 @@ impl Group {
             ..Default::default()
         };
         if answer.member_epoch > JOINS {
-            self.add_tasks(context, &mut answer, known_endpoints);
-            self.add_status(context, &mut answer);
+            self.consumer.add_tasks(context, &mut answer, known_endpoints);
+            self.consumer.add_status(context, &mut answer);
         }
         Ok(answer)
     }
+}
 
+impl ConsumerGroup {
     /// Every response has the tasks: a request does not show whether the last one was lost.
     fn add_tasks(&self, context: &ShardContext<'_>, answer: &mut Answer, known_endpoints: i32) {
-        let Some(topology) = self.consumer.topology() else { return };
-        let own = |role| {
-            Some(
-                topology.named(&self.consumer.members[&answer.member_id].assignment.assigned, role),
-            )
-        };
+        let Some(topology) = self.topology() else { return };
+        let own =
+            |role| Some(topology.named(&self.members[&answer.member_id].assignment.assigned, role));
         answer.active_tasks = own(Role::Active);
         answer.standby_tasks = own(Role::Standby);
         answer.warmup_tasks = Some(Vec::new());
-        let version = mix(context.config.id_seed ^ self.consumer.changes)
-            ^ self.consumer.target.streams.version.unwrap_or(0);
+        let version =
+            mix(context.config.id_seed ^ self.changes) ^ self.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;
         answer.partitions_by_user_endpoint = (answer.endpoint_information_epoch != known_endpoints)
             .then(|| self.endpoints(topology));
@@ -149,7 +150,7 @@ impl Group {
 
     fn endpoints(&self, topology: &Topology) -> Vec<EndpointToPartitions> {
         let mut all: BTreeMap<&(String, u16), Partitions> = BTreeMap::new();
-        for member in self.consumer.members.values() {
+        for member in self.members.values() {
             let endpoint = member.metadata.process.iter().flat_map(|process| &process.endpoint);
             endpoint.for_each(|endpoint| {
                 all.entry(endpoint).or_default().extend(&member.assignment.assigned)
@@ -161,7 +162,7 @@ impl Group {
                 by_topic(&tasks).into_iter().map(|(id, indexes)| (split(id), indexes))
             {
                 for topic in topology.parts.get(at).into_iter().flat_map(Subtopology::inputs) {
-                    let size = self.consumer.target.streams.layout.size_of(topic);
+                    let size = self.target.streams.layout.size_of(topic);
                     lists[role as usize].push(TopicPartition {
                         topic: topic.clone(),
                         partitions: indexes.iter().copied().filter(|index| *index < size).collect(),
@@ -179,7 +180,7 @@ impl Group {
     }
 
     fn add_status(&mut self, context: &mut ShardContext<'_>, answer: &mut Answer) {
-        let target = &mut self.consumer.target;
+        let target = &mut self.target;
         let now = context.now.mono;
         let usual_ms = context.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
         let streams = &mut target.streams;

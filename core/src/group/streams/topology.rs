@@ -55,9 +55,24 @@ pub(super) fn by_key(pairs: Vec<KeyValue>) -> BTreeMap<String, String> {
     pairs.into_iter().map(|pair| (pair.key, pair.value)).collect()
 }
 
+/// The reason why a topology is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum TopologyError {
+    #[error("The topology has more than 10,000 parts and topics; split the application.")]
+    TooLarge,
+    #[error("Each subtopology needs an id and source topics of its own.")]
+    SharedSource,
+    #[error("Source topics must be named; for a pattern, set group.protocol=classic.")]
+    SourcePattern,
+    #[error("A changelog topic has one partition for each task, and cannot set their number.")]
+    SizedChangelog,
+    #[error("A copartition group refers to no source topic.")]
+    UnknownCopartition,
+}
+
 impl Topology {
     /// Reads a topology, or says what is wrong with it.
-    pub(super) fn new(topology: wire::Topology) -> Result<Topology, &'static str> {
+    pub(super) fn new(topology: wire::Topology) -> Result<Topology, TopologyError> {
         let wire::Topology { epoch, subtopologies } = topology;
         let entries = |part: &wire::Subtopology| {
             let joined = part
@@ -70,9 +85,7 @@ impl Topology {
             1 + part.source_topics.len() + internal + joined.sum::<usize>()
         };
         if subtopologies.iter().map(entries).sum::<usize>() > MAX_ENTRIES {
-            return Err(
-                "The topology has more than 10,000 parts and topics; split the application.",
-            );
+            return Err(TopologyError::TooLarge);
         }
         let mut parts =
             subtopologies.into_iter().map(Subtopology::new).collect::<Result<Vec<_>, _>>()?;
@@ -81,7 +94,7 @@ impl Topology {
         if parts.windows(2).any(|two| two[0].id == two[1].id)
             || !parts.iter().flat_map(Subtopology::inputs).all(|name| read.insert(name))
         {
-            return Err("Each subtopology needs an id and source topics of its own.");
+            return Err(TopologyError::SharedSource);
         }
         Ok(Topology { epoch, parts })
     }
@@ -115,13 +128,11 @@ impl Topology {
 }
 
 impl Subtopology {
-    fn new(part: wire::Subtopology) -> Result<Subtopology, &'static str> {
+    fn new(part: wire::Subtopology) -> Result<Subtopology, TopologyError> {
         if !part.source_topic_regex.is_empty() {
-            return Err("Source topics must be named; for a pattern, set group.protocol=classic.");
+            return Err(TopologyError::SourcePattern);
         } else if part.state_changelog_topics.iter().any(|topic| topic.partitions != 0) {
-            return Err(
-                "A changelog topic has one partition for each task, and cannot set their number.",
-            );
+            return Err(TopologyError::SizedChangelog);
         }
         let joined = part.copartition_groups.iter().map(|group| {
             let sources =
@@ -136,9 +147,7 @@ impl Subtopology {
             (name, Internal { partitions, replication_factor, configs: by_key(topic_configs) })
         };
         Ok(Subtopology {
-            joined: joined
-                .collect::<Option<_>>()
-                .ok_or("A copartition group refers to no source topic.")?,
+            joined: joined.collect::<Option<_>>().ok_or(TopologyError::UnknownCopartition)?,
             id: part.subtopology_id,
             sources: part.source_topics.into_iter().collect(),
             repartitions: part.repartition_source_topics.into_iter().map(internal).collect(),

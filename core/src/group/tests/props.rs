@@ -3,9 +3,9 @@
 
 use proptest::prelude::*;
 
+use super::super::classic::state::State;
 use super::super::coordinator_shard::Shard;
 use super::super::records::{self, Id, StoredGroup};
-use super::super::state::State;
 use super::*;
 use crate::coordinator::Replicated;
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
@@ -65,7 +65,7 @@ impl Run {
     }
 
     fn generation(&self, group: usize) -> i32 {
-        self.w.groups.shards.state(0).groups.get(GROUPS[group]).map_or(0, |g| g.generation)
+        self.w.groups.shards.state(0).groups.get(GROUPS[group]).map_or(0, |g| g.classic.generation)
     }
 
     fn take(&mut self, step: Step) {
@@ -122,8 +122,8 @@ impl Run {
         let id = self.id(member);
         let generation = self.generation(group) - lag;
         let live = self.w.groups.shards.state(0).groups.get(GROUPS[group]);
-        let in_it = live.is_some_and(|g| g.roster.members.contains_key(id.as_str()));
-        let empty = live.is_none_or(|g| g.state == State::Empty);
+        let in_it = live.is_some_and(|g| g.classic.roster.members.contains_key(id.as_str()));
+        let empty = live.is_none_or(|g| g.classic.state == State::Empty);
         let told = self.w.commit(GROUPS[group], &id, generation);
         if told == ErrorCode::NONE {
             assert!(
@@ -154,7 +154,10 @@ impl Run {
         for name in GROUPS {
             let live = shard.groups.get(name);
             let fold = folded.groups.get(name);
-            assert_eq!(live.and_then(|g| g.stored.as_ref()), fold.and_then(|g| g.stored.as_ref()));
+            assert_eq!(
+                live.and_then(|g| g.classic.stored.as_ref()),
+                fold.and_then(|g| g.classic.stored.as_ref())
+            );
         }
         assert_eq!(shard.offsets, folded.offsets);
         let owners =
@@ -196,29 +199,32 @@ fn instance_of(id: &str) -> Option<&str> {
 fn check_group(w: &World, group: &super::super::state::Group) {
     let alarms = &w.groups.shards.state(0).alarms;
     assert_eq!(
-        alarms.is_set(&group.join_alarm()),
-        group.state == State::PreparingRebalance,
+        alarms.is_set(&group.classic.join_alarm()),
+        group.classic.state == State::PreparingRebalance,
         "{group:?}"
     );
-    assert!(group.state != State::Empty || group.roster.members.is_empty());
-    assert!(group.roster.leader.is_some() || group.roster.members.is_empty());
-    let owing = group.roster.members.values().any(|m| m.owes_sync);
+    assert!(group.classic.state != State::Empty || group.classic.roster.members.is_empty());
+    assert!(group.classic.roster.leader.is_some() || group.classic.roster.members.is_empty());
+    let owing = group.classic.roster.members.values().any(|m| m.owes_sync);
     assert!(
-        !owing || alarms.is_set(&group.sync_alarm()),
+        !owing || alarms.is_set(&group.classic.sync_alarm()),
         "the sync timer is set while members owe a sync"
     );
-    for (id, member) in &group.roster.members {
+    for (id, member) in &group.classic.roster.members {
         let alarm =
             super::super::timers::Alarm::Session { group: group.id.clone(), member: Id::clone(id) };
         assert!(alarms.is_set(&alarm) || member.waits(), "{id} could never expire");
-        let preparing = group.state == State::PreparingRebalance;
+        let preparing = group.classic.state == State::PreparingRebalance;
         assert!(member.joining.is_none() || preparing, "a join waits only while members join");
-        assert!(member.syncing.is_none() || group.state == State::CompletingRebalance);
+        assert!(member.syncing.is_none() || group.classic.state == State::CompletingRebalance);
     }
-    if group.state == State::Stable {
-        let stored = group.stored.as_ref().expect("a stable group is stored");
-        assert_eq!((stored.generation, &stored.leader), (group.generation, &group.roster.leader));
-        assert!(stored.members.keys().eq(group.roster.members.keys()), "{group:?}");
+    if group.classic.state == State::Stable {
+        let stored = group.classic.stored.as_ref().expect("a stable group is stored");
+        assert_eq!(
+            (stored.generation, &stored.leader),
+            (group.classic.generation, &group.classic.roster.leader)
+        );
+        assert!(stored.members.keys().eq(group.classic.roster.members.keys()), "{group:?}");
     }
 }
 
@@ -238,6 +244,6 @@ proptest! {
         run.check();
         prop_assert_eq!(run.w.unanswered(), Vec::<u64>::new());
         prop_assert_eq!(run.w.groups.parks.len(), 0);
-        prop_assert!(run.w.groups.shards.state(0).groups.values().all(|g| g.state == State::Empty));
+        prop_assert!(run.w.groups.shards.state(0).groups.values().all(|g| g.classic.state == State::Empty));
     }
 }

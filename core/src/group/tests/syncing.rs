@@ -201,5 +201,5 @@ fn a_member_that_leaves_while_it_waits_is_answered() {
 }
 
 fn w_generation(w: &World) -> i32 {
-    w.groups.shards.state(0).groups["g"].generation
+    w.groups.shards.state(0).groups["g"].classic.generation
 }

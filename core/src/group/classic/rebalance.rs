@@ -1,29 +1,40 @@
 //! Rebalances: how long the group waits for its members, and how the next generation begins.
 
 use super::answers::{join_refused, joined, sync_refused};
-use super::context::ShardContext;
 use super::members::Member;
-use super::records::{Id, group_stored};
-use super::state::{Group, Initial, State};
-use super::timers::Alarm;
+use super::state::{ClassicGroup, Initial, State};
+use crate::group::context::ShardContext;
+use crate::group::history::History;
+use crate::group::records::{Id, group_stored};
+use crate::group::timers::Alarm;
 use crate::wire::ErrorCode;
 
-impl Group {
+impl ClassicGroup {
     /// Starts a rebalance, or completes the one in progress if possible
     /// (`maybePrepareRebalanceOrCompleteJoin`).
-    pub(crate) fn rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
+    pub(crate) fn rebalance(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        reason: &str,
+    ) {
         if self.state == State::PreparingRebalance {
-            self.complete_join_if_all_in(context);
+            self.complete_join_if_all_in(context, history);
         } else {
-            self.prepare_rebalance(context, reason);
+            self.prepare_rebalance(context, history, reason);
         }
     }
 
     /// Starts a rebalance. From now on, members must join again.
-    pub(crate) fn prepare_rebalance(&mut self, context: &mut ShardContext<'_>, reason: &str) {
+    pub(crate) fn prepare_rebalance(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        reason: &str,
+    ) {
         // A member that has joined or left is the more exact cause.
-        if self.rebalance.is_none() {
-            self.rebalance_begins(context.now, reason);
+        if !history.is_rebalancing() {
+            history.rebalance_begins(context.now, reason);
         }
         if self.state == State::CompletingRebalance {
             self.refuse_syncs(context, ErrorCode::REBALANCE_IN_PROGRESS);
@@ -35,9 +46,9 @@ impl Group {
         let was_empty = self.state == State::Empty;
         self.state = State::PreparingRebalance;
         if was_empty {
-            self.begin_initial(context);
+            self.begin_initial(context, history);
         } else if self.roster.all_joined() {
-            self.complete_join(context);
+            self.complete_join(context, history);
         } else {
             context.alarm(self.join_alarm(), self.roster.rebalance_timeout_ms());
         }
@@ -45,11 +56,11 @@ impl Group {
 
     /// Delays the first rebalance of an empty group. More members are likely to join soon, and each
     /// would cause another rebalance.
-    fn begin_initial(&mut self, context: &mut ShardContext<'_>) {
+    fn begin_initial(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
         let delay_ms = context.config.initial_rebalance_delay_ms.max(0);
         let remaining_ms = self.roster.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
         if delay_ms == 0 {
-            self.complete_join(context);
+            self.complete_join(context, history);
         } else {
             self.initial = Some(Initial { remaining_ms, extend: false });
             context.alarm(self.join_alarm(), delay_ms);
@@ -57,7 +68,7 @@ impl Group {
     }
 
     /// Handles the end of the join time.
-    pub(crate) fn on_join_alarm(&mut self, context: &mut ShardContext<'_>) {
+    pub(crate) fn on_join_alarm(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
         if self.state != State::PreparingRebalance {
             return;
         }
@@ -67,24 +78,28 @@ impl Group {
                 *initial = Initial { remaining_ms: initial.remaining_ms - delay_ms, extend: false };
                 context.alarm(self.join_alarm(), delay_ms);
             }
-            _ => self.complete_join(context),
+            _ => self.complete_join(context, history),
         }
     }
 
     /// Completes the join phase if all members have joined, but not before the initial delay is
     /// over.
-    pub(crate) fn complete_join_if_all_in(&mut self, context: &mut ShardContext<'_>) {
+    pub(crate) fn complete_join_if_all_in(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+    ) {
         if self.state == State::PreparingRebalance
             && self.initial.is_none()
             && self.roster.all_joined()
         {
-            self.complete_join(context);
+            self.complete_join(context, history);
         }
     }
 
     /// Completes the join phase. Members that have not joined are removed, except static ones,
     /// which stay until their sessions time out.
-    fn complete_join(&mut self, context: &mut ShardContext<'_>) {
+    fn complete_join(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
         context.alarms.cancel(&self.join_alarm());
         self.initial = None;
         let absent = |m: &Member| m.joining.is_none() && m.instance.is_none();
@@ -96,10 +111,10 @@ impl Group {
             .map(|(id, _)| id.clone())
             .collect();
         for id in late {
-            self.remove(context, &id, "did not rejoin within the rebalance timeout");
+            self.remove(context, history, &id, "did not rejoin within the rebalance timeout");
         }
         if self.roster.members.is_empty() {
-            self.become_empty(context);
+            self.become_empty(context, history);
         } else if self.elect() {
             self.begin_generation(context);
         } else {
@@ -121,11 +136,11 @@ impl Group {
         true
     }
 
-    fn become_empty(&mut self, context: &mut ShardContext<'_>) {
+    fn become_empty(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
         self.next_generation();
         self.protocol = None;
         self.state = State::Empty;
-        self.rebalance_ends(context, 0);
+        history.rebalance_ends(context, 0);
         let stored = self.to_store(context.now.wall, |_| Default::default());
         context.record(group_stored(&self.id, &stored));
     }
@@ -159,7 +174,7 @@ impl Group {
 
     /// Handles the end of the sync time: removes the members that have not requested their
     /// assignment (KAFKA-12890).
-    pub(crate) fn on_sync_alarm(&mut self, context: &mut ShardContext<'_>) {
+    pub(crate) fn on_sync_alarm(&mut self, context: &mut ShardContext<'_>, history: &mut History) {
         if !matches!(self.state, State::CompletingRebalance | State::Stable) {
             return;
         }
@@ -167,41 +182,59 @@ impl Group {
         let owing: Vec<Id> = owing.map(|(id, _)| id.clone()).collect();
         if !owing.is_empty() {
             for id in &owing {
-                self.remove(context, id, "did not sync within the rebalance timeout");
+                self.remove(context, history, id, "did not sync within the rebalance timeout");
             }
-            self.prepare_rebalance(context, "members did not sync");
+            self.prepare_rebalance(context, history, "members did not sync");
         }
     }
 
     /// Handles the session timeout of a member, or of an unused member id.
-    pub(crate) fn on_session_alarm(&mut self, context: &mut ShardContext<'_>, id: &Id) {
+    pub(crate) fn on_session_alarm(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        id: &Id,
+    ) {
         if self.roster.pending.remove(id) {
-            self.note(context.now, format!("member id {id} was never used"));
-            self.complete_join_if_all_in(context);
+            history.note(context.now, format!("member id {id} was never used"));
+            self.complete_join_if_all_in(context, history);
         } else if let Some(member) = self.roster.members.get(id)
             && !member.waits()
         {
             let reason = format!("session timeout of {} ms", member.session_timeout_ms);
-            self.remove(context, id, &reason);
-            self.after_removal(context, "a member's session ended");
+            self.remove(context, history, id, &reason);
+            self.after_removal(context, history, "a member's session ended");
         }
     }
 
     /// Continues or starts a rebalance after members were removed.
-    pub(crate) fn after_removal(&mut self, context: &mut ShardContext<'_>, reason: &str) {
+    pub(crate) fn after_removal(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        reason: &str,
+    ) {
         match self.state {
-            State::Stable | State::CompletingRebalance => self.prepare_rebalance(context, reason),
-            State::PreparingRebalance => self.complete_join_if_all_in(context),
+            State::Stable | State::CompletingRebalance => {
+                self.prepare_rebalance(context, history, reason)
+            }
+            State::PreparingRebalance => self.complete_join_if_all_in(context, history),
             State::Empty => {}
         }
     }
 
     /// Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it joins
     /// again if it is alive.
-    pub(crate) fn remove(&mut self, context: &mut ShardContext<'_>, id: &Id, reason: &str) {
+    pub(crate) fn remove(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        id: &Id,
+        reason: &str,
+    ) {
         context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
         let Some(member) = self.roster.remove(id) else { return };
-        self.rebalance_begins(context.now, &format!("member {id} left: {reason}"));
+        history.rebalance_begins(context.now, &format!("member {id} left: {reason}"));
         if let Some(parked) = member.joining {
             let answer = join_refused("", ErrorCode::UNKNOWN_MEMBER_ID);
             context.release(parked, answer);

@@ -2,21 +2,23 @@
 //! id, without a rebalance if possible.
 
 use super::answers::{join_refused, joined, members, sync_refused};
-use super::context::ShardContext;
 use super::join::Join;
-use super::records::{Id, StoredGroup, group_stored};
-use super::state::{Group, State};
+use super::state::{ClassicGroup, State};
 use super::subscription;
-use super::timers::Alarm;
+use crate::group::context::ShardContext;
+use crate::group::history::History;
+use crate::group::records::{Id, StoredGroup, group_stored};
+use crate::group::timers::Alarm;
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::JoinGroupResponse;
 
-impl Group {
+impl ClassicGroup {
     /// Replaces a static member by a new one with the same instance id
     /// (`updateStaticMemberThenRebalanceOrCompleteJoin`).
     pub(crate) fn replace_static(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         join: Join,
         old: &Id,
         new: &Id,
@@ -30,7 +32,7 @@ impl Group {
         member.client_id.clone_from(&join.client_id);
         member.client_host.clone_from(&join.client_host);
         self.heard_of(context, new);
-        self.note(context.now, format!("member {old} came back as {new}: {}", join.reason));
+        history.note(context.now, format!("member {old} came back as {new}: {}", join.reason));
         match self.state {
             State::Stable => match self.kept_assignment(context, old, new) {
                 Some(stored) => {
@@ -41,6 +43,7 @@ impl Group {
                     self.wait_for_join(context, &join, new);
                     self.prepare_rebalance(
                         context,
+                        history,
                         "a static member came back with other metadata",
                     );
                 }
@@ -51,12 +54,13 @@ impl Group {
                 self.wait_for_join(context, &join, new);
                 self.prepare_rebalance(
                     context,
+                    history,
                     "a static member came back while its assignment was awaited",
                 );
             }
             State::PreparingRebalance | State::Empty => {
                 self.wait_for_join(context, &join, new);
-                self.complete_join_if_all_in(context);
+                self.complete_join_if_all_in(context, history);
             }
         }
     }

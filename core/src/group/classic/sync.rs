@@ -5,19 +5,21 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::answers::{sync_refused, synced};
-use super::context::ShardContext;
-use super::records::{Id, group_stored};
-use super::state::{Group, State};
+use super::state::{ClassicGroup, State};
 use crate::caller::Caller;
+use crate::group::context::ShardContext;
+use crate::group::history::History;
+use crate::group::records::{Id, group_stored};
 use crate::wire::ErrorCode;
 use crate::wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use crate::wire::version_flags::VersionFlags;
 
-impl Group {
+impl ClassicGroup {
     /// Handles a SyncGroup request (`classicGroupSyncToClassicGroup`).
     pub(crate) fn sync(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         to: Caller,
         version_flags: VersionFlags,
         request: SyncGroupRequest,
@@ -40,7 +42,7 @@ impl Group {
             State::CompletingRebalance => {
                 self.wait_for_sync(context, to, &id);
                 if self.roster.is_leader(&id) {
-                    self.assign(context, request.assignments);
+                    self.assign(context, history, request.assignments);
                 }
             }
             State::Stable => {
@@ -91,6 +93,7 @@ impl Group {
     fn assign(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         assignments: Vec<SyncGroupRequestAssignment>,
     ) {
         let shares: BTreeMap<String, Bytes> =
@@ -103,16 +106,20 @@ impl Group {
                 "its record with the leader's assignment",
                 record.bytes(),
             );
-            self.note(
+            history.note(
                 context.now,
                 format!("the assignment needs {} bytes, more than a record", record.bytes()),
             );
             self.refuse_syncs(context, ErrorCode::UNKNOWN_SERVER_ERROR);
-            return self.prepare_rebalance(context, "the assignment is too large to be stored");
+            return self.prepare_rebalance(
+                context,
+                history,
+                "the assignment is too large to be stored",
+            );
         }
         context.record(record);
         self.state = State::Stable;
-        self.rebalance_ends(context, self.roster.members.len());
+        history.rebalance_ends(context, self.roster.members.len());
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {

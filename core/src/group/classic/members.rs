@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::context::Parked;
-use super::records::Id;
+use crate::group::context::Parked;
+use crate::group::records::Id;
 use crate::wire::ErrorCode;
 
 /// The current state of a member. This is soft state; the stored part is in the group's last

@@ -1,14 +1,15 @@
 //! Heartbeat and LeaveGroup.
 
-use super::context::ShardContext;
-use super::records::Id;
-use super::state::{Group, State};
-use super::timers::Alarm;
+use super::state::{ClassicGroup, State};
+use crate::group::context::ShardContext;
+use crate::group::history::History;
+use crate::group::records::Id;
+use crate::group::timers::Alarm;
 use crate::wire::ErrorCode;
 use crate::wire::messages::heartbeat::HeartbeatRequest;
 use crate::wire::messages::leave_group::{MemberIdentity, MemberResponse};
 
-impl Group {
+impl ClassicGroup {
     /// Handles a heartbeat (`classicGroupHeartbeatToClassicGroup`). During a rebalance, the error
     /// tells the member to join again. While the leader's assignment is awaited, there is no error:
     /// the member has already joined.
@@ -36,15 +37,18 @@ impl Group {
     pub(crate) fn leave(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         leaving: Vec<MemberIdentity>,
     ) -> Vec<MemberResponse> {
         let before = self.roster.members.len();
-        let answers: Vec<MemberResponse> =
-            leaving.into_iter().map(|identity| self.leave_one(context, identity)).collect();
+        let answers: Vec<MemberResponse> = leaving
+            .into_iter()
+            .map(|identity| self.leave_one(context, history, identity))
+            .collect();
         if self.roster.members.len() < before {
-            self.after_removal(context, "members left");
+            self.after_removal(context, history, "members left");
         } else if answers.iter().any(|a| a.error_code == ErrorCode::NONE) {
-            self.complete_join_if_all_in(context);
+            self.complete_join_if_all_in(context, history);
         }
         answers
     }
@@ -52,6 +56,7 @@ impl Group {
     fn leave_one(
         &mut self,
         context: &mut ShardContext<'_>,
+        history: &mut History,
         leaving: MemberIdentity,
     ) -> MemberResponse {
         let error_code = match self.who_leaves(&leaving) {
@@ -60,7 +65,7 @@ impl Group {
                 if self.roster.pending.remove(&id) {
                     context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id });
                 } else {
-                    self.remove(context, &id, &reason[..reason.floor_char_boundary(255)]);
+                    self.remove(context, history, &id, &reason[..reason.floor_char_boundary(255)]);
                 }
                 ErrorCode::NONE
             }

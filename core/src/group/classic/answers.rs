@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::records::Id;
-use super::state::Group;
+use super::state::ClassicGroup;
+use crate::group::records::Id;
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
 use crate::wire::messages::sync_group::SyncGroupResponse;
@@ -20,7 +20,7 @@ pub(crate) fn join_refused(member_id: &str, error: ErrorCode) -> JoinGroupRespon
 
 /// Returns a successful JoinGroup response for the current generation. Only the leader gets the
 /// list of members.
-pub(crate) fn joined(group: &Group, member_id: &Id) -> JoinGroupResponse {
+pub(crate) fn joined(group: &ClassicGroup, member_id: &Id) -> JoinGroupResponse {
     JoinGroupResponse {
         generation_id: group.generation,
         protocol_type: group.roster.protocol_type.clone(),
@@ -33,7 +33,7 @@ pub(crate) fn joined(group: &Group, member_id: &Id) -> JoinGroupResponse {
 }
 
 /// Returns all members with their metadata for the chosen protocol.
-pub(crate) fn members(group: &Group) -> Vec<JoinGroupResponseMember> {
+pub(crate) fn members(group: &ClassicGroup) -> Vec<JoinGroupResponseMember> {
     let members = group.roster.members.iter().map(|(id, member)| JoinGroupResponseMember {
         member_id: id.to_string(),
         group_instance_id: member.instance.as_deref().map(str::to_owned),
@@ -48,7 +48,7 @@ pub(crate) fn sync_refused(error: ErrorCode) -> SyncGroupResponse {
 }
 
 /// Returns a successful SyncGroup response with the member's assignment.
-pub(crate) fn synced(group: &Group, assignment: Bytes) -> SyncGroupResponse {
+pub(crate) fn synced(group: &ClassicGroup, assignment: Bytes) -> SyncGroupResponse {
     SyncGroupResponse {
         protocol_type: group.roster.protocol_type.clone(),
         protocol_name: group.protocol.clone(),

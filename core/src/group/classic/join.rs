@@ -3,12 +3,13 @@
 use bytes::Bytes;
 
 use super::answers::{join_refused, joined};
-use super::context::ShardContext;
 use super::members::{Member, member_bytes};
-use super::records::Id;
-use super::state::{Group, State};
-use super::timers::Alarm;
+use super::state::{ClassicGroup, State};
 use crate::caller::{Caller, Client};
+use crate::group::context::ShardContext;
+use crate::group::history::History;
+use crate::group::records::Id;
+use crate::group::timers::Alarm;
 use crate::wire::ErrorCode;
 use crate::wire::messages::join_group::JoinGroupRequest;
 use crate::wire::version_flags::VersionFlags;
@@ -84,24 +85,29 @@ pub(crate) fn start_of(text: &str) -> String {
     text[..text.floor_char_boundary(CLIENT_MAX)].to_owned()
 }
 
-impl Group {
+impl ClassicGroup {
     /// Handles a JoinGroup request (`classicGroupJoinToClassicGroup`).
-    pub(crate) fn join(&mut self, context: &mut ShardContext<'_>, join: Join) {
+    pub(crate) fn join(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        join: Join,
+    ) {
         if let Err(error) = self.has_room(context, &join) {
             let id = Id::from(join.member_id.as_str());
             self.roster.pending.remove(&id);
-            self.remove(context, &id, "the group is full");
+            self.remove(context, history, &id, "the group is full");
             join.refuse(context, "", error);
-            self.complete_join_if_all_in(context);
+            self.complete_join_if_all_in(context, history);
         } else if !self.speaks_with(&join) {
             let id = join.member_id.clone();
             join.refuse(context, &id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         } else if !join.member_id.is_empty() {
-            self.join_again(context, join);
+            self.join_again(context, history, join);
         } else if let Some(instance) = join.instance.clone() {
-            self.join_static(context, join, &instance);
+            self.join_static(context, history, join, &instance);
         } else {
-            self.join_dynamic(context, join);
+            self.join_dynamic(context, history, join);
         }
     }
 
@@ -148,10 +154,10 @@ impl Group {
     /// Adds a new dynamic member. From JoinGroup version 4 on, the client first gets a member id
     /// and must join again with it (KIP-394). So a client that loses the responses does not fill
     /// the group with unused members.
-    fn join_dynamic(&mut self, context: &mut ShardContext<'_>, join: Join) {
+    fn join_dynamic(&mut self, context: &mut ShardContext<'_>, history: &mut History, join: Join) {
         let id = Id::from(context.ids.next(&join.client_id, context.now.mono));
         if !join.version_flags.join_needs_member_id {
-            self.add_member(context, join, id);
+            self.add_member(context, history, join, id);
         } else if self.roster.pending.len() >= context.config.max_pending_members {
             join.refuse(context, "", ErrorCode::COORDINATOR_NOT_AVAILABLE);
         } else {
@@ -162,19 +168,25 @@ impl Group {
         }
     }
 
-    fn join_static(&mut self, context: &mut ShardContext<'_>, join: Join, instance: &Id) {
+    fn join_static(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        join: Join,
+        instance: &Id,
+    ) {
         let id = Id::from(context.ids.next(instance, context.now.mono));
         match self.roster.of_instance(instance).cloned() {
-            Some(old) => self.replace_static(context, join, &old, &id),
-            None => self.add_member(context, join, id),
+            Some(old) => self.replace_static(context, history, join, &old, &id),
+            None => self.add_member(context, history, join, id),
         }
     }
 
     /// Handles a JoinGroup request with a known member id (`classicGroupJoinExistingMember`).
-    fn join_again(&mut self, context: &mut ShardContext<'_>, join: Join) {
+    fn join_again(&mut self, context: &mut ShardContext<'_>, history: &mut History, join: Join) {
         let id = Id::from(join.member_id.as_str());
         if join.instance.is_none() && self.roster.pending.contains(&id) {
-            return self.add_member(context, join, id);
+            return self.add_member(context, history, join, id);
         }
         if let Err(error) = self.roster.check(&id, join.instance.as_deref()) {
             return join.refuse(context, &id, error);
@@ -183,7 +195,7 @@ impl Group {
         let leads = self.roster.is_leader(&id);
         match self.state {
             State::Empty => join.refuse(context, &id, ErrorCode::UNKNOWN_MEMBER_ID),
-            State::PreparingRebalance => self.update_member(context, join, &id, "joins"),
+            State::PreparingRebalance => self.update_member(context, history, join, &id, "joins"),
             // The member did not get the response, or is a follower that joins again. The
             // generation stays.
             State::CompletingRebalance if unchanged => context.answer(join.to, joined(self, &id)),
@@ -191,15 +203,21 @@ impl Group {
             // The leader joins again when something outside the group has changed, such as the
             // partitions of a topic.
             State::Stable if leads => {
-                self.update_member(context, join, &id, "the leader, joins again")
+                self.update_member(context, history, join, &id, "the leader, joins again")
             }
             State::CompletingRebalance | State::Stable => {
-                self.update_member(context, join, &id, "joins with other metadata");
+                self.update_member(context, history, join, &id, "joins with other metadata");
             }
         }
     }
 
-    fn add_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: Id) {
+    fn add_member(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        join: Join,
+        id: Id,
+    ) {
         if let Some(initial) = &mut self.initial {
             initial.extend = true;
         }
@@ -210,18 +228,25 @@ impl Group {
         // A longer timeout applies instead of its session timeout.
         let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
         context.alarm(alarm, context.config.new_member_join_timeout_ms);
-        self.rebalance_begins(
+        history.rebalance_begins(
             context.now,
             &format!("member {id} at {} joined: {}", join.client_host, join.reason),
         );
-        self.rebalance(context, "a member is new");
+        self.rebalance(context, history, "a member is new");
     }
 
-    fn update_member(&mut self, context: &mut ShardContext<'_>, join: Join, id: &Id, what: &str) {
+    fn update_member(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        join: Join,
+        id: &Id,
+        what: &str,
+    ) {
         let reason = format!("member {id} {what}: {}", join.reason);
         self.renew_member(context, &join, id);
         self.wait_for_join(context, &join, id);
-        self.rebalance(context, &reason);
+        self.rebalance(context, history, &reason);
     }
 
     /// Updates an existing member from a JoinGroup request.
