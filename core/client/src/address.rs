@@ -11,6 +11,25 @@ pub struct Address {
     pub port: u16,
 }
 
+/// The reason why a text is not an address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AddressError {
+    /// This text has an invalid host or port.
+    #[error("'{0}' is not host:port")]
+    Malformed(String),
+    /// This text is only a port.
+    #[error("'{0}' is a port without a host: write HOST:{0}")]
+    NoHost(String),
+    /// The text is a listener with a protocol other than PLAINTEXT.
+    #[error("'{text}': this client does not speak {protocol} yet")]
+    UnsupportedProtocol {
+        /// The text.
+        text: String,
+        /// The protocol.
+        protocol: String,
+    },
+}
+
 impl Address {
     /// Converts an address from a response, where ports are 32-bit numbers. Returns `None` if the
     /// port is invalid.
@@ -30,22 +49,23 @@ impl fmt::Display for Address {
 }
 
 impl std::str::FromStr for Address {
-    type Err = String;
+    type Err = AddressError;
 
     /// Parses `host:port`, `[v6]:port` or `host` alone, for which the port is 9092. A listener such
     /// as `PLAINTEXT://host:port` is accepted, too.
-    fn from_str(text: &str) -> Result<Address, String> {
-        let bad = || format!("'{text}' is not host:port");
+    fn from_str(text: &str) -> Result<Address, AddressError> {
+        let bad = || AddressError::Malformed(text.to_owned());
         let text = text.trim();
         let text = match text.split_once("://") {
             Some((protocol, address)) if protocol.eq_ignore_ascii_case("PLAINTEXT") => address,
             Some((protocol, _)) => {
-                return Err(format!("'{text}': this client does not speak {protocol} yet"));
+                let protocol = protocol.to_owned();
+                return Err(AddressError::UnsupportedProtocol { text: text.to_owned(), protocol });
             }
             None => text,
         };
         if text.parse::<u16>().is_ok() {
-            return Err(format!("'{text}' is a port without a host: write HOST:{text}"));
+            return Err(AddressError::NoHost(text.to_owned()));
         }
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.starts_with('[') => (host, port),
@@ -72,8 +92,8 @@ mod tests {
         assert_eq!(read("[::1]:9093"), Ok(("::1".into(), 9093)));
         assert_eq!(read("::1"), Ok(("::1".into(), 9092)));
         assert_eq!(read(" PLAINTEXT://a:1"), Ok(("a".into(), 1)));
-        assert!(read("SSL://a:1").is_err_and(|why| why.contains("does not speak SSL")));
-        assert!(read("9092").is_err_and(|why| why.contains("write HOST:9092")));
+        assert!(read("SSL://a:1").is_err_and(|why| why.to_string().contains("does not speak SSL")));
+        assert!(read("9092").is_err_and(|why| why.to_string().contains("write HOST:9092")));
         assert!(
             read("localhost:port").is_err() && read(":9092").is_err() && read("a:70000").is_err()
         );

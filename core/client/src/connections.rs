@@ -210,7 +210,8 @@ impl Net {
         let newest = self.settings.newest_versions.get(&key).copied().unwrap_or(i16::MAX);
         let version = match versions.choose(key, newest_version(&ask.request).min(newest)) {
             Ok(version) => version,
-            Err(text) => {
+            Err(error) => {
+                let text = error.to_string();
                 return self.done.push_back(Done {
                     ask: id,
                     owner,

@@ -31,7 +31,7 @@ mod testing;
 mod tests;
 mod versions;
 
-pub use address::Address;
+pub use address::{Address, AddressError};
 pub use cluster::metadata_of;
 pub use interface::{
     Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord,

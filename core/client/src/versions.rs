@@ -10,6 +10,15 @@ pub(crate) struct Versions {
     ranges: BTreeMap<ApiKey, (i16, i16)>,
 }
 
+/// The reason why a request cannot be sent to a broker in any version.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum VersionError {
+    #[error("the broker does not offer {0}")]
+    NotOffered(ApiKey),
+    #[error("the broker offers {key} in versions {low}-{high}, this client speaks {first}-{last}")]
+    NoneInCommon { key: ApiKey, low: i16, high: i16, first: i16, last: i16 },
+}
+
 impl Versions {
     /// Takes API keys with their lowest and highest version. Keys that this client does not know
     /// are skipped.
@@ -19,21 +28,17 @@ impl Versions {
         Versions { ranges: known.collect() }
     }
 
-    /// Returns the newest version of `key` that both sides support and that is at most `cap`, or an
-    /// error message.
-    pub(crate) fn choose(&self, key: ApiKey, cap: i16) -> Result<i16, String> {
+    /// Returns the newest version of `key` that both sides support and that is at most `cap`.
+    pub(crate) fn choose(&self, key: ApiKey, cap: i16) -> Result<i16, VersionError> {
         let ours = key.accepted();
         let Some((low, high)) = self.ranges.get(&key).copied() else {
-            return Err(format!("the broker does not offer {key}"));
+            return Err(VersionError::NotOffered(key));
         };
         let chosen = high.min(*ours.end()).min(cap);
         if chosen < low.max(*ours.start()) {
-            let first = ours.start();
+            let first = *ours.start();
             let last = *ours.end().min(&cap);
-            return Err(format!(
-                "the broker offers {key} in versions {low}-{high}, this client speaks \
-                 {first}-{last}"
-            ));
+            return Err(VersionError::NoneInCommon { key, low, high, first, last });
         }
         Ok(chosen)
     }

@@ -24,7 +24,7 @@ pub mod producer_ids;
 pub mod reassign;
 pub mod records;
 pub mod registration;
-mod snapshot;
+pub mod snapshot;
 pub mod topic_names;
 pub mod topics;
 pub mod view;

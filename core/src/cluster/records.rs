@@ -208,6 +208,20 @@ pub enum ConfigOwner {
     Cluster,
 }
 
+/// The reason why bytes are not a metadata record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MetadataRecordError {
+    /// There are no bytes.
+    #[error("a metadata record is empty")]
+    Empty,
+    /// Another version has written the record, in this format.
+    #[error("a metadata record has format {0}, this version reads format {FORMAT}")]
+    UnknownFormat(u8),
+    /// The bytes do not fit their format.
+    #[error("a metadata record cannot be read: {0}")]
+    Malformed(postcard::Error),
+}
+
 impl MetadataRecord {
     /// Encodes the change as the value of a record in the metadata log.
     pub fn encode(&self) -> Vec<u8> {
@@ -215,14 +229,13 @@ impl MetadataRecord {
     }
 
     /// Decodes a change from the value of a record in the metadata log.
-    pub fn decode(value: &[u8]) -> Result<MetadataRecord, String> {
+    pub fn decode(value: &[u8]) -> Result<MetadataRecord, MetadataRecordError> {
         match value.split_first() {
-            Some((&FORMAT, body)) => postcard::from_bytes(body)
-                .map_err(|e| format!("a metadata record cannot be read: {e}")),
-            Some((format, _)) => Err(format!(
-                "a metadata record has format {format}, this version reads format {FORMAT}"
-            )),
-            None => Err("a metadata record is empty".into()),
+            Some((&FORMAT, body)) => {
+                postcard::from_bytes(body).map_err(MetadataRecordError::Malformed)
+            }
+            Some((format, _)) => Err(MetadataRecordError::UnknownFormat(*format)),
+            None => Err(MetadataRecordError::Empty),
         }
     }
 }
@@ -241,7 +254,7 @@ mod tests {
         let mut bytes = record.encode();
         assert_eq!(MetadataRecord::decode(&bytes), Ok(record));
         bytes[0] = 9;
-        assert!(MetadataRecord::decode(&bytes).unwrap_err().contains("format 9"));
+        assert!(MetadataRecord::decode(&bytes).unwrap_err().to_string().contains("format 9"));
         assert!(MetadataRecord::decode(&[FORMAT, 200]).is_err());
     }
 

@@ -34,6 +34,17 @@ const NO_ENTRIES: &[u8] = &[0];
 /// level, no removed voters, no holders, no marks.
 const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 
+/// The reason why bytes are not a metadata snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SnapshotError {
+    /// The snapshot has this unknown format, or is empty.
+    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {COMPACTED}")]
+    UnknownFormat(Option<u8>),
+    /// The bytes do not fit their format.
+    #[error("the metadata snapshot cannot be read: {0}")]
+    Malformed(postcard::Error),
+}
+
 impl MetadataImage {
     /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
@@ -61,7 +72,7 @@ impl MetadataImage {
     }
 
     /// Decodes a snapshot.
-    pub fn decode(bytes: &[u8]) -> Result<MetadataImage, String> {
+    pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
             Some((&COMPACTED, body)) => postcard::from_bytes(body).map(
                 |(rest, security, group_configs, compaction_watermarks)| MetadataImage {
@@ -83,15 +94,9 @@ impl MetadataImage {
             // This format only lacks the map at the end of the next one.
             Some((&SHARED, body)) => postcard::from_bytes(&[body, NO_ENTRIES, NO_RUNS].concat()),
             Some((&ALONE, body)) => postcard::from_bytes(body).map(Alone::into_image),
-            other => {
-                let found = other.map(|o| o.0);
-                return Err(format!(
-                    "the metadata snapshot has format {found:?}, this version reads {ALONE} to \
-                     {COMPACTED}"
-                ));
-            }
+            other => return Err(SnapshotError::UnknownFormat(other.map(|(format, _)| *format))),
         };
-        read.map_err(|e| format!("the metadata snapshot cannot be read: {e}"))
+        read.map_err(SnapshotError::Malformed)
     }
 }
 
@@ -236,7 +241,7 @@ mod tests {
 
     #[test]
     fn unknown_snapshot_format_is_refused() {
-        let told = MetadataImage::decode(&[9, 0]).unwrap_err();
+        let told = MetadataImage::decode(&[9, 0]).unwrap_err().to_string();
         assert!(told.contains("Some(9)"), "{told}");
         assert!(
             MetadataImage::decode(&[]).is_err() && MetadataImage::decode(&[FORMAT, 200]).is_err()

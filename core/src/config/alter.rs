@@ -3,11 +3,11 @@
 use super::broker::BrokerConfig;
 use super::broker_table::broker_def;
 use super::definition::{ConfigDef, Kind};
+use super::error::ConfigError;
 use super::listener_security::split_store_config;
 use super::settings::{alterable, check_unknown};
 use super::topic::{TopicOverrides, known};
 use super::value::{validate, words};
-use crate::quoted::quoted;
 
 /// An operation on one config (Kafka: `AlterConfigOp.OpType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,12 +36,14 @@ impl AlterOp {
 }
 
 /// The reason why a config cannot be altered.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unalterable {
     /// The request is invalid, whatever the value: INVALID_REQUEST.
-    Request(String),
+    #[error(transparent)]
+    Request(ConfigError),
     /// The config does not exist, or the value is invalid: INVALID_CONFIG.
-    Config(String),
+    #[error(transparent)]
+    Config(ConfigError),
 }
 
 /// The largest number of unknown configs in one layer of a broker's dynamic configs. They are kept
@@ -97,9 +99,9 @@ fn new_value<'a>(
         values.remove(name);
         return Ok(None);
     }
-    let why =
-        || format!("Null value not supported for : {}; delete the config instead", quoted(name));
-    value.map(|value| Some(value.trim())).ok_or_else(|| Unalterable::Request(why()))
+
+    let value = value.ok_or_else(|| Unalterable::Request(ConfigError::NullValue(name.into())))?;
+    Ok(Some(value.trim()))
 }
 
 fn set(
@@ -108,17 +110,14 @@ fn set(
     def: &ConfigDef,
     op: AlterOp,
     value: &str,
-) -> Result<(), String> {
+) -> Result<(), ConfigError> {
     let current = || {
         let set = values.get(def.name).cloned();
         set.or_else(|| broker.settings().effective(def)).unwrap_or_default()
     };
     let new = match op {
         AlterOp::Append | AlterOp::Subtract if def.kind != Kind::List => {
-            return Err(format!(
-                "{} is not a list; set or delete it instead of appending or subtracting",
-                def.name
-            ));
+            return Err(ConfigError::NotAList(def.name));
         }
         AlterOp::Append => appended(&current(), value),
         AlterOp::Subtract => subtracted(&current(), value),
@@ -134,20 +133,20 @@ fn set_unknown(
     name: &str,
     op: AlterOp,
     value: &str,
-) -> Result<(), String> {
+) -> Result<(), ConfigError> {
     let unknown =
         values.keys().filter(|other| *other != name && broker_def(other).is_none()).count();
     if op != AlterOp::Set {
-        return Err(format!("Unknown config name: {}", quoted(name)));
+        return Err(ConfigError::UnknownList(name.to_owned()));
     }
 
     let longest = if split_store_config(name).is_some() { LONGEST_STORE } else { LONGEST_UNKNOWN };
     if unknown >= MAX_UNKNOWN || name.len() > LONGEST_UNKNOWN || value.len() > longest {
-        return Err(format!(
-            "{} cannot be stored; at most {MAX_UNKNOWN} unknown configs are, and this one with \
-             at most {longest} bytes",
-            quoted(name)
-        ));
+        return Err(ConfigError::NoRoomForUnknown {
+            name: name.to_owned(),
+            max_count: MAX_UNKNOWN,
+            max_bytes: longest,
+        });
     }
     values.insert(name.to_string(), value.to_string());
     Ok(())
@@ -185,8 +184,8 @@ mod tests {
     fn refused(altered: Result<impl std::fmt::Debug, Unalterable>) -> (&'static str, String) {
         match altered {
             Ok(done) => panic!("it was altered: {done:?}"),
-            Err(Unalterable::Request(why)) => ("request", why),
-            Err(Unalterable::Config(why)) => ("config", why),
+            Err(Unalterable::Request(why)) => ("request", why.to_string()),
+            Err(Unalterable::Config(why)) => ("config", why.to_string()),
         }
     }
 

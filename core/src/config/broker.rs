@@ -240,7 +240,7 @@ impl BrokerConfig {
             node: self.node_id,
             voters: &self.voters,
         }));
-        wrong.extend(self.topics.check().err());
+        wrong.extend(self.topics.check().err().map(|error| error.to_string()));
         wrong
     }
 
@@ -391,7 +391,7 @@ mod tests {
 
     #[test]
     fn acknowledging_from_memory_of_others_is_refused_with_the_reason() {
-        let told = Settings::new().set("quipu.durability", "replicated").unwrap_err();
+        let told = Settings::new().set("quipu.durability", "replicated").unwrap_err().to_string();
         assert!(told.contains("replication factor of at least 2"), "{told}");
     }
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::error::ConfigError;
 use super::group_table::{GroupDef, OffsetReset, group_defs};
 use super::settings::Settings;
 use super::value::words;
-use crate::quoted::quoted;
 
 /// The protocol of such a group. Its number is its index in [`Protocol::ALL`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,16 +120,13 @@ impl ConsumerConfig {
     }
 
     /// Checks a config of a group, and returns its value in the shortest form.
-    pub fn check(&self, name: &str, value: &str) -> Result<String, String> {
+    pub fn check(&self, name: &str, value: &str) -> Result<String, ConfigError> {
         let Some(def) = self.defs.get(name) else {
-            let all: Vec<&str> = self.defs.keys().copied().collect();
-            return Err(format!(
-                "'{}' is no config of groups; they have {}",
-                quoted(name),
-                all.join(", ")
-            ));
+            let known = self.defs.keys().copied().collect();
+            return Err(ConfigError::UnknownGroupConfig { name: name.to_owned(), known });
         };
-        def.check(value.trim()).map_err(|allowed| format!("{name} must be {allowed}"))
+        def.check(value.trim())
+            .map_err(|expected| ConfigError::InvalidGroupValue { name: name.to_owned(), expected })
     }
 }
 

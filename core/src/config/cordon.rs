@@ -1,8 +1,8 @@
 //! `cordoned.log.dirs`: a broker whose data directory is cordoned gets no new replicas (KIP-1066).
 
+use super::error::ConfigError;
 use super::list::words;
 use super::settings::Settings;
-use crate::quoted::quoted;
 
 /// The name of the config.
 pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
@@ -31,16 +31,14 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if it names another directory than the data directory.
-    pub fn check_cordon(&self, value: &str) -> Result<(), String> {
+    pub fn check_cordon(&self, value: &str) -> Result<(), ConfigError> {
         let own = self.log_dir();
         let is_own = |path: &&str| path.trim_end_matches('/') == own.trim_end_matches('/');
 
         match words(value).find(|path| !is_own(path)) {
-            Some(other) if value.trim() != ALL => Err(format!(
-                "{CORDONED_LOG_DIRS} names '{}', which is not in log.dirs; set it to {own}, or to \
-                 {ALL} alone",
-                quoted(other)
-            )),
+            Some(other) if value.trim() != ALL => {
+                Err(ConfigError::ForeignCordon { named: other.to_owned(), own })
+            }
             _ => Ok(()),
         }
     }
@@ -61,7 +59,7 @@ mod tests {
         }
         for value in ["/other", "/data,/other", "*,/data"] {
             assert!(
-                settings.check_cordon(value).unwrap_err().contains("set it to /data"),
+                settings.check_cordon(value).unwrap_err().to_string().contains("set it to /data"),
                 "{value}"
             );
         }

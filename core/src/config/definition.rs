@@ -44,7 +44,7 @@ impl Kind {
 }
 
 /// The valid values of a config, in addition to its type.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Valid {
     /// All values.
     Any,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::definition::Kind;
+use super::error::ExpectedGroupValue;
 use super::settings::Settings;
 
 /// The configs whose default and bounds are broker configs: `group.share.X`, `group.share.min.X`
@@ -97,24 +98,18 @@ impl GroupDef {
     }
 
     /// Returns a value in its shortest form, or what is allowed instead.
-    pub(super) fn check(&self, value: &str) -> Result<String, String> {
+    pub(super) fn check(&self, value: &str) -> Result<String, ExpectedGroupValue> {
         match &self.allowed {
             Allowed::Numbers(range) => match value.parse::<i32>() {
                 Ok(number) if range.contains(&number) => Ok(number.to_string()),
-                _ => Err(format!(
-                    "from {} to {} (see the broker's group.*.min.* and max.*)",
-                    range.start(),
-                    range.end()
-                )),
+                _ => Err(ExpectedGroupValue::Between(*range.start(), *range.end())),
             },
             Allowed::Words(words) if words.contains(&&*value.to_lowercase()) => {
                 Ok(value.to_lowercase())
             }
-            Allowed::Words(words) => Err(words.join(" or ")),
+            Allowed::Words([one, other]) => Err(ExpectedGroupValue::Either(one, other)),
             Allowed::Resets if OffsetReset::parse(value).is_some() => Ok(value.into()),
-            Allowed::Resets => {
-                Err("earliest, latest, or a duration such as by_duration:P1DT12H".into())
-            }
+            Allowed::Resets => Err(ExpectedGroupValue::OffsetReset),
         }
     }
 }

@@ -13,14 +13,34 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
     (distance <= wrong.chars().count().div_ceil(3)).then_some(name)
 }
 
+/// A name that is in no table, with the name that was probably meant.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("Unknown {what} '{name}'{}", hint(.nearest.as_deref()))]
+pub struct UnknownName {
+    what: String,
+    name: String,
+    nearest: Option<String>,
+}
+
+impl UnknownName {
+    /// Looks for the nearest of `names`. `what` is the sort of name, such as "topic config".
+    pub fn new<'a>(what: &str, wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Self {
+        UnknownName {
+            what: what.to_owned(),
+            name: wrong.chars().take(128).collect(),
+            nearest: nearest(wrong, names).map(str::to_owned),
+        }
+    }
+}
+
+fn hint(nearest: Option<&str>) -> String {
+    nearest.map(|name| format!("; did you mean '{name}'?")).unwrap_or_default()
+}
+
 /// Returns the error message for an unknown name. `what` is the sort of name: "topic config",
 /// "setting".
 pub fn unknown<'a>(what: &str, wrong: &str, names: impl IntoIterator<Item = &'a str>) -> String {
-    let shown: String = wrong.chars().take(128).collect();
-    match nearest(wrong, names) {
-        Some(name) => format!("Unknown {what} '{shown}'; did you mean '{name}'?"),
-        None => format!("Unknown {what} '{shown}'"),
-    }
+    UnknownName::new(what, wrong, names).to_string()
 }
 
 /// Returns the Levenshtein distance in characters.

@@ -1,6 +1,7 @@
 //! A topic's overrides together with the configs of a broker.
 
 use super::broker::BrokerConfig;
+use super::error::ConfigError;
 use super::topic::{TopicConfig, TopicOverrides, validate_topic};
 
 impl TopicConfig {
@@ -14,7 +15,10 @@ impl TopicConfig {
 }
 
 /// Checks all overrides of a topic: each on its own, and together with the broker's configs.
-pub fn validate_overrides(broker: &BrokerConfig, overrides: &TopicOverrides) -> Result<(), String> {
+pub fn validate_overrides(
+    broker: &BrokerConfig,
+    overrides: &TopicOverrides,
+) -> Result<(), ConfigError> {
     overrides.iter().try_for_each(|(name, value)| validate_topic(name, value))?;
     TopicConfig::resolve(broker, overrides).check()
 }

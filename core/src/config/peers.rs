@@ -9,6 +9,29 @@ use crate::ids::BrokerId;
 const ADVERTISED: &str = "quipu.peer.advertised";
 const LISTEN: &str = "quipu.peer.listen";
 
+/// The reason why other brokers could not reach this one. `name` is the config with the address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum AddressError {
+    #[error(
+        "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the voters: others look for broker {0} where quipu.voters (--voters) says"
+    )]
+    AdvertisedByVoter(BrokerId),
+    #[error(
+        "quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name those that elect the controller in quipu.voters (--voters)"
+    )]
+    AdvertisedAlone,
+    #[error("broker {id} (node.id) is not among the voters ({}), so the others must be told where to reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters (--voters) must name it", .voters.join(", "))]
+    NoListener { id: BrokerId, voters: Vec<String> },
+    #[error(
+        "{name}: {address} is no address that other brokers can connect to: set --peer-advertise (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
+    )]
+    AnyHost { name: &'static str, address: String, id: BrokerId },
+    #[error("{name}: {address} must be HOST:PORT, where other brokers reach broker {id}")]
+    Malformed { name: &'static str, address: String, id: BrokerId },
+    #[error("{name}: {address} is the address of broker {voter} in quipu.voters (--voters)")]
+    OfVoter { name: &'static str, address: String, voter: BrokerId },
+}
+
 /// Parses `id@host:port`.
 pub(super) fn voter(word: &str) -> Option<(BrokerId, String)> {
     let (id, address) = word.split_once('@')?;
@@ -67,7 +90,7 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
             "quipu.voters (--voters) must be a list of id@host:port, each id once".to_string(),
         ];
     }
-    wrong.extend(check_own(peers).err());
+    wrong.extend(check_own(peers).err().map(|error| error.to_string()));
     let mut addresses = BTreeMap::new();
     for (id, address) in peers.voters {
         if let Some(other) = addresses.insert(address, id) {
@@ -81,56 +104,39 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
 
 /// Checks that other brokers can reach this one, and that its address is configured in only one
 /// place.
-fn check_own(peers: Peers<'_>) -> Result<(), String> {
+fn check_own(peers: Peers<'_>) -> Result<(), AddressError> {
     let id = peers.node;
     let is_alone = peers.voters.is_empty();
     let is_voter = peers.voters.contains_key(&id);
     match given(peers.settings, ADVERTISED) {
-        Some(_) if is_voter => Err(format!(
-            "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the \
-             voters: others look for broker {id} where quipu.voters (--voters) says"
-        )),
-        Some(_) if is_alone => {
-            Err("quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name \
-                 those that elect the controller in quipu.voters (--voters)"
-                .to_string())
-        }
+        Some(_) if is_voter => Err(AddressError::AdvertisedByVoter(id)),
+        Some(_) if is_alone => Err(AddressError::AdvertisedAlone),
         _ if is_alone || is_voter => Ok(()),
         advertised => check_observer(peers, advertised),
     }
 }
 
 /// Checks that other brokers can reach this one, which is not a voter.
-fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), String> {
+fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), AddressError> {
     let id = peers.node;
     let Some(listen) = given(peers.settings, LISTEN) else {
-        let voters: Vec<String> = peers.voters.keys().map(ToString::to_string).collect();
-        return Err(format!(
-            "broker {id} (node.id) is not among the voters ({}), so the others must be told where \
-             to reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters \
-             (--voters) must name it",
-            voters.join(", ")
-        ));
+        let voters = peers.voters.keys().map(ToString::to_string).collect();
+        return Err(AddressError::NoListener { id, voters });
     };
     let (name, reached) = match advertised {
         Some(address) => ("quipu.peer.advertised (--peer-advertise)", address),
         None => ("quipu.peer.listen (--peer-listen)", listen),
     };
     if is_any_host(reached) {
-        return Err(format!(
-            "{name}: {reached} is no address that other brokers can connect to: set \
-             --peer-advertise (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
-        ));
+        return Err(AddressError::AnyHost { name, address: reached.to_owned(), id });
     }
     if !is_address(reached) {
-        return Err(format!(
-            "{name}: {reached} must be HOST:PORT, where other brokers reach broker {id}"
-        ));
+        return Err(AddressError::Malformed { name, address: reached.to_owned(), id });
     }
     match peers.voters.iter().find(|(_, address)| *address == reached) {
-        Some((other, _)) => Err(format!(
-            "{name}: {reached} is the address of broker {other} in quipu.voters (--voters)"
-        )),
+        Some((other, _)) => {
+            Err(AddressError::OfVoter { name, address: reached.to_owned(), voter: *other })
+        }
         None => Ok(()),
     }
 }

@@ -65,7 +65,7 @@ proptest! {
         match settings.set(def.name, &text) {
             Ok(()) => prop_assert_eq!(settings.effective(def), Some(text.trim().to_string())),
             Err(why) => {
-                prop_assert!(why.contains(def.name), "{why}");
+                prop_assert!(why.to_string().contains(def.name), "{why}");
                 prop_assert_eq!(&settings, &Settings::new());
             }
         }

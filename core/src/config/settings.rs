@@ -6,10 +6,11 @@ use std::sync::LazyLock;
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, ConfigEffect};
 use super::dynamic::is_alterable;
+use super::error::{ConfigError, NotDynamic};
 use super::listener_security::{
     endings, is_of_security, is_of_stores, is_read_by_listeners, split_store_config,
 };
-use super::nearest::unknown;
+use super::nearest::UnknownName;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
 
@@ -17,9 +18,6 @@ use crate::quoted::quoted;
 /// after every change. The names share long prefixes, so their lengths are compared first.
 static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
     LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
-
-const READ_AT_START: &str = "it is read at the start; set it in the file, or with --set";
-const UNKNOWN_PROTECTION: &str = "there is no such security config; check its spelling";
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +66,7 @@ impl Settings {
 
     /// Sets a config, as the file, the environment and flags do. The error describes what is wrong
     /// with the name or value.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let def = known(name)?;
         validate(def, value)?;
         self.fixed.insert(def.name, value.trim().to_string());
@@ -168,9 +166,9 @@ pub(super) fn scaled(value: &str, scale: i64) -> String {
     }
 }
 
-fn known(name: &str) -> Result<&'static ConfigDef, String> {
-    broker_def(name)
-        .ok_or_else(|| unknown("broker config", name, broker_configs().map(|def| def.name)))
+fn known(name: &str) -> Result<&'static ConfigDef, ConfigError> {
+    let names = broker_configs().map(|def| def.name);
+    broker_def(name).ok_or_else(|| UnknownName::new("broker config", name, names).into())
 }
 
 /// Returns the valid configs of one layer, without those that the listeners load. Unknown names are
@@ -188,7 +186,7 @@ fn accepted(
         }
         match alterable(name).and_then(|def| validate(def, value).map(|()| def)) {
             Ok(def) => drop(out.insert(def.name, value.trim().to_string())),
-            Err(why) => wrong.push(why),
+            Err(why) => wrong.push(why.to_string()),
         }
     }
     if !unknown.is_empty() {
@@ -201,48 +199,42 @@ fn accepted(
 }
 
 /// Returns the config with this name, if it can be altered while the broker runs.
-pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, String> {
+pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, ConfigError> {
     let def = known(name)?;
-    let why = match def.effect {
+    let cause = match def.effect {
         _ if is_alterable(def) => return Ok(def),
-        ConfigEffect::Live | ConfigEffect::AtStart => READ_AT_START,
-        ConfigEffect::Ignored if is_of_stores(name) => "it needs the prefix listener.name.NAME.",
-        ConfigEffect::Ignored if is_read_by_listeners(name) => READ_AT_START,
-        ConfigEffect::Ignored => "it has no effect in this version of Quipu",
+        ConfigEffect::Live | ConfigEffect::AtStart => NotDynamic::ReadAtStart,
+        ConfigEffect::Ignored if is_of_stores(name) => NotDynamic::NeedsListener,
+        ConfigEffect::Ignored if is_read_by_listeners(name) => NotDynamic::ReadAtStart,
+        ConfigEffect::Ignored => NotDynamic::NoEffect,
     };
-    Err(unalterable(name, why))
+    Err(ConfigError::NotDynamic { name: name.to_owned(), cause })
 }
 
 /// Refuses a name that is in no table, but asks for a protection or is a listener's config. It
 /// would be stored without an effect.
-pub(super) fn check_unknown(name: &str) -> Result<(), String> {
-    let why = match name.strip_prefix("listener.name.") {
+pub(super) fn check_unknown(name: &str) -> Result<(), ConfigError> {
+    let cause = match name.strip_prefix("listener.name.") {
         _ if split_store_config(name).is_some() => return Ok(()),
-        Some(rest) if rest.contains(".max.connection") => "a listener has no limits of its own",
+        Some(rest) if rest.contains(".max.connection") => NotDynamic::ListenerLimit,
         // Scripts tune this one, and it protects nothing.
         Some(rest) if rest.ends_with(".num.network.threads") => return Ok(()),
         Some(rest) if endings(rest).any(|ending| broker_def(ending).is_some()) => {
-            "of a listener, only the keystore and the truststore can change; its other configs \
-             are read at the start"
+            NotDynamic::OfListener
         }
         Some(rest) if rest.split_once('.').is_some_and(|(_, own)| is_of_security(own)) => {
-            UNKNOWN_PROTECTION
+            NotDynamic::UnknownSecurityConfig
         }
         None if ["ssl.", "sasl.", "delegation.token."]
             .iter()
             .any(|family| name.starts_with(family)) =>
         {
-            UNKNOWN_PROTECTION
+            NotDynamic::UnknownSecurityConfig
         }
         _ => return Ok(()),
     };
 
-    Err(unalterable(name, why))
-}
-
-/// The beginning of the message is Kafka's; the rest says what to do.
-fn unalterable(name: &str, why: &str) -> String {
-    format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name))
+    Err(ConfigError::NotDynamic { name: name.to_owned(), cause })
 }
 
 #[cfg(test)]
@@ -272,7 +264,7 @@ mod tests {
 
     #[test]
     fn an_unknown_name_is_refused_with_the_nearest_one() {
-        let told = Settings::new().set("log.retension.ms", "1").unwrap_err();
+        let told = Settings::new().set("log.retension.ms", "1").unwrap_err().to_string();
         assert_eq!(
             told,
             "Unknown broker config 'log.retension.ms'; did you mean 'log.retention.ms'?"

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::nearest::unknown;
+use super::definition::ConfigDef;
+use super::error::ConfigError;
+use super::nearest::UnknownName;
 use super::settings::Settings;
 use super::throttle::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
@@ -213,12 +215,12 @@ impl TopicConfig {
     }
 
     /// Returns an error if the configs contradict each other (Kafka: `LogConfig.validateValues`).
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
         if self.min_compaction_lag_ms > self.max_compaction_lag_ms {
-            return Err(format!(
-                "min.compaction.lag.ms ({}) must not be greater than max.compaction.lag.ms ({})",
-                self.min_compaction_lag_ms, self.max_compaction_lag_ms
-            ));
+            return Err(ConfigError::CompactionLags {
+                min_ms: self.min_compaction_lag_ms,
+                max_ms: self.max_compaction_lag_ms,
+            });
         }
         Ok(())
     }
@@ -244,13 +246,13 @@ fn throttled(value: &str) -> ThrottledReplicas {
 }
 
 /// Checks one config of a topic. The error is for the client's `error_message` (INVALID_CONFIG).
-pub fn validate_topic(name: &str, value: &str) -> Result<(), String> {
+pub fn validate_topic(name: &str, value: &str) -> Result<(), ConfigError> {
     validate(known(name)?, value)
 }
 
-pub(super) fn known(name: &str) -> Result<&'static super::ConfigDef, String> {
-    topic_def(name)
-        .ok_or_else(|| unknown("topic config", name, TOPIC_CONFIGS.iter().map(|def| def.name)))
+pub(super) fn known(name: &str) -> Result<&'static ConfigDef, ConfigError> {
+    let names = TOPIC_CONFIGS.iter().map(|def| def.name);
+    topic_def(name).ok_or_else(|| UnknownName::new("topic config", name, names).into())
 }
 
 #[cfg(test)]
@@ -332,7 +334,12 @@ mod tests {
         let config =
             resolve(&[], &[("segment.bytes", "2000000"), ("internal.segment.bytes", "1000")]);
         assert_eq!(config.segment_bytes, 1000);
-        assert!(validate_topic("segment.bytes", "1000").unwrap_err().contains("at least 1048576"));
+        assert!(
+            validate_topic("segment.bytes", "1000")
+                .unwrap_err()
+                .to_string()
+                .contains("at least 1048576")
+        );
     }
 
     #[test]
@@ -344,7 +351,7 @@ mod tests {
     fn known_names_without_meaning_are_accepted_and_unknown_ones_refused() {
         assert_eq!(validate_topic("flush.messages", "1"), Ok(()));
         assert_eq!(validate_topic("message.format.version", "2.8"), Ok(()));
-        let told = validate_topic("retension.ms", "1").unwrap_err();
+        let told = validate_topic("retension.ms", "1").unwrap_err().to_string();
         assert_eq!(told, "Unknown topic config 'retension.ms'; did you mean 'retention.ms'?");
     }
 
@@ -353,7 +360,10 @@ mod tests {
         let broker = BrokerConfig::default();
         let wrong = overrides(&[("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")]);
         assert!(
-            validate_overrides(&broker, &wrong).unwrap_err().contains("min.compaction.lag.ms (10)")
+            validate_overrides(&broker, &wrong)
+                .unwrap_err()
+                .to_string()
+                .contains("min.compaction.lag.ms (10)")
         );
         assert_eq!(
             validate_overrides(&broker, &overrides(&[("max.compaction.lag.ms", "5")])),

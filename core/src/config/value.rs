@@ -1,6 +1,7 @@
 //! Parsing and checking the value of a config, with error messages in Kafka's words.
 
 use super::definition::{ConfigDef, Kind, Valid};
+use super::error::{ConfigError, ValueError};
 pub use super::list::words;
 use super::throttle::ThrottledReplicas;
 use crate::quoted::quoted;
@@ -18,24 +19,22 @@ pub fn boolean(value: &str) -> Option<bool> {
 }
 
 /// Checks a value. The error names the config, the value and the valid values.
-pub fn validate(def: &ConfigDef, value: &str) -> Result<(), String> {
+pub fn validate(def: &ConfigDef, value: &str) -> Result<(), ConfigError> {
     let text = value.trim();
-    check(def, text).map_err(|why| {
+    check(def, text).map_err(|cause| {
         let shown = if def.is_sensitive() { "[hidden]".to_string() } else { quoted(text) };
-        format!("Invalid value {shown} for configuration {}: {why}", def.name)
+        ConfigError::InvalidValue { name: def.name, shown, cause }
     })
 }
 
-fn check(def: &ConfigDef, text: &str) -> Result<(), String> {
+fn check(def: &ConfigDef, text: &str) -> Result<(), ValueError> {
     if let Some((_, why)) =
         def.refused.iter().find(|(refused, _)| text.eq_ignore_ascii_case(refused))
     {
-        return Err(format!("Not supported: {why}"));
+        return Err(ValueError::Unsupported(why));
     }
     match def.kind {
-        Kind::Boolean => boolean(text)
-            .map(|_| ())
-            .ok_or_else(|| "Expected value to be either true or false".to_string()),
+        Kind::Boolean => boolean(text).map(|_| ()).ok_or(ValueError::NotBoolean),
         Kind::Short => whole(text, i64::from(i16::MIN), i64::from(i16::MAX), "SHORT", def.valid),
         Kind::Int => whole(text, i64::from(i32::MIN), i64::from(i32::MAX), "INT", def.valid),
         Kind::Long => whole(text, i64::MIN, i64::MAX, "LONG", def.valid),
@@ -45,73 +44,64 @@ fn check(def: &ConfigDef, text: &str) -> Result<(), String> {
     }
 }
 
-fn whole(text: &str, low: i64, high: i64, kind: &str, valid: Valid) -> Result<(), String> {
-    let number = text.parse::<i64>().ok().filter(|n| (low..=high).contains(n)).ok_or_else(
-        || match range(valid) {
-            range if range.is_empty() => format!("Not a number of type {kind}"),
-            range => format!("Not a number of type {kind}; it{range}"),
-        },
-    )?;
+fn whole(
+    text: &str,
+    low: i64,
+    high: i64,
+    kind: &'static str,
+    valid: Valid,
+) -> Result<(), ValueError> {
+    let number = text
+        .parse::<i64>()
+        .ok()
+        .filter(|n| (low..=high).contains(n))
+        .ok_or(ValueError::NotANumber { kind, valid })?;
     let inside = match valid {
         Valid::AtLeast(least) => number >= least,
         Valid::Between(from, to) => (from..=to).contains(&number),
         Valid::MinusOneOr(from, to) => number == -1 || (from..=to).contains(&number),
         _ => true,
     };
-    if inside { Ok(()) } else { Err(format!("Value{}", range(valid))) }
+    if inside { Ok(()) } else { Err(ValueError::OutOfRange(valid)) }
 }
 
-/// Returns the valid numbers as the end of a sentence.
-fn range(valid: Valid) -> String {
-    match valid {
-        Valid::AtLeast(least) => format!(" must be at least {least}"),
-        Valid::Between(from, to) => format!(" must be between {from} and {to}"),
-        Valid::MinusOneOr(from, to) => format!(" must be -1 or between {from} and {to}"),
-        Valid::Fraction => " must be between 0 and 1".to_string(),
-        _ => String::new(),
-    }
-}
-
-fn fraction(text: &str, valid: Valid) -> Result<(), String> {
-    let number =
-        text.parse::<f64>().ok().filter(|n| n.is_finite()).ok_or("Not a number of type DOUBLE")?;
+fn fraction(text: &str, valid: Valid) -> Result<(), ValueError> {
+    let number = text
+        .parse::<f64>()
+        .ok()
+        .filter(|n| n.is_finite())
+        .ok_or(ValueError::NotANumber { kind: "DOUBLE", valid: Valid::Any })?;
     let inside = valid != Valid::Fraction || (0.0..=1.0).contains(&number);
-    if inside { Ok(()) } else { Err(format!("Value{}", range(valid))) }
+    if inside { Ok(()) } else { Err(ValueError::OutOfRange(valid)) }
 }
 
-fn string(text: &str, valid: Valid) -> Result<(), String> {
+fn string(text: &str, valid: Valid) -> Result<(), ValueError> {
     match valid {
-        Valid::OneOf(words) if !words.contains(&text) => {
-            Err(format!("String must be one of: {}", words.join(", ")))
-        }
-        Valid::NonEmpty if text.is_empty() => Err("String must be non-empty".to_string()),
+        Valid::OneOf(words) if !words.contains(&text) => Err(ValueError::NotOneOf(words)),
+        Valid::NonEmpty if text.is_empty() => Err(ValueError::EmptyString),
         _ => Ok(()),
     }
 }
 
-fn list(def: &ConfigDef, text: &str) -> Result<(), String> {
+fn list(def: &ConfigDef, text: &str) -> Result<(), ValueError> {
     match def.valid {
         Valid::ListOf(allowed) => list_of(text, allowed),
-        Valid::ThrottledReplicas if ThrottledReplicas::parse(text).is_none() => Err(format!(
-            "{} must be the literal '*' or a list of replicas in the following format: \
-             [partitionId]:[brokerId],[partitionId]:[brokerId],...",
-            def.name
-        )),
-        Valid::NonEmpty if words(text).next().is_none() => {
-            Err("The list must not be empty".to_string())
+        Valid::ThrottledReplicas if ThrottledReplicas::parse(text).is_none() => {
+            Err(ValueError::NotReplicas(def.name))
         }
+        Valid::NonEmpty if words(text).next().is_none() => Err(ValueError::EmptyList),
         _ => Ok(()),
     }
 }
 
-fn list_of(text: &str, allowed: &[&str]) -> Result<(), String> {
+fn list_of(text: &str, allowed: &'static [&'static str]) -> Result<(), ValueError> {
     let mut seen: Vec<&str> = Vec::new();
     for word in words(text) {
         if !allowed.contains(&word) {
-            return Err(format!("'{}' is none of: {}", quoted(word), allowed.join(", ")));
+            return Err(ValueError::UnknownWord { word: word.to_owned(), allowed });
         }
         if seen.contains(&word) {
-            return Err(format!("'{word}' is listed twice"));
+            return Err(ValueError::RepeatedWord(word.to_owned()));
         }
         seen.push(word);
     }
@@ -124,7 +114,10 @@ mod tests {
     use super::validate;
 
     fn check(name: &str, value: &str) -> String {
-        validate(topic_def(name).unwrap(), value).err().unwrap_or_default()
+        validate(topic_def(name).unwrap(), value)
+            .err()
+            .map(|why| why.to_string())
+            .unwrap_or_default()
     }
 
     #[test]

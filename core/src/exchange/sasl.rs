@@ -6,12 +6,15 @@
 //! anything else ──► Failed
 //! ```
 
+mod error;
 pub mod mechanisms;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::error::LoginError;
+pub use self::error::RealmError;
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
 use crate::broker::interface::Request;
 use crate::exchange::replies::Ask;
@@ -104,9 +107,10 @@ impl Session {
                 "its token or connections.max.reauth.ms has expired, and it did not log in again"
             }
             State::Chosen(chosen) if chosen.is_bare => {
-                return self
-                    .exchange(context, chosen, frame)
-                    .map_or_else(|why| Step::Fail(why, None), |r| Step::ReplyBare(r.auth_bytes));
+                return self.exchange(context, chosen, frame).map_or_else(
+                    |why| Step::Fail(why.to_string(), None),
+                    |r| Step::ReplyBare(r.auth_bytes),
+                );
             }
             state
                 if (is_sasl || key == Some(ApiKey::ApiVersions)) && frame.len() <= FRAME_BYTES =>
@@ -142,7 +146,7 @@ impl Session {
                 let mechanism = chosen.mechanism;
                 match self.exchange(context, chosen, &r.auth_bytes) {
                     Ok(response) => Step::Reply(ask, response.into()),
-                    Err(why) => Step::Fail(why, Some((ask, denied(mechanism)))),
+                    Err(why) => Step::Fail(why.to_string(), Some((ask, denied(mechanism)))),
                 }
             }
             _ => Step::Fail(
@@ -184,7 +188,7 @@ impl Session {
         context: &Context<'_>,
         chosen: Chosen,
         message: &[u8],
-    ) -> Result<SaslAuthenticateResponse, String> {
+    ) -> Result<SaslAuthenticateResponse, LoginError> {
         let verifier =
             Verifier { realm: &*self.realm, secrets: context.secrets, now: context.now.wall };
         let (reply, progress) =
@@ -200,10 +204,7 @@ impl Session {
                 let left_ms = new.expires.map(|at| at.0.saturating_sub(context.now.wall.0).max(1));
                 let first = self.login.get_or_insert_with(|| new.clone());
                 if (&first.user, first.has_token) != (&new.user, new.has_token) {
-                    return Err(format!(
-                        "the user '{}' cannot continue the connection of another login",
-                        quoted(&new.user)
-                    ));
+                    return Err(LoginError::ChangedUser(new.user));
                 }
                 let lasts_ms =
                     left_ms.into_iter().chain([chosen.lifetime_ms]).filter(|ms| *ms > 0).min();

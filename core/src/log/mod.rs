@@ -12,6 +12,19 @@ mod properties;
 pub mod segments;
 pub mod tail;
 mod tail_memory;
+/// The error for a replicated batch that does not continue the log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{log:?} ends at {end} in epoch {epoch}; a batch at {batch_offset} of epoch {batch_epoch} does not follow that"
+)]
+pub struct OutOfSequence {
+    log: LogId,
+    end: Offset,
+    epoch: LeaderEpoch,
+    batch_offset: Offset,
+    batch_epoch: LeaderEpoch,
+}
+
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -167,22 +180,24 @@ impl Log {
     /// compaction on the leader has removed them.
     ///
     /// # Errors
-    /// The batch does not follow the end of this log. Nothing has changed, and the message is for
-    /// people.
+    /// The batch does not follow the end of this log. Nothing has changed.
     pub fn follow(
         &mut self,
         batch: &Batch,
         shape: Shape,
         at: Timestamp,
         space: &mut TailSpace,
-    ) -> Result<Appended, String> {
+    ) -> Result<Appended, OutOfSequence> {
         let header = batch.header();
         let newest = self.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
         if !header.follows(self.end, newest) || header.count < 0 || header.last_offset_delta < 0 {
-            return Err(format!(
-                "{:?} ends at {} in epoch {newest}; a batch at {} of epoch {} does not follow that",
-                self.id, self.end, header.base_offset, header.leader_epoch
-            ));
+            return Err(OutOfSequence {
+                log: self.id,
+                end: self.end,
+                epoch: newest,
+                batch_offset: header.base_offset,
+                batch_epoch: header.leader_epoch,
+            });
         }
         Ok(self.take_in(batch, &AppendContext { epoch: header.leader_epoch, shape, at }, space))
     }

@@ -4,8 +4,8 @@
 use bytes::{Buf, Bytes};
 
 use crate::peer::message::PeerMessage;
-use crate::record::Batch;
 use crate::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
+use crate::record::{Batch, BatchError};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{ReplicaAnswer, ReplicaFetch};
 
@@ -25,12 +25,79 @@ const LARGEST_HEADER: usize = 4 << 20;
 /// The size of the header's length field.
 const HEADER_LENGTH: usize = 4;
 
+/// The reason why a message cannot be put into a frame, or read from one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FrameError {
+    /// The message does not fit into the largest frame.
+    #[error("a message of {bytes} bytes, {header} of them header, is too large for a frame")]
+    MessageTooLarge {
+        /// The size of the message.
+        bytes: u64,
+        /// The size of its header.
+        header: usize,
+    },
+    /// The length before a frame exceeds the limit.
+    #[error("a frame claims {claimed} bytes, over the limit of {limit}")]
+    FrameTooLarge {
+        /// The length, in bytes.
+        claimed: usize,
+        /// The limit, in bytes.
+        limit: usize,
+    },
+    /// The frame has only so many bytes, too few for the length of a header.
+    #[error("a frame of {0} bytes has no room for its header")]
+    NoHeader(usize),
+    /// The length of the header exceeds the frame or the limit.
+    #[error("a header claims {claimed} bytes, of {available} that the frame has")]
+    HeaderTooLarge {
+        /// The length, in bytes.
+        claimed: usize,
+        /// The bytes that are left in the frame.
+        available: usize,
+    },
+    /// The header is not a message of this protocol version.
+    #[error("the header of a message cannot be read: {0}")]
+    MalformedHeader(postcard::Error),
+    /// So many bytes of the header are left over.
+    #[error("{0} bytes follow the message in its header")]
+    BytesAfterMessage(usize),
+    /// The header has the wrong number of sizes for the lists of batches in its message.
+    #[error("a message with room for {expected} lists of batches comes with {found}")]
+    ListCount {
+        /// The number of lists.
+        expected: usize,
+        /// The number of sizes.
+        found: usize,
+    },
+    /// The frame ends before its records do.
+    #[error("a message claims more records than its frame has")]
+    MissingRecords,
+    /// So many bytes of the frame are left over.
+    #[error("{0} bytes of a frame belong to nothing")]
+    BytesAfterRecords(usize),
+    /// A batch is damaged.
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    /// The offsets or the record count of a batch are out of range.
+    #[error(
+        "a batch with base offset {base}, last offset delta {delta} and {count} records cannot be"
+    )]
+    ImpossibleOffsets {
+        /// The base offset.
+        base: i64,
+        /// The last offset delta.
+        delta: i32,
+        /// The number of records.
+        count: i32,
+    },
+}
+
 /// Encodes a message with its length, in pieces to be written one after the other. The bytes of the
 /// records are shared.
 ///
 /// # Errors
 /// The message is larger than the largest frame.
-pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, String> {
+pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, FrameError> {
     let lists = message.lists();
     let sizes: Vec<u64> =
         lists.iter().map(|list| list.iter().map(|b| b.size() as u64).sum()).collect();
@@ -40,9 +107,7 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, String> {
     let header = head.len() - PREFIX_BYTES - HEADER_LENGTH;
     let rest = (HEADER_LENGTH + header) as u64 + sizes.iter().sum::<u64>();
     if header > LARGEST_HEADER || rest > LARGEST_FRAME as u64 {
-        return Err(format!(
-            "a message of {rest} bytes, {header} of them header, is too large for a frame"
-        ));
+        return Err(FrameError::MessageTooLarge { bytes: rest, header });
     }
     head[..PREFIX_BYTES].copy_from_slice(&(rest as u32).to_be_bytes());
     head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH]
@@ -121,10 +186,10 @@ fn pieces<'a>(mut head: Vec<u8>, batches: impl Iterator<Item = &'a Batch>) -> Ve
 ///
 /// # Errors
 /// The length exceeds `limit`.
-pub fn length(prefix: [u8; PREFIX_BYTES], limit: usize) -> Result<usize, String> {
+pub fn length(prefix: [u8; PREFIX_BYTES], limit: usize) -> Result<usize, FrameError> {
     let claimed = u32::from_be_bytes(prefix) as usize;
     if claimed > limit {
-        return Err(format!("a frame claims {claimed} bytes, over the limit of {limit}"));
+        return Err(FrameError::FrameTooLarge { claimed, limit });
     }
     Ok(claimed)
 }
@@ -134,69 +199,58 @@ pub fn length(prefix: [u8; PREFIX_BYTES], limit: usize) -> Result<usize, String>
 ///
 /// # Errors
 /// The bytes are not a frame of this protocol version, or a batch in it is damaged.
-pub fn decode(mut frame: Bytes) -> Result<PeerMessage, String> {
+pub fn decode(mut frame: Bytes) -> Result<PeerMessage, FrameError> {
     let header = take_header(&mut frame)?;
     let read = postcard::take_from_bytes(&header);
     let ((sizes, mut message), rest): ((Vec<u64>, PeerMessage), &[u8]) =
-        read.map_err(|error| format!("the header of a message cannot be read: {error}"))?;
+        read.map_err(FrameError::MalformedHeader)?;
     if !rest.is_empty() && read_window(&mut message, rest).is_none() {
-        return Err(format!("{} bytes follow the message in its header", rest.len()));
+        return Err(FrameError::BytesAfterMessage(rest.len()));
     }
     let mut lists = message.lists_mut();
     if lists.len() != sizes.len() {
-        return Err(format!(
-            "a message with room for {} lists of batches comes with {}",
-            lists.len(),
-            sizes.len()
-        ));
+        return Err(FrameError::ListCount { expected: lists.len(), found: sizes.len() });
     }
     for (list, size) in lists.iter_mut().zip(sizes) {
         let size = usize::try_from(size).ok().filter(|size| *size <= frame.len());
-        let size =
-            size.ok_or_else(|| "a message claims more records than its frame has".to_owned())?;
+        let size = size.ok_or(FrameError::MissingRecords)?;
         **list = batches(frame.split_to(size))?;
     }
     if !frame.is_empty() {
-        return Err(format!("{} bytes of a frame belong to nothing", frame.len()));
+        return Err(FrameError::BytesAfterRecords(frame.len()));
     }
     Ok(message)
 }
 
-fn take_header(frame: &mut Bytes) -> Result<Bytes, String> {
+fn take_header(frame: &mut Bytes) -> Result<Bytes, FrameError> {
     if frame.len() < HEADER_LENGTH {
-        return Err(format!("a frame of {} bytes has no room for its header", frame.len()));
+        return Err(FrameError::NoHeader(frame.len()));
     }
     let claimed = frame.get_u32() as usize;
     if claimed > frame.len().min(LARGEST_HEADER) {
-        return Err(format!(
-            "a header claims {claimed} bytes, of {} that the frame has",
-            frame.len()
-        ));
+        return Err(FrameError::HeaderTooLarge { claimed, available: frame.len() });
     }
     Ok(frame.split_to(claimed))
 }
 
-fn batches(mut bytes: Bytes) -> Result<Vec<Batch>, String> {
+fn batches(mut bytes: Bytes) -> Result<Vec<Batch>, FrameError> {
     let mut out = Vec::new();
     while !bytes.is_empty() {
-        let batch = Batch::take(&mut bytes).map_err(|error| error.to_string())?;
-        batch.check_crc().map_err(|error| error.to_string())?;
-        check_place(batch.header())?;
+        let batch = Batch::take(&mut bytes)?;
+        batch.check_crc()?;
+        check_offsets(batch.header())?;
         out.push(batch);
     }
     Ok(out)
 }
 
 /// Checks the offsets of a batch, which its CRC does not cover.
-fn check_place(header: &BatchHeader) -> Result<(), String> {
+fn check_offsets(header: &BatchHeader) -> Result<(), FrameError> {
     let base = header.base_offset.0;
     let delta = header.last_offset_delta;
-    let place_is_sane = base >= 0 && delta >= 0 && base.checked_add(i64::from(delta) + 1).is_some();
-    if !place_is_sane || header.count < 0 {
-        return Err(format!(
-            "a batch with base offset {base}, last offset delta {delta} and {} records cannot be",
-            header.count
-        ));
+    let are_sane = base >= 0 && delta >= 0 && base.checked_add(i64::from(delta) + 1).is_some();
+    if !are_sane || header.count < 0 {
+        return Err(FrameError::ImpossibleOffsets { base, delta, count: header.count });
     }
     Ok(())
 }

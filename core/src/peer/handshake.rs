@@ -116,6 +116,96 @@ pub struct PeerIdentity {
     pub runs: Vec<u64>,
 }
 
+/// The reason why a handshake fails. The message is for operators on both sides, and names the
+/// setting to check. A refusal carries it to the other broker.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HandshakeError {
+    /// This release does not read the version. The text is part of the protocol: [`newest_read`]
+    /// parses it, also as brokers send it that support only version 2.
+    #[error("the other broker speaks version {0} of the brokers' protocol, this one reads {oldest} to {newest}: upgrade the older one first", oldest = READS.start(), newest = READS.end())]
+    UnsupportedVersion(u16),
+    /// The release of the sender could not read the metadata of this cluster.
+    #[error(
+        "broker {from} speaks version {version} of the brokers' protocol, and this cluster has been upgraded to features that need version {oldest}: start broker {from} with the release that the others run"
+    )]
+    ReleaseTooOld {
+        /// The sender.
+        from: BrokerId,
+        /// Its protocol version.
+        version: u16,
+        /// The oldest version that the cluster accepts.
+        oldest: u16,
+    },
+    /// The brokers have different cluster ids.
+    #[error(
+        "broker {sender} belongs to cluster {sender_cluster:?}, broker {recipient} to cluster {recipient_cluster:?}: look at quipu.voters of both. A broker that is to join a cluster begins with an empty data directory"
+    )]
+    OtherCluster {
+        /// The broker that opened the stream.
+        sender: BrokerId,
+        /// Its cluster id.
+        sender_cluster: String,
+        /// The broker that accepted the stream.
+        recipient: BrokerId,
+        /// Its cluster id.
+        recipient_cluster: String,
+    },
+    /// The sender wants to reach another broker. The text is part of the protocol: `id_probe` reads
+    /// the id from it.
+    #[error(
+        "broker {from} looks for broker {wanted} at this address, but here is broker {id}: compare the addresses in quipu.voters with each broker's node.id and quipu.peer.listen"
+    )]
+    WrongRecipient {
+        /// The sender.
+        from: BrokerId,
+        /// The broker that it wants to reach.
+        wanted: BrokerId,
+        /// This broker.
+        id: BrokerId,
+    },
+    /// Another broker has answered than the one that was called.
+    #[error(
+        "broker {from} answers where broker {wanted} should: compare the addresses in quipu.voters with each broker's node.id"
+    )]
+    WrongResponder {
+        /// The broker that answered.
+        from: BrokerId,
+        /// The broker that was called.
+        wanted: BrokerId,
+    },
+    /// The sender is this process.
+    #[error(
+        "broker {0} has connected to itself: quipu.voters names its own address for another broker"
+    )]
+    SelfConnection(BrokerId),
+    /// The sender is another process with the id of this broker.
+    #[error("two brokers have node.id={0}: give one of them another")]
+    DuplicateId(BrokerId),
+    /// The sender is unknown, and names no valid address.
+    #[error("broker {id} knows no broker {from}, only [{}], and is not told where to answer it: look at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised and quipu.peer.listen of the other", listed(.known))]
+    UnknownBroker {
+        /// The sender.
+        from: BrokerId,
+        /// This broker.
+        id: BrokerId,
+        /// The brokers whose addresses are known here.
+        known: Vec<BrokerId>,
+    },
+    /// The bytes are not a message of the handshake.
+    #[error("the greeting cannot be read: {0}")]
+    Malformed(postcard::Error),
+    /// The fields do not fit this version, which the message claims.
+    #[error("it is not a greeting of version {0}")]
+    NotOfVersion(u16),
+    /// So many bytes follow the message.
+    #[error("the greeting is followed by {0} bytes")]
+    TrailingBytes(usize),
+}
+
+fn listed(brokers: &[BrokerId]) -> String {
+    brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
 impl Me {
     /// Returns the greeting for another broker, in the newest version.
     pub fn hello(&self, to: BrokerId) -> Hello {
@@ -159,44 +249,31 @@ impl Me {
 ///
 /// # Errors
 /// The reason for the refusal, for people on both sides, with the setting to check.
-pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), String> {
+pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), HandshakeError> {
     let from = hello.from;
     let id = me.id;
     if !READS.contains(&hello.protocol) {
-        return Err(other_version(hello.protocol));
+        return Err(HandshakeError::UnsupportedVersion(hello.protocol));
     }
     one_cluster(
         Membership { broker: from, cluster: &hello.cluster },
         Membership { broker: id, cluster: &me.cluster },
     )?;
     if hello.to != id {
-        // `id_probe` reads the id from these words.
-        return Err(format!(
-            "broker {from} looks for broker {} at this address, but here is broker {id}: compare \
-             the addresses in quipu.voters with each broker's node.id and quipu.peer.listen",
-            hello.to
-        ));
+        return Err(HandshakeError::WrongRecipient { from, wanted: hello.to, id });
     }
     if from == id && hello.incarnation == me.incarnation {
-        return Err(format!(
-            "broker {id} has connected to itself: quipu.voters names its own address for another \
-             broker"
-        ));
+        return Err(HandshakeError::SelfConnection(id));
     }
     if from == id {
-        return Err(format!("two brokers have node.id={id}: give one of them another"));
+        return Err(HandshakeError::DuplicateId(id));
     }
     match &hello.address {
         _ if expected.contains(&from) => Ok(()),
         Some(address) if is_address(address) => Ok(()),
         _ => {
-            let known: Vec<String> = expected.iter().map(ToString::to_string).collect();
-            Err(format!(
-                "broker {id} knows no broker {from}, only [{}], and is not told where to answer \
-                 it: look at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised \
-                 and quipu.peer.listen of the other",
-                known.join(", ")
-            ))
+            let known = expected.iter().copied().collect();
+            Err(HandshakeError::UnknownBroker { from, id, known })
         }
     }
 }
@@ -209,18 +286,6 @@ fn is_address(text: &str) -> bool {
         && parts.is_some_and(|(host, port)| {
             !host.is_empty() && port.parse::<u16>().is_ok_and(|p| p > 0)
         })
-}
-
-/// Returns the error message for an unsupported version. The numbers in it are part of the
-/// protocol: [`newest_read`] parses them, also in the messages of brokers that support only version
-/// 2.
-fn other_version(version: u16) -> String {
-    format!(
-        "the other broker speaks version {version} of the brokers' protocol, this one reads {} to \
-         {}: upgrade the older one first",
-        READS.start(),
-        READS.end()
-    )
 }
 
 /// Returns the newest version that another broker reads, from its refusal of a newer one. Returns
@@ -238,33 +303,24 @@ pub fn newest_read(refusal: &str) -> Option<u16> {
 ///
 /// # Errors
 /// The broker's version is older than `oldest`.
-pub fn recent_enough(hello: &Hello, oldest: u16) -> Result<(), String> {
+pub fn recent_enough(hello: &Hello, oldest: u16) -> Result<(), HandshakeError> {
     if hello.protocol >= oldest {
         return Ok(());
     }
-    Err(format!(
-        "broker {} speaks version {} of the brokers' protocol, and this cluster has been upgraded \
-         to features that need version {oldest}: start broker {} with the release that the others \
-         run",
-        hello.from, hello.protocol, hello.from
-    ))
+    Err(HandshakeError::ReleaseTooOld { from: hello.from, version: hello.protocol, oldest })
 }
 
 /// Checks that the broker which answered is the one that was called.
 ///
 /// # Errors
 /// The reason why it is not, with the setting to check.
-pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), String> {
+pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
     one_cluster(
         Membership { broker: me.id, cluster: &me.cluster },
         Membership { broker: welcome.from, cluster: &welcome.cluster },
     )?;
     if welcome.from != to {
-        return Err(format!(
-            "broker {} answers where broker {to} should: compare the addresses in quipu.voters \
-             with each broker's node.id",
-            welcome.from
-        ));
+        return Err(HandshakeError::WrongResponder { from: welcome.from, wanted: to });
     }
     Ok(())
 }
@@ -275,14 +331,14 @@ struct Membership<'a> {
     cluster: &'a Option<String>,
 }
 
-fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), String> {
+fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), HandshakeError> {
     match (a.cluster, b.cluster) {
-        (Some(one), Some(other)) if one != other => Err(format!(
-            "broker {} belongs to cluster {one:?}, broker {} to cluster {other:?}: look at \
-             quipu.voters of both. A broker that is to join a cluster begins with an empty data \
-             directory",
-            a.broker, b.broker
-        )),
+        (Some(one), Some(other)) if one != other => Err(HandshakeError::OtherCluster {
+            sender: a.broker,
+            sender_cluster: one.clone(),
+            recipient: b.broker,
+            recipient_cluster: other.clone(),
+        }),
         _ => Ok(()),
     }
 }
@@ -316,19 +372,19 @@ impl Hello {
     ///
     /// # Errors
     /// The bytes are not a greeting, or it has an unsupported version.
-    pub fn read(bytes: &[u8]) -> Result<Hello, String> {
+    pub fn read(bytes: &[u8]) -> Result<Hello, HandshakeError> {
         match postcard::take_from_bytes::<u16>(bytes) {
-            Ok((version, _)) if !READS.contains(&version) => Err(other_version(version)),
+            Ok((version, _)) if !READS.contains(&version) => {
+                Err(HandshakeError::UnsupportedVersion(version))
+            }
             _ => match parts::<Hello>(bytes)? {
                 (hello, Some(runs), [FOR_RECORDS]) if hello.protocol >= CHANNELS => {
                     Ok(Hello { runs, channel: Channel::Records, ..hello })
                 }
-                (_, _, rest @ [_, ..]) => Err(too_long(rest)),
+                (_, _, rest @ [_, ..]) => Err(HandshakeError::TrailingBytes(rest.len())),
                 (hello, Some(runs), []) if hello.protocol >= RUNS => Ok(Hello { runs, ..hello }),
                 (hello, None, []) if hello.protocol < RUNS => Ok(hello),
-                (hello, _, []) => {
-                    Err(format!("it is not a greeting of version {}", hello.protocol))
-                }
+                (hello, _, []) => Err(HandshakeError::NotOfVersion(hello.protocol)),
             },
         }
     }
@@ -354,9 +410,9 @@ impl Reception {
     ///
     /// # Errors
     /// The bytes are not an answer to a greeting.
-    pub fn read(bytes: &[u8]) -> Result<Reception, String> {
+    pub fn read(bytes: &[u8]) -> Result<Reception, HandshakeError> {
         Ok(match parts(bytes)? {
-            (_, _, rest @ [_, ..]) => return Err(too_long(rest)),
+            (_, _, rest @ [_, ..]) => return Err(HandshakeError::TrailingBytes(rest.len())),
             (Reception::Refused(why), _, []) => {
                 let plain = |c: char| if c.is_control() { ' ' } else { c };
                 Reception::Refused(why.chars().take(LONGEST_REFUSAL).map(plain).collect())
@@ -385,19 +441,14 @@ fn greeting(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec
 /// A greeting, the runs after it if there are any, and the bytes after those.
 type Parts<'a, T> = (T, Option<Vec<u64>>, &'a [u8]);
 
-fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, String> {
-    let unread = |error| format!("the greeting cannot be read: {error}");
-    let (value, rest) = postcard::take_from_bytes(bytes).map_err(unread)?;
+fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, HandshakeError> {
+    let (value, rest) = postcard::take_from_bytes(bytes).map_err(HandshakeError::Malformed)?;
     if rest.is_empty() {
         return Ok((value, None, rest));
     }
 
-    let (runs, rest) = postcard::take_from_bytes(rest).map_err(unread)?;
+    let (runs, rest) = postcard::take_from_bytes(rest).map_err(HandshakeError::Malformed)?;
     Ok((value, Some(runs), rest))
-}
-
-fn too_long(rest: &[u8]) -> String {
-    format!("the greeting is followed by {} bytes", rest.len())
 }
 
 /// The former name of [`PeerIdentity`].

@@ -34,8 +34,9 @@ pub fn answered(refusal: &str) -> Option<BrokerId> {
 fn refusal_names_the_node_that_was_asked() {
     for id in [0, 7].map(BrokerId) {
         let node = Me { cluster: Some("c".into()), ..unopened(id) };
-        let refusal =
-            crate::peer::handshake::judge(&question(BrokerId(7)), &node, &[].into()).unwrap_err();
+        let refusal = crate::peer::handshake::judge(&question(BrokerId(7)), &node, &[].into())
+            .unwrap_err()
+            .to_string();
         assert_eq!(answered(&refusal), Some(id));
     }
 }

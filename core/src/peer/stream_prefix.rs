@@ -5,35 +5,44 @@
 /// greeting.
 pub const FRONT: [u8; 6] = *b"QPEER\x01";
 
+/// What the other side of a stream probably is, if it is not a broker of this release.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ForeignStream {
+    /// A broker with this version of the handshake.
+    #[error("it uses version {0} of the greeting, this release supports only version {own}; upgrade the older of the two", own = FRONT[5])]
+    OtherVersion(u8),
+    /// A TLS client.
+    #[error("this looks like TLS, but brokers talk plaintext here")]
+    Tls,
+    /// An HTTP client or server.
+    #[error("this looks like HTTP, but here only brokers of one cluster talk (quipu.peer.listen)")]
+    Http,
+    /// A Kafka client.
+    #[error(
+        "this looks like a Kafka client, but here only brokers of one cluster talk (quipu.peer.listen); clients connect to one of the listeners"
+    )]
+    KafkaClient,
+    /// Something else, which begins with these bytes.
+    #[error("this is no broker of Quipu: it begins with {:?}", .0.escape_ascii().to_string())]
+    Unknown([u8; FRONT.len()]),
+}
+
 /// Checks the first bytes of a stream.
 ///
 /// # Errors
 /// The other side is not a Quipu broker. The message says what it probably is.
-pub fn check(first: [u8; FRONT.len()]) -> Result<(), String> {
+pub fn check(first: [u8; FRONT.len()]) -> Result<(), ForeignStream> {
     if first == FRONT {
         return Ok(());
     }
-    Err(match &first {
-        [b'Q', b'P', b'E', b'E', b'R', version] => format!(
-            "it uses version {version} of the greeting, this release supports only version {}; \
-             upgrade the older of the two",
-            FRONT[5]
-        ),
-        [0x16, 3, 0..=4, ..] => "this looks like TLS, but brokers talk plaintext here".to_owned(),
-        _ if HTTP.iter().any(|verb| first.starts_with(verb)) => {
-            "this looks like HTTP, but here only brokers of one cluster talk (quipu.peer.listen)"
-                .to_owned()
-        }
+
+    Err(match first {
+        [b'Q', b'P', b'E', b'E', b'R', version] => ForeignStream::OtherVersion(version),
+        [0x16, 3, 0..=4, ..] => ForeignStream::Tls,
+        _ if HTTP.iter().any(|verb| first.starts_with(verb)) => ForeignStream::Http,
         // The length of a Kafka request, and its API key.
-        [0, _, _, _, 0, _] => {
-            "this looks like a Kafka client, but here only brokers of one cluster talk \
-             (quipu.peer.listen); clients connect to one of the listeners"
-                .to_owned()
-        }
-        other => format!(
-            "this is no broker of Quipu: it begins with {:?}",
-            other.escape_ascii().to_string()
-        ),
+        [0, _, _, _, 0, _] => ForeignStream::KafkaClient,
+        other => ForeignStream::Unknown(other),
     })
 }
 
@@ -56,7 +65,7 @@ mod tests {
             (b"SSH-2.", "SSH-2."),
             (b"\xff\xff\xff\xff\xff\xff", "no broker of Quipu"),
         ] {
-            let told = check(*first).unwrap_err();
+            let told = check(*first).unwrap_err().to_string();
             assert!(told.contains(words), "{first:?}: {told}");
         }
     }

@@ -22,17 +22,26 @@ impl ElectionState {
         postcard::to_extend(self, vec![FORMAT]).expect("plain values always encode")
     }
 
-    /// Decodes the state. The error is a message for an operator.
-    pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
+    /// Decodes the state.
+    pub fn decode(bytes: &[u8]) -> Result<ElectionState, ElectionStateError> {
         match bytes.split_first() {
-            Some((&FORMAT, body)) => postcard::from_bytes(body)
-                .map_err(|e| format!("the election state cannot be read: {e}")),
-            other => Err(format!(
-                "the election state has format {:?}, this version reads {FORMAT}",
-                other.map(|(format, _)| format)
-            )),
+            Some((&FORMAT, body)) => {
+                postcard::from_bytes(body).map_err(ElectionStateError::Malformed)
+            }
+            other => Err(ElectionStateError::UnknownFormat(other.map(|(format, _)| *format))),
         }
     }
+}
+
+/// The reason why bytes are not an election state.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ElectionStateError {
+    /// The state has this unknown format, or is empty.
+    #[error("the election state has format {0:?}, this version reads {FORMAT}")]
+    UnknownFormat(Option<u8>),
+    /// The bytes do not fit their format.
+    #[error("the election state cannot be read: {0}")]
+    Malformed(postcard::Error),
 }
 
 /// The format of an encoded election state.

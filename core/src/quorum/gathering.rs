@@ -9,6 +9,25 @@ use crate::replica::divergence::OffsetAndEpoch;
 /// is complete.
 pub(super) const LARGEST: u64 = 256 << 20;
 
+/// The reason why a follower gives up fetching a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the snapshot of the metadata up to {} (epoch {}) {cause}", .of.end, .of.epoch)]
+pub(super) struct SnapshotFetchError {
+    of: OffsetAndEpoch,
+    cause: PieceError,
+}
+
+/// What a piece has shown to be wrong with its snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum PieceError {
+    #[error("has {0} bytes, the limit is {LARGEST}")]
+    TooLarge(u64),
+    #[error("has an unexpected piece")]
+    Unexpected,
+    #[error("is damaged: its checksum does not match its contents")]
+    Damaged,
+}
+
 /// A snapshot that a follower is fetching.
 #[derive(Debug)]
 pub(super) struct Gathering {
@@ -30,23 +49,20 @@ impl Gathering {
     }
 
     /// Adds the next piece. Returns whether the snapshot is complete.
-    pub(super) fn take(&mut self, piece: &Piece) -> Result<bool, String> {
-        let OffsetAndEpoch { epoch, end } = self.of;
-        let wrong =
-            |why: &str| format!("the snapshot of the metadata up to {end} (epoch {epoch}) {why}");
+    pub(super) fn take(&mut self, piece: &Piece) -> Result<bool, SnapshotFetchError> {
+        let wrong = |cause| SnapshotFetchError { of: self.of, cause };
         if piece.whole > LARGEST {
-            let why = format!("has {} bytes, the limit is {LARGEST}", piece.whole);
-            return Err(wrong(&why));
+            return Err(wrong(PieceError::TooLarge(piece.whole)));
         }
         if piece.of != self.of || piece.from != self.bytes.len() as u64 || piece.bytes.is_empty() {
-            return Err(wrong("has an unexpected piece"));
+            return Err(wrong(PieceError::Unexpected));
         }
         self.bytes.extend_from_slice(&piece.bytes);
         if (self.bytes.len() as u64) < piece.whole {
             return Ok(false);
         }
         if self.bytes.len() as u64 > piece.whole || crc32c(&self.bytes) != piece.crc {
-            return Err(wrong("is damaged: its checksum does not match its contents"));
+            return Err(wrong(PieceError::Damaged));
         }
         Ok(true)
     }

@@ -40,7 +40,7 @@ use crate::ids::{BrokerId, LeaderEpoch};
 use crate::log::Log;
 pub use crate::quorum::config::{Config, QuorumTimeouts};
 use crate::quorum::distrusted_log::DistrustedLog;
-pub use crate::quorum::election_state::{ElectionState, WriteId};
+pub use crate::quorum::election_state::{ElectionState, ElectionStateError, WriteId};
 pub use crate::quorum::leader_state::NodeProgress;
 use crate::quorum::messages::{Body, Message, Question, QuorumRefusal};
 use crate::quorum::outgoing::Outgoing;

@@ -20,6 +20,34 @@ pub const MATCH: i8 = 2;
 /// The most bytes in the resource name, principal and host of one ACL together.
 const MAX_BYTES: usize = 1_000;
 
+/// The reason why an ACL or a filter is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AclError {
+    /// A number has no meaning in its field.
+    #[error("{code} is not a valid {field} of an ACL")]
+    UnknownCode {
+        /// The number.
+        code: i8,
+        /// The type of the field.
+        field: &'static str,
+    },
+    /// The names are too long together.
+    #[error("the resource name, principal and host of an ACL may have {MAX_BYTES} bytes together")]
+    TooLarge,
+    /// The resource has no name.
+    #[error("the resource name is empty; the literal name {WILDCARD} stands for all")]
+    EmptyName,
+    /// The cluster resource has another name than [`CLUSTER`].
+    #[error("the name of the cluster resource is {CLUSTER}")]
+    ClusterName,
+    /// This principal lacks a type such as `User:`.
+    #[error("the principal '{name}' has no type; write User:{name}", name = quoted(.0))]
+    UntypedPrincipal(String),
+    /// This host has a slash, and is not in CIDR notation.
+    #[error("the host '{}' is no network; write it like 10.0.0.0/8", quoted(.0))]
+    InvalidNetwork(String),
+}
+
 /// Defines enums whose values have numbers in the protocol. The metadata stores their positions:
 /// add only at the end.
 macro_rules! numbered {
@@ -35,9 +63,9 @@ macro_rules! numbered {
             pub const VALUES: &[$name] = &[$($name::$value),*];
 
             /// Returns the value with this number.
-            pub fn from_code(code: i8) -> Result<$name, String> {
+            pub fn from_code(code: i8) -> Result<$name, AclError> {
                 let found = Self::VALUES.iter().copied().find(|value| *value as i8 == code);
-                found.ok_or_else(|| format!("{code} is not a valid {} of an ACL", stringify!($name)))
+                found.ok_or(AclError::UnknownCode { code, field: stringify!($name) })
             }
         }
     )*};
@@ -79,7 +107,7 @@ pub struct Acl<S = String> {
 
 impl Acl {
     /// Checks an ACL of a request.
-    pub fn parse(asked: AclCreation) -> Result<Acl, String> {
+    pub fn parse(asked: AclCreation) -> Result<Acl, AclError> {
         let acl = Acl {
             resource: ResourceType::from_code(asked.resource_type)?,
             pattern: PatternType::from_code(asked.resource_pattern_type)?,
@@ -90,26 +118,22 @@ impl Acl {
             permission: Permission::from_code(asked.permission_type)?,
         };
         if acl.name.len() + acl.principal.len() + acl.host.len() > MAX_BYTES {
-            return Err(format!(
-                "the resource name, principal and host of an ACL may have {MAX_BYTES} bytes \
-                 together"
-            ));
+            return Err(AclError::TooLarge);
         }
         if acl.name.is_empty() {
-            return Err(format!(
-                "the resource name is empty; the literal name {WILDCARD} stands for all"
-            ));
+            return Err(AclError::EmptyName);
         }
         if acl.resource == ResourceType::Cluster && acl.name != CLUSTER {
-            return Err(format!("the name of the cluster resource is {CLUSTER}"));
+            return Err(AclError::ClusterName);
         }
         if !acl.principal.contains(':') {
-            return Err(format!(
-                "the principal '{0}' has no type; write User:{0}",
-                quoted(&acl.principal)
-            ));
+            return Err(AclError::UntypedPrincipal(acl.principal));
         }
-        host::check(&acl.host).map(|()| acl)
+        if !host::is_valid(&acl.host) {
+            return Err(AclError::InvalidNetwork(acl.host));
+        }
+
+        Ok(acl)
     }
 }
 
@@ -142,7 +166,7 @@ impl Acl<&str> {
 }
 
 /// Checks the numbers in a filter.
-pub fn check_filter(filter: &DeleteAclsFilter) -> Result<(), String> {
+pub fn check_filter(filter: &DeleteAclsFilter) -> Result<(), AclError> {
     let exact = |code: i8| Some(code).filter(|code| *code != ANY);
     exact(filter.resource_type_filter).map(ResourceType::from_code).transpose()?;
     exact(filter.pattern_type_filter)

@@ -2,8 +2,6 @@
 
 use core::net::IpAddr;
 
-use crate::quoted::quoted;
-
 /// Returns an address and how many of its last bits may differ.
 fn network(host: &str) -> Option<(IpAddr, u32)> {
     let (address, length) =
@@ -13,13 +11,10 @@ fn network(host: &str) -> Option<(IpAddr, u32)> {
     Some((address.to_canonical(), bits.checked_sub(length.map_or(Ok(bits), str::parse).ok()?)?))
 }
 
-/// Refuses a network that cannot be read. Any other text is accepted, as in Kafka, and a name
-/// matches no client.
-pub(super) fn check(host: &str) -> Result<(), String> {
-    match host.contains('/') && network(host).is_none() {
-        true => Err(format!("the host '{}' is no network; write it like 10.0.0.0/8", quoted(host))),
-        false => Ok(()),
-    }
+/// Returns false for a network that cannot be parsed. Any other text is accepted, as in Kafka, and
+/// a name matches no client.
+pub(super) fn is_valid(host: &str) -> bool {
+    !host.contains('/') || network(host).is_some()
 }
 
 /// Returns whether the host of an ACL covers a client's address.
@@ -49,7 +44,7 @@ fn networks_cover_their_addresses_in_any_spelling() {
         ("fd00::/8", "fdff::1", "fe00::"),
         ("::/0", "ffff::", "10.0.0.1"),
     ] {
-        assert!(check(host).is_ok() && covers(host, inside) && !covers(host, outside), "{host}");
+        assert!(is_valid(host) && covers(host, inside) && !covers(host, outside), "{host}");
     }
-    assert!(["10.0.0.0/33", "10.0.0/8", "::/"].iter().all(|host| check(host).is_err()));
+    assert!(["10.0.0.0/33", "10.0.0/8", "::/"].iter().all(|host| !is_valid(host)));
 }

@@ -5,10 +5,23 @@ use std::collections::BTreeMap;
 
 use base64ct::{Base64, Encoding};
 
-use crate::security::scram::{self, ITERATIONS, Scram};
+use crate::security::scram::{self, CredentialError, ITERATIONS, Scram};
 
-const FORM: &str = "write SCRAM-SHA-256=[name=NAME,password=PASSWORD], and ; between several";
 const KEYS: [&str; 5] = ["name", "password", "salt", "saltedpassword", "iterations"];
+
+/// The reason why the list of users is invalid. It holds no part of the list, which has passwords.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InitialUsersError {
+    /// The list does not have the required form.
+    #[error("write SCRAM-SHA-256=[name=NAME,password=PASSWORD], and ; between several")]
+    Syntax,
+    /// The value of this key is not Base64.
+    #[error("{0} is not Base64")]
+    NotBase64(&'static str),
+    /// The name, the salt or the number of iterations is invalid.
+    #[error(transparent)]
+    Credential(#[from] CredentialError),
+}
 
 /// A user whom a cluster begins with.
 pub struct InitialUser {
@@ -37,33 +50,38 @@ impl InitialUser {
 }
 
 /// Returns the users. Salts that are not given are derived from `entropy`.
-pub fn parse(list: &str, entropy: &[u8]) -> Result<Vec<InitialUser>, String> {
-    let entries = list.trim().trim_end_matches(';').strip_suffix(']').ok_or(FORM)?.split("];");
+pub fn parse(list: &str, entropy: &[u8]) -> Result<Vec<InitialUser>, InitialUsersError> {
+    let entries = list
+        .trim()
+        .trim_end_matches(';')
+        .strip_suffix(']')
+        .ok_or(InitialUsersError::Syntax)?
+        .split("];");
     entries.map(|entry| user(entry.trim_start(), entropy)).collect()
 }
 
-fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, String> {
-    let (mechanism, options) = entry.split_once("=[").ok_or(FORM)?;
-    let scram = Scram::named(mechanism).ok_or(FORM)?;
+fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, InitialUsersError> {
+    let (mechanism, options) = entry.split_once("=[").ok_or(InitialUsersError::Syntax)?;
+    let scram = Scram::named(mechanism).ok_or(InitialUsersError::Syntax)?;
     let mut values = BTreeMap::new();
     for option in options.split(',') {
         let (key, value) = option
             .trim_start()
             .split_once('=')
             .filter(|(key, _)| KEYS.contains(key))
-            .ok_or(FORM)?;
+            .ok_or(InitialUsersError::Syntax)?;
         let value =
             value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
         if value.is_empty() || values.insert(key, value).is_some() {
-            return Err(FORM.into());
+            return Err(InitialUsersError::Syntax);
         }
     }
     let bytes = |key| {
         values
             .get(key)
-            .map(|text| Base64::decode_vec(text).map_err(|_| format!("{key} is not Base64")))
+            .map(|text| Base64::decode_vec(text).map_err(|_| InitialUsersError::NotBase64(key)))
     };
-    let name = values.get("name").ok_or(FORM)?.to_string();
+    let name = values.get("name").ok_or(InitialUsersError::Syntax)?.to_string();
     let iterations =
         values.get("iterations").map_or(*ITERATIONS.start(), |text| text.parse().unwrap_or(0));
     let salt = bytes("salt")
@@ -73,7 +91,7 @@ fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, String> {
     let salted = match (values.get("password"), bytes("saltedpassword")) {
         (Some(password), None) => scram.salted(password, &salt, iterations),
         (None, Some(salted)) if values.contains_key("salt") => salted?,
-        _ => return Err(FORM.into()),
+        _ => return Err(InitialUsersError::Syntax),
     };
     Ok(InitialUser { name, scram, salt, iterations, salted })
 }
@@ -96,7 +114,7 @@ fn entries_survive_without_their_password_and_errors_show_none() {
     ] {
         assert!(
             parse(&format!("SCRAM-SHA-512=[{wrong}]"), b"")
-                .is_err_and(|why| !why.contains("secret"))
+                .is_err_and(|why| !format!("{why} {why:?}").contains("secret"))
         );
     }
 }

@@ -13,6 +13,43 @@ pub const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
 /// The most bytes of a name in an entity.
 const MAX_BYTES: usize = 500;
 
+/// The reason why a quota or its entity is invalid.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QuotaError {
+    /// The value is out of range, or has a fraction that it must not have.
+    #[error("{} must be a {}number greater than 0, up to {max}", .quota.name(), if *.is_whole { "whole " } else { "" })]
+    InvalidRate {
+        /// The type of the quota.
+        quota: QuotaType,
+        /// Whether its values are whole numbers.
+        is_whole: bool,
+        /// Its largest value.
+        max: i64,
+    },
+    /// This entity type is unknown or repeated.
+    #[error("the entity type '{}' is repeated, or none of {ENTITY_TYPES:?}", quoted(.0))]
+    EntityType(String),
+    /// This name of an `ip` entity is not an address.
+    #[error("'{}' is no IP address", quoted(.0))]
+    InvalidAddress(String),
+    /// A name in the entity is too long.
+    #[error("the name of an entity may have {MAX_BYTES} bytes")]
+    NameTooLong,
+    /// The entity is empty, or has an address together with a user or a client id.
+    #[error("a quota is for a user, a client-id or both, or else for an ip")]
+    InvalidCombination,
+    /// The entity cannot have a quota of this name.
+    #[error("'{}' is no quota for {entity}; it can have {}", quoted(.name), .allowed.join(", "))]
+    UnknownQuota {
+        /// The name.
+        name: String,
+        /// The entity.
+        entity: Entity,
+        /// The names of the quotas that it can have.
+        allowed: Vec<&'static str>,
+    },
+}
+
 /// What a quota limits, for each second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum QuotaType {
@@ -45,17 +82,13 @@ impl QuotaType {
     }
 
     /// Checks a value.
-    pub fn rate(self, value: f64) -> Result<Rate, String> {
+    pub fn rate(self, value: f64) -> Result<Rate, QuotaError> {
         let is_whole = !matches!(self, Self::Request | Self::Mutation);
         let most = if self == Self::Connection { i32::MAX.into() } else { i64::MAX };
         if value <= most as f64 && value > 0.0 && !(is_whole && value.fract() != 0.0) {
             return Ok(Rate(value));
         }
-        Err(format!(
-            "{} must be a {}number greater than 0, up to {most}",
-            self.name(),
-            if is_whole { "whole " } else { "" }
-        ))
+        Err(QuotaError::InvalidRate { quota: self, is_whole, max: most })
     }
 }
 
@@ -85,35 +118,30 @@ impl Entity {
     /// Reads pairs of a type and a name. No name means the default.
     pub fn parse<'a>(
         parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
-    ) -> Result<Entity, String> {
+    ) -> Result<Entity, QuotaError> {
         let mut names: [Name; 3] = Default::default();
         for (kind, name) in parts {
             let at = ENTITY_TYPES
                 .iter()
                 .position(|known| *known == kind)
                 .filter(|at| names[*at] == Name::Absent);
-            let at = at.ok_or_else(|| {
-                format!(
-                    "the entity type '{}' is repeated, or none of {ENTITY_TYPES:?}",
-                    quoted(kind)
-                )
-            })?;
+            let at = at.ok_or_else(|| QuotaError::EntityType(kind.to_owned()))?;
             names[at] = match name {
                 None => Name::Default,
                 Some(name) if kind == "ip" => {
                     let address: IpAddr =
-                        name.parse().map_err(|_| format!("'{}' is no IP address", quoted(name)))?;
+                        name.parse().map_err(|_| QuotaError::InvalidAddress(name.to_owned()))?;
                     Name::Exact(address.to_canonical().to_string())
                 }
                 Some(name) if name.len() <= MAX_BYTES => Name::Exact(name.to_owned()),
                 Some(_) => {
-                    return Err(format!("the name of an entity may have {MAX_BYTES} bytes"));
+                    return Err(QuotaError::NameTooLong);
                 }
             };
         }
         match names.each_ref().map(|name| *name != Name::Absent) {
             [user, client, ip] if (user || client) != ip => Ok(Entity(names)),
-            _ => Err("a quota is for a user, a client-id or both, or else for an ip".into()),
+            _ => Err(QuotaError::InvalidCombination),
         }
     }
 
@@ -127,14 +155,14 @@ impl Entity {
     }
 
     /// Returns the type of quota with this name, if this entity can have it.
-    pub fn quota_type(&self, name: &str) -> Result<QuotaType, String> {
+    pub fn quota_type(&self, name: &str) -> Result<QuotaType, QuotaError> {
         let is_address = self.0[2] != Name::Absent;
         let own = QuotaType::ALL
             .into_iter()
             .filter(|kind| (*kind == QuotaType::Connection) == is_address);
         own.clone().find(|kind| kind.name() == name).ok_or_else(|| {
-            let names: Vec<&str> = own.map(QuotaType::name).collect();
-            format!("'{}' is no quota for {self}; it can have {}", quoted(name), names.join(", "))
+            let allowed = own.map(QuotaType::name).collect();
+            QuotaError::UnknownQuota { name: name.to_owned(), entity: self.clone(), allowed }
         })
     }
 }

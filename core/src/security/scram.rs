@@ -126,18 +126,25 @@ impl Scram {
     }
 }
 
+/// The reason why a SCRAM credential cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CredentialError {
+    /// The number of iterations is not in [`ITERATIONS`].
+    #[error("iterations must be from {} to {}", ITERATIONS.start(), ITERATIONS.end())]
+    Iterations,
+    /// The name or the salt is empty or too long.
+    #[error("a user's name and salt must each have 1 to {MAX_BYTES} bytes")]
+    NameOrSaltSize,
+}
+
 /// Checks what is stored about a user, apart from the password.
-pub fn check(user: &str, salt: &[u8], iterations: i32) -> Result<(), String> {
+pub fn check(user: &str, salt: &[u8], iterations: i32) -> Result<(), CredentialError> {
     if !ITERATIONS.contains(&iterations) {
-        return Err(format!(
-            "iterations must be from {} to {}",
-            ITERATIONS.start(),
-            ITERATIONS.end()
-        ));
+        return Err(CredentialError::Iterations);
     }
     match [user.len(), salt.len()].iter().all(|bytes| (1..=MAX_BYTES).contains(bytes)) {
         true => Ok(()),
-        false => Err(format!("a user's name and salt must each have 1 to {MAX_BYTES} bytes")),
+        false => Err(CredentialError::NameOrSaltSize),
     }
 }
 

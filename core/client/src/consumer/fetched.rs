@@ -4,7 +4,7 @@
 use bytes::{Bytes, BytesMut};
 
 use quipu_protocol::ids::{BrokerId, Offset, ProducerId};
-use quipu_protocol::record::{Batch, BatchError, Records};
+use quipu_protocol::record::{Batch, BatchError, RecordError, Records};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{FetchResponse, PartitionData};
 use quipu_protocol::wire::records::Records as RecordBytes;
@@ -20,6 +20,15 @@ use crate::requests::AskId;
 
 /// The size limit of a decompressed batch. Brokers accept nothing near it by default.
 const UNFOLDED_MAX_BYTES: usize = 256 << 20;
+
+/// The reason why the records in a fetch response cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnreadableRecords {
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Record(#[from] RecordError),
+}
 
 impl Consumer {
     pub(super) fn fetched(
@@ -117,11 +126,11 @@ impl Consumer {
         let end = self.end_in(&part);
         match open(at, part, self.reads_committed()) {
             Ok((records, next)) => self.deliver(net, of, records, next, end),
-            Err(text) => {
+            Err(error) => {
                 self.lose(
                     net,
                     of,
-                    Failure { code: ErrorCode::CORRUPT_MESSAGE, text: format!("{of}: {text}") },
+                    Failure { code: ErrorCode::CORRUPT_MESSAGE, text: format!("{of}: {error}") },
                 );
                 false
             }
@@ -184,7 +193,7 @@ pub(crate) fn open(
     at: Offset,
     part: PartitionData,
     committed: bool,
-) -> Result<(Vec<Fetched>, Offset), String> {
+) -> Result<(Vec<Fetched>, Offset), UnreadableRecords> {
     let mut bytes = joined(part.records);
     let listed = part.aborted_transactions.filter(|_| committed).unwrap_or_default();
     let mut aborted =
@@ -197,7 +206,7 @@ pub(crate) fn open(
             Ok(batch) => batch,
             // Brokers may truncate the last batch of a response, but not the first.
             Err(BatchError::Truncated) if bytes.len() < whole => break,
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         };
         if batch.header().last_offset() < at {
             continue;
@@ -213,16 +222,16 @@ fn read_batch(
     at: Offset,
     aborted: &mut Aborted,
     out: &mut Vec<Fetched>,
-) -> Result<(), String> {
-    batch.check_crc().map_err(|e| e.to_string())?;
+) -> Result<(), UnreadableRecords> {
+    batch.check_crc()?;
     let header = *batch.header();
-    let mut records = Records::open(batch, UNFOLDED_MAX_BYTES).map_err(|e| e.to_string())?;
+    let mut records = Records::open(batch, UNFOLDED_MAX_BYTES)?;
     let marker = if header.is_control() { records.next().and_then(Result::ok) } else { None };
     if aborted.hides(&header, marker.as_ref()) {
         return Ok(());
     }
     for record in records {
-        let record = record.map_err(|e| e.to_string())?;
+        let record = record?;
         if record.offset >= at {
             out.push(Fetched {
                 record,

@@ -245,6 +245,8 @@ impl std::fmt::Display for BatchError {
     }
 }
 
+impl std::error::Error for BatchError {}
+
 /// A record batch. Cloning shares the bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Batch {

@@ -75,6 +75,8 @@ impl fmt::Display for RecordError {
     }
 }
 
+impl std::error::Error for RecordError {}
+
 impl From<CompressionError> for RecordError {
     fn from(e: CompressionError) -> RecordError {
         RecordError::Compression(e)

@@ -5,12 +5,11 @@ use std::fmt::Debug;
 
 use base64ct::{Base64, Encoding};
 
+use crate::exchange::sasl::error::{LoginError, RealmError};
 use crate::quoted::quoted;
 use crate::security::scram::{Credential, Scram};
 use crate::security::state::{ScramName, ScramSecret};
 use crate::time::Timestamp;
-
-const MALFORMED: &str = "its SASL message does not have the form of the mechanism";
 
 /// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,15 +37,23 @@ impl Mechanism {
     }
 
     /// Returns the mechanism with this name.
-    pub fn parse(name: &str) -> Result<Mechanism, String> {
-        Self::ALL.into_iter().find(|known| known.name() == name).ok_or_else(|| {
-            let name = if name == "GSSAPI" {
-                "GSSAPI (Kerberos), Kafka's default,".into()
-            } else {
-                quoted(name)
-            };
-            format!("{name} is not supported; use {}", Self::ALL.map(Self::name).join(", "))
-        })
+    pub fn parse(name: &str) -> Result<Mechanism, UnsupportedMechanism> {
+        Self::ALL
+            .into_iter()
+            .find(|known| known.name() == name)
+            .ok_or_else(|| UnsupportedMechanism(name.to_owned()))
+    }
+}
+
+/// The error for the name of a mechanism that Quipu does not have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} is not supported; use {}", shown(.0), Mechanism::ALL.map(Mechanism::name).join(", "))]
+pub struct UnsupportedMechanism(String);
+
+fn shown(mechanism: &str) -> String {
+    match mechanism {
+        "GSSAPI" => "GSSAPI (Kerberos), Kafka's default,".into(),
+        other => quoted(other),
     }
 }
 
@@ -58,9 +65,10 @@ pub trait Realm: Debug + Send + Sync {
     /// right.
     fn verify_password(&self, user: &str, password: &str) -> bool;
     /// Returns the user of a signed token, and when it expires.
-    fn verify_bearer(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), String>;
+    fn verify_bearer(&self, token: &str, now: Timestamp)
+    -> Result<(String, Timestamp), RealmError>;
     /// Returns bytes that nobody can guess.
-    fn nonce(&self) -> Result<[u8; 24], String>;
+    fn nonce(&self) -> Result<[u8; 24], RealmError>;
     /// Returns the credential of a delegation token, always the same one.
     fn token_credential(&self, scram: Scram, password: &str) -> Credential;
 }
@@ -109,8 +117,8 @@ impl Verifier<'_> {
         mechanism: Mechanism,
         open: Option<&Challenge>,
         message: &[u8],
-    ) -> Result<(String, Progress), String> {
-        let message = str::from_utf8(message).map_err(|_| MALFORMED)?;
+    ) -> Result<(String, Progress), LoginError> {
+        let message = str::from_utf8(message).map_err(|_| LoginError::Malformed)?;
         let login = match (mechanism, open) {
             (Mechanism::Scram(scram), None) => return self.challenge(scram, message),
             (Mechanism::Scram(_), Some(open)) => return self.proof(open, message),
@@ -120,15 +128,12 @@ impl Verifier<'_> {
         Ok((String::new(), Progress::Done(login)))
     }
 
-    fn plain(&self, message: &str) -> Result<Login, String> {
+    fn plain(&self, message: &str) -> Result<Login, LoginError> {
         let [acts_as, user, password] = message.splitn(4, '\0').collect::<Vec<_>>()[..] else {
-            return Err(MALFORMED.into());
+            return Err(LoginError::Malformed);
         };
         if !self.realm.verify_password(user, password) {
-            return Err(format!(
-                "the user '{}' is unknown, or the password is wrong",
-                quoted(user)
-            ));
+            return Err(LoginError::UserOrPassword(user.to_owned()));
         }
         check_same(acts_as, user).map(|()| Login {
             user: user.into(),
@@ -137,12 +142,13 @@ impl Verifier<'_> {
         })
     }
 
-    fn bearer(&self, message: &str) -> Result<Login, String> {
-        let (acts_as, pairs) = header(message).ok_or(MALFORMED)?;
+    fn bearer(&self, message: &str) -> Result<Login, LoginError> {
+        let (acts_as, pairs) = header(message).ok_or(LoginError::Malformed)?;
         let value =
             pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth=")?.split_once(' '));
-        let (_, token) =
-            value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or(MALFORMED)?;
+        let (_, token) = value
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+            .ok_or(LoginError::Malformed)?;
         let (user, expires) = self.realm.verify_bearer(token.trim(), self.now)?;
         check_same(&acts_as, &user).map(|()| Login {
             user,
@@ -151,11 +157,12 @@ impl Verifier<'_> {
         })
     }
 
-    fn challenge(&self, scram: Scram, message: &str) -> Result<(String, Progress), String> {
-        let (acts_as, bare) = header(message).ok_or(MALFORMED)?;
+    fn challenge(&self, scram: Scram, message: &str) -> Result<(String, Progress), LoginError> {
+        let (acts_as, bare) = header(message).ok_or(LoginError::Malformed)?;
         let mut fields = bare.split(',');
-        let mut field =
-            |key| fields.next().and_then(|field| field.strip_prefix(key)).ok_or(MALFORMED);
+        let mut field = |key| {
+            fields.next().and_then(|field| field.strip_prefix(key)).ok_or(LoginError::Malformed)
+        };
         let name = unescape(field("n=")?);
         let theirs = field("r=")?;
         check_same(&acts_as, &name)?;
@@ -175,27 +182,27 @@ impl Verifier<'_> {
         Ok((reply, Progress::Challenged(open.into())))
     }
 
-    fn proof(&self, open: &Challenge, message: &str) -> Result<(String, Progress), String> {
-        let (signed, proof) = message.rsplit_once(",p=").ok_or(MALFORMED)?;
+    fn proof(&self, open: &Challenge, message: &str) -> Result<(String, Progress), LoginError> {
+        let (signed, proof) = message.rsplit_once(",p=").ok_or(LoginError::Malformed)?;
         let nonce = signed
             .strip_prefix(&open.binding)
             .and_then(|rest| rest.split(',').next())
-            .ok_or(MALFORMED)?;
+            .ok_or(LoginError::Malformed)?;
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         if !nonce.ends_with(&open.nonce) {
-            return Err("its SCRAM proof belongs to another exchange".into());
+            return Err(LoginError::ForeignProof);
         }
         // The user may have been deleted since the challenge.
         let (credential, login) = self.credential(&open.claimed)?;
-        let proof = Base64::decode_vec(proof).map_err(|_| MALFORMED)?;
+        let proof = Base64::decode_vec(proof).map_err(|_| LoginError::Malformed)?;
         let signature =
             open.claimed.scram.verify(&credential, &format!("{},{signed}", open.messages), &proof);
-        let signature = signature
-            .ok_or_else(|| format!("the password of '{}' is wrong", quoted(&open.claimed.name)))?;
+        let signature =
+            signature.ok_or_else(|| LoginError::WrongPassword(open.claimed.name.clone()))?;
         Ok((format!("v={}", Base64::encode_string(&signature)), Progress::Done(login)))
     }
 
-    fn credential(&self, claimed: &ScramName) -> Result<(Credential, Login), String> {
+    fn credential(&self, claimed: &ScramName) -> Result<(Credential, Login), LoginError> {
         let ScramName { name, scram, is_token } = claimed;
         match (self.secrets)(claimed) {
             Some(ScramSecret::User(credential)) => {
@@ -206,14 +213,8 @@ impl Verifier<'_> {
                     Login { user: token.owner, has_token: true, expires: Some(token.expires) };
                 Ok((self.realm.token_credential(*scram, &password), login))
             }
-            _ if *is_token => {
-                Err(format!("the delegation token '{}' is unknown or has expired", quoted(name)))
-            }
-            _ => Err(format!(
-                "the user '{}' has no password for {}; see `quipu user set`",
-                quoted(name),
-                scram.name()
-            )),
+            _ if *is_token => Err(LoginError::UnknownToken(name.clone())),
+            _ => Err(LoginError::NoCredential { user: name.clone(), scram: *scram }),
         }
     }
 }
@@ -229,9 +230,9 @@ fn unescape(name: &str) -> String {
     name.replace("=2C", ",").replace("=3D", "=")
 }
 
-fn check_same(acts_as: &str, user: &str) -> Result<(), String> {
+fn check_same(acts_as: &str, user: &str) -> Result<(), LoginError> {
     match acts_as.is_empty() || acts_as == user {
         true => Ok(()),
-        false => Err(format!("the user '{}' cannot take the place of another user", quoted(user))),
+        false => Err(LoginError::Impersonation(user.to_owned())),
     }
 }

@@ -29,11 +29,11 @@ impl Realm for Shouted {
         !user.is_empty() && user.to_uppercase() == password
     }
 
-    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), String> {
+    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), RealmError> {
         Ok(("ann".into(), Timestamp(token.parse().map_err(|_| "no number")?)))
     }
 
-    fn nonce(&self) -> Result<[u8; 24], String> {
+    fn nonce(&self) -> Result<[u8; 24], RealmError> {
         Ok([self.0; 24])
     }
 

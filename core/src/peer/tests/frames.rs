@@ -67,7 +67,7 @@ fn a_flipped_bit_in_a_batch_refuses_the_frame() {
     for at in from..whole.len() {
         let mut bytes = whole.to_vec();
         bytes[at] ^= 1;
-        let why = decode(Bytes::from(bytes)).unwrap_err();
+        let why = decode(Bytes::from(bytes)).unwrap_err().to_string();
         assert!(why.contains("CRC"), "a flip at {at}: {why}");
     }
 }
@@ -75,7 +75,7 @@ fn a_flipped_bit_in_a_batch_refuses_the_frame() {
 #[test]
 fn invalid_log_position_refuses_the_frame() {
     for offset in [-1, i64::MIN, i64::MAX] {
-        let why = decode(rest(&records(vec![batch(offset, b"x")]))).unwrap_err();
+        let why = decode(rest(&records(vec![batch(offset, b"x")]))).unwrap_err().to_string();
         assert!(why.contains("cannot be"), "{why}");
     }
 }
@@ -88,7 +88,7 @@ fn a_frame_that_ends_early_or_late_is_refused() {
             assert!(decode(whole.slice(..end)).is_err(), "{name} cut after {end}");
         }
         let longer = Bytes::from([&whole[..], &[0]].concat());
-        assert!(decode(longer).unwrap_err().contains("1 bytes of a frame"), "{name}");
+        assert!(decode(longer).unwrap_err().to_string().contains("1 bytes of a frame"), "{name}");
     }
 }
 
@@ -114,7 +114,7 @@ fn records_without_a_list_for_them_and_lists_without_records_are_refused() {
         (header(&[0], &records(Vec::new())), "belong to nothing"),
         ([header(&[size], &records(Vec::new())), vec![0]].concat(), "1 bytes follow the message"),
     ] {
-        let why = decode(framed(&header, &payload)).unwrap_err();
+        let why = decode(framed(&header, &payload)).unwrap_err().to_string();
         assert!(why.contains(words), "{words}: {why}");
     }
 }
@@ -122,7 +122,7 @@ fn records_without_a_list_for_them_and_lists_without_records_are_refused() {
 #[test]
 fn a_length_over_the_limit_is_refused_at_the_prefix() {
     assert_eq!(length([0, 0, 0, 100], 100), Ok(100));
-    assert!(length([0, 0, 0, 101], 100).unwrap_err().contains("101"));
+    assert!(length([0, 0, 0, 101], 100).unwrap_err().to_string().contains("101"));
     assert!(length([0xff; 4], LARGEST_FRAME).is_err());
 }
 
@@ -130,6 +130,6 @@ fn a_length_over_the_limit_is_refused_at_the_prefix() {
 fn a_message_too_large_for_a_frame_is_an_error_and_no_frame() {
     let large = batch(0, &vec![1; 43 << 20]);
     assert!(encode(&records(vec![large.clone(), large.clone()])).is_ok());
-    let why = encode(&records(vec![large.clone(), large.clone(), large])).unwrap_err();
+    let why = encode(&records(vec![large.clone(), large.clone(), large])).unwrap_err().to_string();
     assert!(why.contains("too large"), "{why}");
 }

@@ -29,6 +29,7 @@ fn me(id: i32, cluster: Option<&str>) -> Me {
 /// Returns how broker 2 of cluster A, which knows brokers 1 and 3, answers a greeting.
 fn verdict(hello: &Hello) -> Result<(), String> {
     judge(hello, &me(2, Some("A")), &BTreeSet::from([BrokerId(1), BrokerId(3)]))
+        .map_err(|why| why.to_string())
 }
 
 fn refused(hello: &Hello, words: &[&str]) {
@@ -85,7 +86,7 @@ fn unknown_broker_is_accepted_with_an_address() {
 #[test]
 fn a_greeting_of_another_version_is_told_apart_from_one_that_is_broken() {
     // A greeting of the first version. Only its version number is read.
-    let why = Hello::read(&[1, 0, 2, 7, 7]).unwrap_err();
+    let why = Hello::read(&[1, 0, 2, 7, 7]).unwrap_err().to_string();
     assert!(why.contains("version 1") && why.contains("upgrade"), "{why}");
 }
 
@@ -94,7 +95,7 @@ fn a_refused_version_names_the_newest_that_is_read() {
     let of_release_0_1_0 = "the other broker speaks version 3 of the brokers' protocol, this one \
                             reads 2 to 2: upgrade the older one first";
     assert_eq!(newest_read(of_release_0_1_0), Some(2));
-    let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err();
+    let why = Hello::read(&[SPEAKS as u8 + 1, 0]).unwrap_err().to_string();
     assert_eq!(newest_read(&why), Some(SPEAKS), "{why}");
     assert_eq!(newest_read("broker 1 belongs to cluster A"), None);
     let far_ahead = of_release_0_1_0.replace("2 to 2", "97 to 99");
@@ -105,7 +106,7 @@ fn a_refused_version_names_the_newest_that_is_read() {
 fn a_broker_that_cannot_read_the_metadata_is_refused() {
     let hello = me(1, Some("A")).hello_in(2, BrokerId(2));
     assert_eq!(recent_enough(&hello, 2), Ok(()));
-    let why = recent_enough(&hello, 3).unwrap_err();
+    let why = recent_enough(&hello, 3).unwrap_err().to_string();
     assert!(
         why.contains("broker 1 speaks version 2")
             && why.contains("the release that the others run"),
@@ -118,9 +119,11 @@ fn caller_checks_the_answering_broker() {
     let dialer = me(1, Some("A"));
     assert_eq!(judge_welcome(&me(2, Some("A")).welcome(3), &dialer, BrokerId(2)), Ok(()));
     assert_eq!(judge_welcome(&me(2, None).welcome(3), &dialer, BrokerId(2)), Ok(()));
-    let other = judge_welcome(&me(2, Some("B")).welcome(3), &dialer, BrokerId(2)).unwrap_err();
+    let other =
+        judge_welcome(&me(2, Some("B")).welcome(3), &dialer, BrokerId(2)).unwrap_err().to_string();
     assert!(other.contains("\"B\""), "{other}");
-    let wrong = judge_welcome(&me(3, Some("A")).welcome(3), &dialer, BrokerId(2)).unwrap_err();
+    let wrong =
+        judge_welcome(&me(3, Some("A")).welcome(3), &dialer, BrokerId(2)).unwrap_err().to_string();
     assert!(wrong.contains("broker 3 answers where broker 2 should"), "{wrong}");
 }
 
@@ -176,5 +179,5 @@ fn greeting_names_the_stream_for_records_from_version_7_on() {
 
     let mut older = me(1, Some("A")).hello_in(6, BrokerId(2)).to_bytes();
     older.push(1);
-    assert!(read(older).is_err_and(|why| why.contains("followed by 1 bytes")));
+    assert!(read(older).is_err_and(|why| why.to_string().contains("followed by 1 bytes")));
 }

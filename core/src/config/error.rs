@@ -1,0 +1,181 @@
+//! The reasons why a config or its value is refused, in Kafka's words where clients know them.
+
+use super::definition::Valid;
+use super::nearest::UnknownName;
+use crate::quoted::quoted;
+
+/// The reason why a config cannot be set.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    /// No broker config or topic config has this name.
+    #[error(transparent)]
+    Unknown(#[from] UnknownName),
+    /// The value is invalid.
+    #[error("Invalid value {shown} for configuration {name}: {cause}")]
+    InvalidValue {
+        /// The config.
+        name: &'static str,
+        /// The value as it may be shown: truncated, or hidden if it is a secret.
+        shown: String,
+        /// What is wrong with the value.
+        cause: ValueError,
+    },
+    /// The config cannot be altered while the broker runs.
+    #[error("Cannot update these configs dynamically: [{}]; {cause}", quoted(.name))]
+    NotDynamic {
+        /// The config.
+        name: String,
+        /// The reason.
+        cause: NotDynamic,
+    },
+    /// An operation other than a deletion has no value for this config.
+    #[error("Null value not supported for : {}; delete the config instead", quoted(.0))]
+    NullValue(String),
+    /// Words were appended to, or subtracted from, a config that is not a list.
+    #[error("{0} is not a list; set or delete it instead of appending or subtracting")]
+    NotAList(&'static str),
+    /// Words were appended to, or subtracted from, an unknown config.
+    #[error("Unknown config name: {}", quoted(.0))]
+    UnknownList(String),
+    /// There are too many unknown configs, or this one is too large.
+    #[error("{} cannot be stored; at most {max_count} unknown configs are, and this one with at most {max_bytes} bytes", quoted(.name))]
+    NoRoomForUnknown {
+        /// The config.
+        name: String,
+        /// The limit on the number of unknown configs.
+        max_count: usize,
+        /// The limit on the size of its value.
+        max_bytes: usize,
+    },
+    /// The compaction lags of a topic contradict each other.
+    #[error(
+        "min.compaction.lag.ms ({min_ms}) must not be greater than max.compaction.lag.ms ({max_ms})"
+    )]
+    CompactionLags {
+        /// `min.compaction.lag.ms`.
+        min_ms: i64,
+        /// `max.compaction.lag.ms`.
+        max_ms: i64,
+    },
+    /// `cordoned.log.dirs` names a directory that this broker does not have.
+    #[error("cordoned.log.dirs names '{}', which is not in log.dirs; set it to {own}, or to * alone", quoted(.named))]
+    ForeignCordon {
+        /// The directory in the config.
+        named: String,
+        /// The data directory.
+        own: String,
+    },
+    /// No group config has this name.
+    #[error("'{}' is no config of groups; they have {}", quoted(.name), .known.join(", "))]
+    UnknownGroupConfig {
+        /// The name.
+        name: String,
+        /// The names of all group configs.
+        known: Vec<&'static str>,
+    },
+    /// The value of a group config is invalid.
+    #[error("{name} must be {expected}")]
+    InvalidGroupValue {
+        /// The config.
+        name: String,
+        /// The values that it may have.
+        expected: ExpectedGroupValue,
+    },
+}
+
+/// The reason why a value does not fit its config.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ValueError {
+    /// Kafka accepts the value and Quipu does not, for this reason.
+    #[error("Not supported: {0}")]
+    Unsupported(&'static str),
+    /// The value is not a boolean.
+    #[error("Expected value to be either true or false")]
+    NotBoolean,
+    /// The value is not a number of the config's type.
+    #[error("Not a number of type {kind}{}", range("; it", *.valid))]
+    NotANumber {
+        /// The type, as Kafka names it.
+        kind: &'static str,
+        /// The valid numbers.
+        valid: Valid,
+    },
+    /// The number is not among these.
+    #[error("Value{}", range("", *.0))]
+    OutOfRange(Valid),
+    /// The value is none of these words.
+    #[error("String must be one of: {}", .0.join(", "))]
+    NotOneOf(&'static [&'static str]),
+    /// The value is empty.
+    #[error("String must be non-empty")]
+    EmptyString,
+    /// The list is empty.
+    #[error("The list must not be empty")]
+    EmptyList,
+    /// The value of this config is not a list of replicas.
+    #[error(
+        "{0} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+    )]
+    NotReplicas(&'static str),
+    /// The list has a word that is not allowed.
+    #[error("'{}' is none of: {}", quoted(.word), .allowed.join(", "))]
+    UnknownWord {
+        /// The word.
+        word: String,
+        /// The words that are allowed.
+        allowed: &'static [&'static str],
+    },
+    /// The list has this word twice.
+    #[error("'{0}' is listed twice")]
+    RepeatedWord(String),
+}
+
+/// The reason why a broker config cannot be altered while the broker runs.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotDynamic {
+    /// The config is read only once.
+    #[error("it is read at the start; set it in the file, or with --set")]
+    ReadAtStart,
+    /// A keystore or a truststore can be altered only for one listener.
+    #[error("it needs the prefix listener.name.NAME.")]
+    NeedsListener,
+    /// Quipu ignores the config.
+    #[error("it has no effect in this version of Quipu")]
+    NoEffect,
+    /// The config is a connection limit of one listener.
+    #[error("a listener has no limits of its own")]
+    ListenerLimit,
+    /// The config belongs to a listener, and not to its keystore or truststore.
+    #[error(
+        "of a listener, only the keystore and the truststore can change; its other configs are read at the start"
+    )]
+    OfListener,
+    /// The name looks like that of a security config, and is unknown.
+    #[error("there is no such security config; check its spelling")]
+    UnknownSecurityConfig,
+}
+
+/// The values that a group config may have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExpectedGroupValue {
+    /// A number from the first to the second, both included.
+    #[error("from {0} to {1} (see the broker's group.*.min.* and max.*)")]
+    Between(i32, i32),
+    /// One of two words.
+    #[error("{0} or {1}")]
+    Either(&'static str, &'static str),
+    /// A value of `share.auto.offset.reset`.
+    #[error("earliest, latest, or a duration such as by_duration:P1DT12H")]
+    OffsetReset,
+}
+
+/// Describes the valid numbers after `subject`. Returns an empty text if all numbers are valid.
+fn range(subject: &str, valid: Valid) -> String {
+    match valid {
+        Valid::AtLeast(least) => format!("{subject} must be at least {least}"),
+        Valid::Between(from, to) => format!("{subject} must be between {from} and {to}"),
+        Valid::MinusOneOr(from, to) => format!("{subject} must be -1 or between {from} and {to}"),
+        Valid::Fraction => format!("{subject} must be between 0 and 1"),
+        _ => String::new(),
+    }
+}
