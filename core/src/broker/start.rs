@@ -75,7 +75,10 @@ impl Cluster {
             ));
         }
         if let Some((at, epoch, bytes)) = &found.snapshot {
-            self.controller.restore(MetadataImage::decode(bytes)?, (*at, *epoch));
+            self.controller.restore(
+                MetadataImage::decode(bytes).map_err(|why| why.to_string())?,
+                (*at, *epoch),
+            );
             if !self.is_alone() {
                 self.snapshots.found(OffsetAndEpoch { epoch: *epoch, end: *at }, bytes.clone());
             }

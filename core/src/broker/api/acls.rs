@@ -35,7 +35,7 @@ pub(super) fn describe(
         operation: r.operation,
         permission_type: r.permission_type,
     };
-    check_filter(&filter).map_err(|why| (ErrorCode::INVALID_REQUEST, why))?;
+    check_filter(&filter).map_err(|why| (ErrorCode::INVALID_REQUEST, why.to_string()))?;
     let found: Vec<Acl<&str>> = acls.all().filter(|acl| acl.matches(&filter)).collect();
     let description = |acl: &Acl<&str>| AclDescription {
         principal: acl.principal.into(),
@@ -65,9 +65,10 @@ pub(super) fn create(
             records.push(SecurityRecord::AclCreated(acl));
             AclCreationResult::default()
         }
-        Err(why) => {
-            AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why) }
-        }
+        Err(why) => AclCreationResult {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(why.to_string()),
+        },
     });
     Ok(CreateAclsResponse { results: results.collect(), ..Default::default() })
 }
@@ -89,7 +90,7 @@ pub(super) fn delete(
     let mut listed = 0;
     for filter in &request.filters {
         let mut result = DeleteAclsFilterResult {
-            error_message: check_filter(filter).err(),
+            error_message: check_filter(filter).err().map(|why| why.to_string()),
             ..Default::default()
         };
         if result.error_message.is_some() {

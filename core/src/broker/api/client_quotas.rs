@@ -74,7 +74,7 @@ fn filter(components: &[ComponentData]) -> Result<Entity, ApiError> {
     let is_known = components.iter().all(|c| ENTITY_TYPES.contains(&c.entity_type.as_str()));
     let code = if is_known { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION };
     Entity::parse(components.iter().map(|c| (c.entity_type.as_str(), c.r#match.as_deref())))
-        .map_err(|why| (code, why))
+        .map_err(|why| (code, why.to_string()))
 }
 
 pub(super) fn alter(
@@ -99,7 +99,8 @@ pub(super) fn alter(
 fn changes(entry: &QuotaChange) -> Result<Vec<SecurityRecord>, String> {
     let entity = Entity::parse(
         entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())),
-    )?;
+    )
+    .map_err(|why| why.to_string())?;
     if entity.parts().any(|(_, name)| name == Some("")) {
         return Err("the name of an entity is empty".into());
     }
@@ -107,11 +108,11 @@ fn changes(entry: &QuotaChange) -> Result<Vec<SecurityRecord>, String> {
         return Err(format!("a quota of {entity} is named twice"));
     }
     let change = |op: &QuotaOp| {
-        let kind = entity.quota_type(&op.key)?;
+        let kind = entity.quota_type(&op.key).map_err(|why| why.to_string())?;
         Ok(SecurityRecord::QuotaSet(
             entity.clone(),
             kind,
-            (!op.remove).then(|| kind.rate(op.value)).transpose()?,
+            (!op.remove).then(|| kind.rate(op.value)).transpose().map_err(|why| why.to_string())?,
         ))
     };
     entry.ops.iter().map(change).collect()

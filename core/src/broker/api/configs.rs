@@ -206,7 +206,9 @@ impl Cluster {
             self.check_store_config(owner, &alteration.0, alteration.1)?;
         }
         match owner {
-            ConfigOwner::Topic(_) => validate_overrides(&self.config, &after).map_err(invalid)?,
+            ConfigOwner::Topic(_) => {
+                validate_overrides(&self.config, &after).map_err(|why| invalid(why.to_string()))?
+            }
             // The active controller uses this value to decide who may lead, so leaders must not
             // commit by another one (KIP-966).
             ConfigOwner::Broker(_) if !self.is_alone() && after.contains_key(MIN_ISR) => {
@@ -232,8 +234,8 @@ impl Cluster {
             _ => alter_broker(&self.config, configs, name, *op, value),
         };
         altered.map_err(|refused| match refused {
-            Unalterable::Request(why) => (ErrorCode::INVALID_REQUEST, why),
-            Unalterable::Config(why) => (ErrorCode::INVALID_CONFIG, why),
+            Unalterable::Request(why) => (ErrorCode::INVALID_REQUEST, why.to_string()),
+            Unalterable::Config(why) => (ErrorCode::INVALID_CONFIG, why.to_string()),
         })
     }
 

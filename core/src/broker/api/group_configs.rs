@@ -85,7 +85,7 @@ impl Cluster {
                         .groups
                         .consumer
                         .check(&name, &value)
-                        .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+                        .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
                     configs.insert(name, value)
                 }
                 _ => {

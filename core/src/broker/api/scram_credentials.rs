@@ -110,7 +110,7 @@ fn delete(
 fn upsert(asked: &ScramCredentialUpsertion) -> Result<SecurityRecord, ApiError> {
     let scram = mechanism(asked.mechanism)?;
     scram::check(&asked.name, &asked.salt, asked.iterations)
-        .map_err(|why| (ErrorCode::UNACCEPTABLE_CREDENTIAL, why))?;
+        .map_err(|why| (ErrorCode::UNACCEPTABLE_CREDENTIAL, why.to_string()))?;
     if asked.salted_password.is_empty() {
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The salted password is empty.".into()));
     }

@@ -49,7 +49,7 @@ impl Cluster {
             configs.insert(config.name.clone(), value.clone());
         }
         validate_overrides(&self.config, &configs)
-            .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+            .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
         // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients
         // of version 3 use them too.
         let defaults = asked.assignments.is_empty();

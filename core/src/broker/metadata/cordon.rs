@@ -86,7 +86,7 @@ impl Cluster {
                  specified: [{name}]"
             )),
             (CORDONED_LOG_DIRS, Some(value)) if resource.parse() == Ok(self.me.0) => {
-                self.config.settings().check_cordon(value).err()
+                self.config.settings().check_cordon(value).err().map(|why| why.to_string())
             }
             _ => None,
         }

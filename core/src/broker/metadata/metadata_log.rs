@@ -108,7 +108,7 @@ impl Cluster {
     ) -> Result<ElectionState, String> {
         let newest = logs.partitions[&LogId::METADATA].epoch;
         let kept = match std::mem::replace(&mut self.election_kept, Ok(None)) {
-            Ok(Some(bytes)) => ElectionState::decode(&bytes),
+            Ok(Some(bytes)) => ElectionState::decode(&bytes).map_err(|why| why.to_string()),
             Ok(None) if self.is_alone() || newest == LeaderEpoch::default() => {
                 Ok(ElectionState::default())
             }

@@ -101,7 +101,10 @@ impl Logs {
         let shape = cluster.shape(log);
         let partition =
             self.partitions.get_mut(&log).expect("an append to a partition that is here");
-        let appended = partition.log.follow(batch, shape, step.now.wall, &mut self.tails)?;
+        let appended = partition
+            .log
+            .follow(batch, shape, step.now.wall, &mut self.tails)
+            .map_err(|why| why.to_string())?;
         partition.appended_at = cluster.controller.position().0;
         let cuts = partition.log.truncations();
         let start = partition.log.start();
