@@ -8,7 +8,7 @@ use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{CallError, Event, Failure, Target};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::routing::{misrouted, only_reads};
 
 /// The calls in progress.
@@ -23,7 +23,7 @@ pub(crate) struct Call {
     pub(crate) target: Target,
     pub(crate) request: Request,
     pub(crate) deadline: Instant,
-    pub(crate) asking: Option<AskId>,
+    pub(crate) pending_request: Option<RequestId>,
     pub(crate) not_before: Instant,
     pub(crate) attempts: u32,
     /// The last error.
@@ -54,7 +54,7 @@ impl Calls {
             target,
             request,
             deadline,
-            asking: None,
+            pending_request: None,
             not_before,
             attempts: 0,
             last: None,
@@ -78,9 +78,12 @@ impl Calls {
         coordinators: &mut Coordinators,
         done: Done,
     ) {
-        let Some(at) = self.open.iter().position(|c| c.asking == Some(done.ask)) else { return };
+        let Some(at) = self.open.iter().position(|c| c.pending_request == Some(done.request_id))
+        else {
+            return;
+        };
         let mut call = self.open.remove(at);
-        call.asking = None;
+        call.pending_request = None;
         match done.result {
             Ok(response) => match misrouted(&response) {
                 Some(code) if call.may_retry(net) => {
@@ -128,11 +131,11 @@ impl Call {
             return false;
         }
         net.wake_at(self.deadline);
-        if self.asking.is_some() || !net.due(self.not_before) {
+        if self.pending_request.is_some() || !net.due(self.not_before) {
             return true;
         }
         match self.way(net, cluster, coordinators) {
-            Way::To(peer) => self.ask(net, peer),
+            Way::To(peer) => self.send_request(net, peer),
             Way::Wait => {}
             Way::Nowhere(failure) => {
                 finish(net, self.tag, Err(CallError::Failed(failure)));
@@ -201,13 +204,14 @@ impl Call {
         }
     }
 
-    fn ask(&mut self, net: &mut Net, peer: Peer) {
+    fn send_request(&mut self, net: &mut Net, peer: Peer) {
         let left_ms = self.deadline.since(net.now.mono).as_millis() as i64;
         let request = self.request.clone();
         let timeout_ms = net.settings.request_timeout_ms;
-        let ask = Ask::new(peer, Line::Main, Owner::Call, request, timeout_ms);
-        let ask = Ask { patience_ms: left_ms.clamp(1, timeout_ms), ..ask };
-        self.asking = Some(net.ask(ask));
+        let request_id = OutboundRequest::new(peer, Line::Main, Owner::Call, request, timeout_ms);
+        let request_id =
+            OutboundRequest { patience_ms: left_ms.clamp(1, timeout_ms), ..request_id };
+        self.pending_request = Some(net.send_request(request_id));
     }
 
     /// Returns the error of a call that has timed out. A response that arrives later is dropped.
@@ -215,7 +219,7 @@ impl Call {
         let changes = !only_reads(self.request.key());
         let failure =
             self.last.take().unwrap_or_else(|| Failure::local("no broker answered in time"));
-        if self.asking.is_some() && changes {
+        if self.pending_request.is_some() && changes {
             CallError::Unknown(failure)
         } else {
             CallError::Failed(failure)

@@ -14,7 +14,7 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 use super::address::Address;
 use super::connections::Net;
 use super::interface::{Failure, TopicPartition};
-use super::requests::{AskId, Done, Owner, Peer};
+use super::requests::{Done, Owner, Peer, RequestId};
 
 /// The cluster's metadata.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Cluster {
     controller: Option<BrokerId>,
     topics: BTreeMap<Arc<str>, Topic>,
     wanted: BTreeMap<Arc<str>, Want>,
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     stale: bool,
     /// The number of recent metadata requests. It determines the back-off before the next one.
     attempts: u32,
@@ -98,7 +98,7 @@ impl Cluster {
 
     /// Fetches metadata if the brokers are not known yet, even if no topic is needed.
     pub(crate) fn need(&mut self, net: &mut Net) {
-        self.stale |= !self.is_known() && self.asking.is_none();
+        self.stale |= !self.is_known() && self.pending_request.is_none();
         self.pump(net);
     }
 
@@ -160,8 +160,9 @@ impl Cluster {
         if let Some(addr) = addr {
             net.add_address(broker, addr);
         }
-        let place = self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
-        if let Some(known) = place
+        let position =
+            self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
+        if let Some(known) = position
             && known.epoch < epoch
             && net.knows(broker)
         {
@@ -171,7 +172,7 @@ impl Cluster {
 
     /// Sends a metadata request if one is due.
     pub(crate) fn pump(&mut self, net: &mut Net) {
-        if self.asking.is_some() {
+        if self.pending_request.is_some() {
             return;
         }
         let leaderless = self.wanted.keys().any(|t| self.lacks_leader(t));
@@ -192,7 +193,7 @@ impl Cluster {
             };
             let peer = net.any();
             self.stale = false;
-            self.asking = Some(net.ask_main(peer, Owner::Cluster, request.into()));
+            self.pending_request = Some(net.send_on_main(peer, Owner::Cluster, request.into()));
         }
     }
 
@@ -205,10 +206,10 @@ impl Cluster {
 
     /// Handles the response to a metadata request, or its loss.
     pub(crate) fn answered(&mut self, net: &mut Net, done: Done) {
-        if self.asking != Some(done.ask) {
+        if self.pending_request != Some(done.request_id) {
             return;
         }
-        self.asking = None;
+        self.pending_request = None;
         match done.result {
             Ok(Response::Metadata(r)) if r.error_code.is_none() => {
                 self.trouble = None;

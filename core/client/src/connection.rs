@@ -7,7 +7,7 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use quipu_protocol::wire::{ApiKey, Request};
 
-use super::requests::{Ask, AskId, Line, Owner, Peer};
+use super::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
 use super::versions::Versions;
 
 /// A connection.
@@ -18,7 +18,7 @@ pub(crate) struct Link {
     pub(crate) addr: super::Address,
     pub(crate) state: State,
     /// Requests that wait for the negotiation of versions, each with its deadline for being sent.
-    pub(crate) waiting: VecDeque<(AskId, Ask, Instant)>,
+    pub(crate) waiting: VecDeque<(RequestId, OutboundRequest, Instant)>,
     /// Requests in flight, in order.
     pub(crate) in_flight: VecDeque<Sent>,
     pub(crate) next_correlation: i32,
@@ -39,7 +39,7 @@ pub(crate) enum State {
 /// A request in flight.
 #[derive(Debug)]
 pub(crate) struct Sent {
-    pub(crate) ask: AskId,
+    pub(crate) request_id: RequestId,
     pub(crate) owner: Owner,
     pub(crate) key: ApiKey,
     pub(crate) version: i16,
@@ -62,7 +62,7 @@ impl Link {
     }
 
     /// Removes and returns the requests that could not be sent before their deadline.
-    pub(crate) fn take_overdue(&mut self, now: Instant) -> Vec<(AskId, Ask)> {
+    pub(crate) fn take_overdue(&mut self, now: Instant) -> Vec<(RequestId, OutboundRequest)> {
         if self.waiting.iter().all(|(_, _, until)| *until > now) {
             return Vec::new();
         }
@@ -70,7 +70,7 @@ impl Link {
         let (over, rest): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|(_, _, until)| *until <= now);
         self.waiting = rest.into();
-        over.into_iter().map(|(id, ask, _)| (id, ask)).collect()
+        over.into_iter().map(|(id, request_id, _)| (id, request_id)).collect()
     }
 
     /// Returns the correlation id for the next request.

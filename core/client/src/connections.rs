@@ -15,7 +15,7 @@ use super::connection::{Heard, Link, Sent, State, negotiated, negotiation};
 use super::frame;
 use super::interface::{ClientEffect, Event};
 use super::random::{Backoff, draw};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::ClientSettings;
 
 /// The connections, and what all parts of the client share: settings, time, and effects.
@@ -30,7 +30,7 @@ pub(crate) struct Net {
     routes: BTreeMap<(Peer, Line), ConnId>,
     addresses: BTreeMap<BrokerId, Address>,
     next_conn: u64,
-    next_ask: u64,
+    next_request_id: u64,
     /// The next broker in turn, for requests that any broker can answer.
     turn: usize,
 }
@@ -49,7 +49,7 @@ impl Net {
             routes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             next_conn: 0,
-            next_ask: 0,
+            next_request_id: 0,
             turn,
         }
     }
@@ -99,26 +99,26 @@ impl Net {
     }
 
     /// Sends a request on the main connection, with the usual timeout.
-    pub(crate) fn ask_main(&mut self, peer: Peer, owner: Owner, request: Request) -> AskId {
+    pub(crate) fn send_on_main(&mut self, peer: Peer, owner: Owner, request: Request) -> RequestId {
         let timeout_ms = self.settings.request_timeout_ms;
-        self.ask(Ask::new(peer, Line::Main, owner, request, timeout_ms))
+        self.send_request(OutboundRequest::new(peer, Line::Main, owner, request, timeout_ms))
     }
 
     /// Sends a request, or keeps it until its connection is ready. Each request is answered by one
     /// [`Done`]. A Produce request with acks=0 is done once it has been handed to the connection.
-    pub(crate) fn ask(&mut self, ask: Ask) -> AskId {
-        let id = AskId(self.next_ask);
-        self.next_ask += 1;
-        match self.route(ask.peer, ask.line) {
-            Some(conn) => self.enqueue(conn, id, ask),
+    pub(crate) fn send_request(&mut self, outbound: OutboundRequest) -> RequestId {
+        let id = RequestId(self.next_request_id);
+        self.next_request_id += 1;
+        match self.route(outbound.peer, outbound.line) {
+            Some(conn) => self.enqueue(conn, id, outbound),
             None => {
-                let text = match ask.peer {
+                let text = match outbound.peer {
                     Peer::Broker(id) => format!("broker {id} is not in the cluster's metadata"),
                     Peer::Bootstrap(_) => "there is no such bootstrap server".to_string(),
                 };
                 self.done.push_back(Done {
-                    ask: id,
-                    owner: ask.owner,
+                    request_id: id,
+                    owner: outbound.owner,
                     result: Err(Lost::NotSent(text)),
                 });
             }
@@ -126,13 +126,13 @@ impl Net {
         id
     }
 
-    fn enqueue(&mut self, conn: ConnId, id: AskId, ask: Ask) {
+    fn enqueue(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         if link.is_ready() {
-            self.send(conn, id, ask);
+            self.send(conn, id, outbound);
         } else {
-            let until = self.now.mono.after_ms(ask.patience_ms);
-            link.waiting.push_back((id, ask, until));
+            let until = self.now.mono.after_ms(outbound.patience_ms);
+            link.waiting.push_back((id, outbound, until));
         }
     }
 
@@ -201,19 +201,19 @@ impl Net {
         }
     }
 
-    fn send(&mut self, conn: ConnId, id: AskId, ask: Ask) {
+    fn send(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         let State::Ready(versions) = &link.state else { return };
-        let key = ask.request.key();
-        let owner = ask.owner;
-        let silent = matches!(&ask.request, Request::Produce(p) if p.acks == 0);
+        let key = outbound.request.key();
+        let owner = outbound.owner;
+        let silent = matches!(&outbound.request, Request::Produce(p) if p.acks == 0);
         let newest = self.settings.newest_versions.get(&key).copied().unwrap_or(i16::MAX);
-        let version = match versions.choose(key, newest_version(&ask.request).min(newest)) {
+        let version = match versions.choose(key, newest_version(&outbound.request).min(newest)) {
             Ok(version) => version,
             Err(error) => {
                 let text = error.to_string();
                 return self.done.push_back(Done {
-                    ask: id,
+                    request_id: id,
                     owner,
                     result: Err(Lost::Unsupported(text)),
                 });
@@ -221,7 +221,7 @@ impl Net {
         };
         let correlation = link.take_correlation();
         let chunks = match frame::encode(
-            &ask.request,
+            &outbound.request,
             version,
             correlation,
             &self.settings.client_id,
@@ -233,7 +233,7 @@ impl Net {
                      client support"
                 );
                 return self.done.push_back(Done {
-                    ask: id,
+                    request_id: id,
                     owner,
                     result: Err(Lost::Unsupported(text)),
                 });
@@ -243,10 +243,17 @@ impl Net {
         self.out.push(ClientEffect::Send { conn, chunks });
         if silent {
             let nothing = Response::Produce(Default::default());
-            return self.done.push_back(Done { ask: id, owner, result: Ok(nothing) });
+            return self.done.push_back(Done { request_id: id, owner, result: Ok(nothing) });
         }
-        let deadline = self.now.mono.after_ms(ask.timeout_ms);
-        link.in_flight.push_back(Sent { ask: id, owner, key, version, correlation, deadline });
+        let deadline = self.now.mono.after_ms(outbound.timeout_ms);
+        link.in_flight.push_back(Sent {
+            request_id: id,
+            owner,
+            key,
+            version,
+            correlation,
+            deadline,
+        });
     }
 
     /// Handles an open connection: versions are negotiated first.
@@ -258,16 +265,16 @@ impl Net {
 
     fn negotiate(&mut self, conn: ConnId, version: i16) {
         let Some(link) = self.links.get_mut(&conn) else { return };
-        let id = AskId(self.next_ask);
+        let id = RequestId(self.next_request_id);
         let correlation = link.take_correlation();
-        self.next_ask += 1;
+        self.next_request_id += 1;
         let request = negotiation();
         match frame::encode(&request, version, correlation, &self.settings.client_id) {
             Ok(chunks) => {
                 link.state = State::Negotiating;
                 let deadline = self.now.mono.after_ms(self.settings.request_timeout_ms);
                 let sent = Sent {
-                    ask: id,
+                    request_id: id,
                     owner: Owner::Link,
                     key: request.key(),
                     version,
@@ -301,7 +308,7 @@ impl Net {
             |error| Lost::Unknown(format!("the broker's response cannot be read: {error}"));
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
-        self.done.push_back(Done { ask: sent.ask, owner: sent.owner, result });
+        self.done.push_back(Done { request_id: sent.request_id, owner: sent.owner, result });
         if broken {
             self.astray(conn, "the broker sent a response that cannot be read");
         }
@@ -349,8 +356,8 @@ impl Net {
     fn ready(&mut self, conn: ConnId, state: State) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         link.state = state;
-        for (id, ask, _) in std::mem::take(&mut link.waiting) {
-            self.send(conn, id, ask);
+        for (id, outbound, _) in std::mem::take(&mut link.waiting) {
+            self.send(conn, id, outbound);
         }
     }
 
@@ -371,11 +378,15 @@ impl Net {
         }
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {
             let lost = Lost::Unknown(format!("{addr}: {why}"));
-            self.done.push_back(Done { ask: sent.ask, owner: sent.owner, result: Err(lost) });
+            self.done.push_back(Done {
+                request_id: sent.request_id,
+                owner: sent.owner,
+                result: Err(lost),
+            });
         }
-        for (id, ask, _) in link.waiting {
+        for (id, outbound, _) in link.waiting {
             let lost = Lost::NotSent(format!("{addr}: {why}"));
-            self.done.push_back(Done { ask: id, owner: ask.owner, result: Err(lost) });
+            self.done.push_back(Done { request_id: id, owner: outbound.owner, result: Err(lost) });
         }
     }
 
@@ -389,9 +400,13 @@ impl Net {
     pub(crate) fn expire(&mut self) {
         let now = self.now.mono;
         for link in self.links.values_mut() {
-            for (id, ask) in link.take_overdue(now) {
+            for (id, outbound) in link.take_overdue(now) {
                 let lost = Lost::NotSent(format!("{}: no connection in time", link.addr));
-                self.done.push_back(Done { ask: id, owner: ask.owner, result: Err(lost) });
+                self.done.push_back(Done {
+                    request_id: id,
+                    owner: outbound.owner,
+                    result: Err(lost),
+                });
             }
         }
         let idle = |l: &Link| {

@@ -12,7 +12,7 @@ use quipu_protocol::wire::messages::find_coordinator::{
 use super::address::Address;
 use super::connections::Net;
 use super::interface::Failure;
-use super::requests::{AskId, Done, Owner};
+use super::requests::{Done, Owner, RequestId};
 
 /// What a coordinator is responsible for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +42,7 @@ pub(crate) struct Coordinators {
 #[derive(Debug, Default)]
 struct Search {
     found: Option<BrokerId>,
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     not_before: Instant,
     attempts: u32,
     failure: Option<Failure>,
@@ -52,7 +52,8 @@ impl Coordinators {
     /// Returns the coordinator. If it is not known, sends a FindCoordinator request.
     pub(crate) fn of(&mut self, net: &mut Net, what: &Coordinated) -> Option<BrokerId> {
         let search = self.searches.entry(what.clone()).or_default();
-        if search.found.is_none() && search.asking.is_none() && net.due(search.not_before) {
+        if search.found.is_none() && search.pending_request.is_none() && net.due(search.not_before)
+        {
             let (key_type, key, _) = what.key();
             let request = FindCoordinatorRequest {
                 key_type,
@@ -60,7 +61,8 @@ impl Coordinators {
                 ..Default::default()
             };
             let peer = net.any();
-            search.asking = Some(net.ask_main(peer, Owner::Coordinators, request.into()));
+            search.pending_request =
+                Some(net.send_on_main(peer, Owner::Coordinators, request.into()));
         }
         search.found
     }
@@ -79,11 +81,11 @@ impl Coordinators {
 
     pub(crate) fn answered(&mut self, net: &mut Net, done: Done) {
         let Some((what, search)) =
-            self.searches.iter_mut().find(|(_, s)| s.asking == Some(done.ask))
+            self.searches.iter_mut().find(|(_, s)| s.pending_request == Some(done.request_id))
         else {
             return;
         };
-        search.asking = None;
+        search.pending_request = None;
         let found = match done.result {
             Ok(Response::FindCoordinator(r)) => read(r, what),
             Ok(_) => Err(Failure::local("a broker sent the wrong response to FindCoordinator")),

@@ -27,7 +27,7 @@ pub(crate) enum Line {
 
 /// The id of a request. Never used twice by a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct AskId(pub(crate) u64);
+pub(crate) struct RequestId(pub(crate) u64);
 
 /// The part of the client that gets the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(crate) enum Owner {
 
 /// A request to send.
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct OutboundRequest {
     pub(crate) peer: Peer,
     pub(crate) line: Line,
     pub(crate) owner: Owner,
@@ -61,7 +61,7 @@ pub(crate) struct Ask {
     pub(crate) patience_ms: i64,
 }
 
-impl Ask {
+impl OutboundRequest {
     /// Returns a request whose time limit for being sent is the same as for its response.
     pub(crate) fn new(
         peer: Peer,
@@ -69,14 +69,14 @@ impl Ask {
         owner: Owner,
         request: Request,
         timeout_ms: i64,
-    ) -> Ask {
-        Ask { peer, line, owner, request, timeout_ms, patience_ms: timeout_ms }
+    ) -> OutboundRequest {
+        OutboundRequest { peer, line, owner, request, timeout_ms, patience_ms: timeout_ms }
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct Done {
-    pub(crate) ask: AskId,
+    pub(crate) request_id: RequestId,
     pub(crate) owner: Owner,
     pub(crate) result: Result<Response, Lost>,
 }

@@ -7,7 +7,7 @@ use quipu_protocol::wire::{ApiKey, ErrorCode, Response};
 pub(crate) fn misrouted(response: &Response) -> Option<ErrorCode> {
     let codes = codes(response);
     let first = codes.first().copied()?;
-    codes.iter().all(|c| asks_elsewhere(*c)).then_some(first)
+    codes.iter().all(|c| needs_other_broker(*c)).then_some(first)
 }
 
 /// Returns true if the request changes nothing, so that it can be sent again when its response is
@@ -43,7 +43,7 @@ pub(crate) fn only_reads(key: ApiKey) -> bool {
     )
 }
 
-fn asks_elsewhere(code: ErrorCode) -> bool {
+fn needs_other_broker(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::LEADER_NOT_AVAILABLE

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::describe_share_group_offsets::{
-    AnsweredTopic, AskedGroup, DescribeShareGroupOffsetsRequest,
+    AnsweredTopic, DescribeShareGroupOffsetsRequest, RequestedGroup,
 };
 use quipu_protocol::wire::messages::fetch;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
@@ -209,13 +209,13 @@ impl ShareConsumer {
                     self.sessions.remove(&leader);
                     self.has_lost_acknowledgements |= acknowledges;
                 }
-                self.judge(failed)?;
+                self.handle_failure(failed)?;
             }
         }
         Ok(Vec::new())
     }
 
-    fn judge(&mut self, failed: Result<Response, CallError>) -> Result<(), Failure> {
+    fn handle_failure(&mut self, failed: Result<Response, CallError>) -> Result<(), Failure> {
         let (code, why) = match failed {
             Ok(Response::ShareGroupHeartbeat(r)) => (r.error_code, r.error_message),
             Ok(Response::ShareFetch(r)) => (r.error_code, r.error_message),
@@ -315,7 +315,7 @@ impl ShareConsumer {
 /// Returns the request for all offsets of a share group.
 pub fn offsets_of(group: &str) -> DescribeShareGroupOffsetsRequest {
     DescribeShareGroupOffsetsRequest {
-        groups: vec![AskedGroup { group_id: group.into(), topics: None }],
+        groups: vec![RequestedGroup { group_id: group.into(), topics: None }],
     }
 }
 

@@ -3,8 +3,8 @@
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::heartbeats::check_run;
+use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::{PartitionChange, PartitionState};
-use crate::cluster::partition_change::Target;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::{ControllerView, Movement, PartitionPlace};
 use crate::ids::{BrokerId, LeaderEpoch, LogId};

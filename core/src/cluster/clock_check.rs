@@ -99,7 +99,7 @@ impl Clocks {
 
     /// Compares the clock of a broker with the median. Returns `None` if the broker has not
     /// reported its clock, or nothing was compared yet.
-    pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
+    pub fn validate(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
         let median = self.median?;
         let report = self.reports.get(&broker)?;
         let ahead_ms = report.ahead_of(median.clock);
@@ -108,6 +108,12 @@ impl Clocks {
             true if ahead_ms.saturating_abs() <= most_ms => ClockVerdict::Right { ahead_ms },
             true => ClockVerdict::Wrong { ahead_ms },
         })
+    }
+
+    /// The former name of [`Self::validate`].
+    #[deprecated(note = "renamed to `validate`")]
+    pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
+        self.validate(broker, most_ms)
     }
 }
 
@@ -122,7 +128,7 @@ mod tests {
         let live = || (0..ahead.len()).map(|id| BrokerId(id as i32));
         for (id, ms) in live().zip(ahead) {
             clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
-            assert_eq!(clocks.judge(BrokerId(0), 60_000), None, "some have not reported yet");
+            assert_eq!(clocks.validate(BrokerId(0), 60_000), None, "some have not reported yet");
             let at_ms = 4000 + i64::from(id.0) * 100;
             clocks.reported(
                 id,
@@ -131,7 +137,7 @@ mod tests {
             );
         }
         clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
-        live().map(|id| clocks.judge(id, 60_000).expect("it has reported")).collect()
+        live().map(|id| clocks.validate(id, 60_000).expect("it has reported")).collect()
     }
 
     const DAYS: i64 = 864_000_000;
@@ -161,10 +167,10 @@ mod tests {
         clocks.reported(BrokerId(2), Timestamp(1_300_000), Instant(300_000_000));
         let live = [BrokerId(1), BrokerId(2)].into_iter();
         clocks.compare(live.clone().take(1), 3, Instant(300_000_000), 1_000);
-        assert_eq!(clocks.judge(BrokerId(1), 1_000), None, "one of three");
+        assert_eq!(clocks.validate(BrokerId(1), 1_000), None, "one of three");
         clocks.compare(live, 3, Instant(300_000_000), 1_000);
-        let verdict = clocks.judge(BrokerId(1), 1_000);
+        let verdict = clocks.validate(BrokerId(1), 1_000);
         assert_eq!(verdict, Some(ClockVerdict::Right { ahead_ms: 0 }));
-        assert_eq!(clocks.judge(BrokerId(3), 1_000), None);
+        assert_eq!(clocks.validate(BrokerId(3), 1_000), None);
     }
 }

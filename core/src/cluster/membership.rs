@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::leader_selection::Lost;
 use crate::cluster::liveness::Liveness;
-use crate::cluster::partition_change::Lost;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress, Registration};
 use crate::cluster::view::ControllerView;

@@ -8,16 +8,16 @@ pub mod compaction_watermarks;
 pub mod controller;
 pub(crate) mod cordon;
 pub mod creation_limits;
-pub mod elections;
+pub mod election_triggers;
 pub mod features;
 pub mod heartbeats;
 pub mod image;
 pub mod last_holders;
+pub mod leader_selection;
 pub mod liveness;
 pub mod log_comparison;
 pub mod membership;
 pub mod partition;
-pub mod partition_change;
 pub mod partition_memory;
 pub mod placement;
 pub mod producer_ids;
@@ -36,4 +36,16 @@ mod tests;
 #[deprecated(note = "renamed to `records`")]
 pub mod facts {
     pub use super::records::*;
+}
+
+/// The former name of [`leader_selection`].
+#[deprecated(note = "renamed to `leader_selection`")]
+pub mod partition_change {
+    pub use super::leader_selection::*;
+}
+
+/// The former name of [`election_triggers`].
+#[deprecated(note = "renamed to `election_triggers`")]
+pub mod elections {
+    pub use super::election_triggers::*;
 }

@@ -4,8 +4,8 @@
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::image::MetadataImage;
+use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::PartitionState;
-use crate::cluster::partition_change::Target;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topics::one_assignment;
 use crate::cluster::view::{ControllerView, Movement, PartitionPlace};

@@ -3,8 +3,8 @@
 
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
+use crate::cluster::leader_selection::{self, ChangeContext, Election, Lost, Target};
 use crate::cluster::partition::{PartitionChange, PartitionState};
-use crate::cluster::partition_change::{self, ChangeTerms, Election, Lost, Target};
 use crate::cluster::records::MetadataRecord;
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
@@ -52,14 +52,14 @@ impl<'a> ControllerView<'a> {
             !movement.leaves.contains(&broker)
                 && (movement.joins == Some(broker) || self.image.is_active(broker))
         };
-        let terms = ChangeTerms {
+        let context = ChangeContext {
             acceptable: &acceptable,
             min_isr,
             election: election.unwrap_or(online),
             lost: movement.lost,
             compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
-        let change = partition_change::change(state, target, &terms)?;
+        let change = leader_selection::change(state, target, &context)?;
         Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
     }
 

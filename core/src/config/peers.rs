@@ -67,9 +67,9 @@ pub(super) fn peer_address(
     if voters.is_empty() {
         return None;
     }
-    let told =
+    let configured =
         || given(settings, ADVERTISED).or_else(|| given(settings, LISTEN)).map(str::to_string);
-    voters.get(&node).cloned().or_else(told)
+    voters.get(&node).cloned().or_else(configured)
 }
 
 /// The configs about the other brokers and about how they reach this one.
@@ -153,24 +153,24 @@ mod tests {
         BrokerConfig::new(settings)
     }
 
-    fn told(id: &str, voters: &str) -> String {
+    fn errors(id: &str, voters: &str) -> String {
         config(&[("node.id", id), ("quipu.voters", voters)]).check().join("; ")
     }
 
     #[test]
     fn voters_need_unique_ids_and_addresses() {
         for good in ["", "2@a:9192", "1@a:9192,2@b:9192,3@[::1]:9192", " 1@a:9192, 2@a:9193 "] {
-            assert_eq!(told("2", good), "", "{good}");
+            assert_eq!(errors("2", good), "", "{good}");
         }
         for no_list in
             ["2", "2@a", "2@:9192", "2@a:0", "2@a:99999", "-2@a:9192", "x@a:9192", "2@a:1,2@b:1"]
         {
             assert!(
-                told("2", no_list).contains("a list of id@host:port, each id once"),
+                errors("2", no_list).contains("a list of id@host:port, each id once"),
                 "{no_list}"
             );
         }
-        let same = told("2", "1@a:9192,2@b:9192,3@b:9192");
+        let same = errors("2", "1@a:9192,2@b:9192,3@b:9192");
         assert!(same.contains("brokers 2 and 3 the same address, b:9192"), "{same}");
     }
 
@@ -179,7 +179,7 @@ mod tests {
         let four = |more: &[(&str, &str)]| {
             config(&[&[("node.id", "4"), ("quipu.voters", THREE)], more].concat())
         };
-        let why = told("4", THREE);
+        let why = errors("4", THREE);
         assert!(why.contains("broker 4 (node.id) is not among the voters (1, 2, 3)"), "{why}");
         assert!(why.contains("--peer-listen") && why.contains("must name it"), "{why}");
         let listens = four(&[("quipu.peer.listen", "d:9192")]);

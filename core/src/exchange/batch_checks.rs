@@ -4,7 +4,7 @@
 use std::vec::IntoIter;
 
 use crate::broker::interface::{Produce, ProduceTopic};
-use crate::record::check::{self, Rules, Terms, TopicRules};
+use crate::record::check::{self, CheckContext, Rules, TopicRules};
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
 use crate::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -66,7 +66,7 @@ impl Unchecked {
         else {
             return;
         };
-        let terms = Terms {
+        let context = CheckContext {
             now,
             max_decompressed_bytes: rules.max_decompressed_bytes,
             zstd_allowed: self.zstd_allowed,
@@ -74,7 +74,7 @@ impl Unchecked {
         let records = partition.records.unwrap_or_default();
         topic
             .partitions
-            .push((partition.index, check::check(records, rules_of(rules, topic), &terms)));
+            .push((partition.index, check::check(records, rules_of(rules, topic), &context)));
     }
 
     pub(super) fn finish(self) -> Produce {

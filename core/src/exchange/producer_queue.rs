@@ -1,15 +1,15 @@
-//! The order in which produce requests that wait for the disk are let in: each connection gets the
+//! The order in which produce requests that wait for the disk are admitted: each connection gets the
 //! same share of bytes.
 //!
-//! They are let in one at a time. If all went on at once, many producers would fill the disk's
+//! They are admitted one at a time. If all went on at once, many producers would fill the disk's
 //! queue far beyond its limit. In the order of arrival, a small request would wait for a large one
 //! of every other producer.
 
 use std::collections::BTreeMap;
 
-/// The place of a request in the queue.
+/// The position of a request in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct QueuePosition {
     /// The share at which the request would be complete, if all waiting ones were written side by
     /// side.
     due: u64,
@@ -20,7 +20,7 @@ pub struct Place {
 /// The waiting requests, at most one of each connection.
 #[derive(Debug)]
 pub struct ProducerQueue<T> {
-    waiting: BTreeMap<Place, T>,
+    waiting: BTreeMap<QueuePosition, T>,
     /// The bytes that a connection would have had by now, if it had always waited.
     share: u64,
     arrivals: u64,
@@ -34,27 +34,34 @@ impl<T> Default for ProducerQueue<T> {
 
 impl<T> ProducerQueue<T> {
     /// Adds a request of this size.
-    pub fn push(&mut self, bytes: usize, waiter: T) -> Place {
+    pub fn push(&mut self, bytes: usize, waiter: T) -> QueuePosition {
         self.arrivals += 1;
-        let place =
-            Place { due: self.share + bytes as u64, arrival: self.arrivals, bytes: bytes as u64 };
+        let position = QueuePosition {
+            due: self.share + bytes as u64,
+            arrival: self.arrivals,
+            bytes: bytes as u64,
+        };
 
-        self.waiting.insert(place, waiter);
-        place
+        self.waiting.insert(position, waiter);
+        position
     }
 
     /// Returns the request whose turn it is.
-    pub fn first(&self) -> Option<(Place, &T)> {
-        self.waiting.first_key_value().map(|(place, waiter)| (*place, waiter))
+    pub fn first(&self) -> Option<(QueuePosition, &T)> {
+        self.waiting.first_key_value().map(|(position, waiter)| (*position, waiter))
     }
 
-    /// Removes a request that was let in, or whose connection has ended.
-    pub fn remove(&mut self, place: Place) {
-        if self.waiting.remove(&place).is_some() {
-            self.share += place.bytes.div_ceil(self.waiting.len() as u64 + 1);
+    /// Removes a request that was admitted, or whose connection has ended.
+    pub fn remove(&mut self, position: QueuePosition) {
+        if self.waiting.remove(&position).is_some() {
+            self.share += position.bytes.div_ceil(self.waiting.len() as u64 + 1);
         }
     }
 }
+
+/// The former name of [`QueuePosition`].
+#[deprecated(note = "renamed to `QueuePosition`")]
+pub type Place = QueuePosition;
 
 #[cfg(test)]
 mod tests {
@@ -62,9 +69,9 @@ mod tests {
 
     /// Lets the first request in. Its connection sends another of the same size, which is returned.
     fn serve(queue: &mut ProducerQueue<usize>) -> usize {
-        let (place, &bytes) = queue.first().expect("a request waits");
+        let (position, &bytes) = queue.first().expect("a request waits");
 
-        queue.remove(place);
+        queue.remove(position);
         queue.push(bytes, bytes);
         bytes
     }

@@ -8,7 +8,7 @@ use crate::wire::Response;
 
 /// The data of a request that is needed to write its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ask {
+pub struct RequestInfo {
     /// The version of the response.
     pub version: i16,
     /// The correlation id.
@@ -25,7 +25,7 @@ pub struct Ask {
 
 #[derive(Debug)]
 struct Slot {
-    ask: Ask,
+    request: RequestInfo,
     answer: Option<Response>,
 }
 
@@ -45,15 +45,15 @@ pub struct Replies {
 
 impl Replies {
     /// Adds a request and returns its number on this connection.
-    pub fn open(&mut self, ask: Ask) -> u64 {
+    pub fn open(&mut self, request: RequestInfo) -> u64 {
         if self.closed {
             // The request will not be answered, so its bytes are returned to the budget at once.
-            self.settled += ask.bytes;
+            self.settled += request.bytes;
             return self.first;
         }
-        self.bytes += ask.bytes;
-        self.fetches += usize::from(ask.fetch);
-        self.slots.push_back(Slot { ask, answer: None });
+        self.bytes += request.bytes;
+        self.fetches += usize::from(request.fetch);
+        self.slots.push_back(Slot { request, answer: None });
         self.first + self.slots.len() as u64 - 1
     }
 
@@ -69,10 +69,10 @@ impl Replies {
         let slot = place.and_then(|place| self.slots.get_mut(place));
         let slot = slot.expect("only requests in progress are answered");
         assert!(slot.answer.is_none(), "request {seq} was answered twice");
-        assert!(!slot.ask.silent, "request {seq} wants no answer");
+        assert!(!slot.request.silent, "request {seq} wants no answer");
         slot.answer = Some(answer);
         // The requests before it may get no response.
-        self.slots.iter().take((seq - self.first) as usize).all(|slot| slot.ask.silent)
+        self.slots.iter().take((seq - self.first) as usize).all(|slot| slot.request.silent)
     }
 
     /// Returns the number of requests in progress, the number of fetches among them, and the total
@@ -83,14 +83,14 @@ impl Replies {
 
     /// Returns the next response to be sent, if it is complete.
     pub fn front(&mut self) -> Option<&Response> {
-        while self.slots.front().is_some_and(|slot| slot.ask.silent) {
+        while self.slots.front().is_some_and(|slot| slot.request.silent) {
             self.shift();
         }
         self.slots.front().and_then(|slot| slot.answer.as_ref())
     }
 
     /// Removes and returns the next response to be sent, if it is complete.
-    pub fn pop(&mut self) -> Option<(Ask, Response)> {
+    pub fn pop(&mut self) -> Option<(RequestInfo, Response)> {
         self.front()?;
         let answer = self.slots.front_mut()?.answer.take()?;
         Some((self.shift(), answer))
@@ -115,23 +115,27 @@ impl Replies {
         self.closed
     }
 
-    fn shift(&mut self) -> Ask {
-        let Slot { ask, .. } = self.slots.pop_front().expect("there is a first slot");
+    fn shift(&mut self) -> RequestInfo {
+        let Slot { request, .. } = self.slots.pop_front().expect("there is a first slot");
         self.first += 1;
-        self.bytes -= ask.bytes;
-        self.fetches -= usize::from(ask.fetch);
-        self.settled += ask.bytes;
-        ask
+        self.bytes -= request.bytes;
+        self.fetches -= usize::from(request.fetch);
+        self.settled += request.bytes;
+        request
     }
 }
+
+/// The former name of [`RequestInfo`].
+#[deprecated(note = "renamed to `RequestInfo`")]
+pub type Ask = RequestInfo;
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::wire::messages::heartbeat::HeartbeatResponse;
 
-    fn ask(correlation: i32, silent: bool) -> Ask {
-        Ask { version: 0, correlation, bytes: 10, silent, ..Ask::default() }
+    fn request(correlation: i32, silent: bool) -> RequestInfo {
+        RequestInfo { version: 0, correlation, bytes: 10, silent, ..RequestInfo::default() }
     }
 
     fn answer() -> Response {
@@ -139,13 +143,13 @@ mod tests {
     }
 
     fn sent(replies: &mut Replies) -> Vec<i32> {
-        std::iter::from_fn(|| replies.pop().map(|(ask, _)| ask.correlation)).collect()
+        std::iter::from_fn(|| replies.pop().map(|(request, _)| request.correlation)).collect()
     }
 
     #[test]
     fn answers_are_sent_in_request_order() {
         let mut replies = Replies::default();
-        let seqs: Vec<u64> = (0..4).map(|i| replies.open(ask(i, i == 1))).collect();
+        let seqs: Vec<u64> = (0..4).map(|i| replies.open(request(i, i == 1))).collect();
         assert!(!replies.complete(seqs[2], answer()));
         assert!(sent(&mut replies).is_empty());
         assert!(replies.complete(seqs[0], answer()));
@@ -158,11 +162,11 @@ mod tests {
     #[test]
     fn closed_connection_releases_its_memory() {
         let mut replies = Replies::default();
-        let first = replies.open(ask(0, false));
-        replies.open(ask(1, false));
+        let first = replies.open(request(0, false));
+        replies.open(request(1, false));
         assert_eq!(replies.close(), 20);
         assert!(!replies.complete(first, answer()));
-        replies.open(ask(2, false));
+        replies.open(request(2, false));
         assert_eq!(replies.settle(), 10);
     }
 }

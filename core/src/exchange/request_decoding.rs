@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::broker::interface::Request;
 use crate::exchange::batch_checks::Unchecked;
-use crate::exchange::replies::Ask;
+use crate::exchange::replies::RequestInfo;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
@@ -22,7 +22,7 @@ pub enum Entry {
     /// A request for the machine.
     Ask {
         /// The data for writing the response.
-        ask: Ask,
+        ask: RequestInfo,
         /// `client.id`, empty if the client sent none.
         client_id: String,
         /// The differences of this version of the request from the newest.
@@ -33,7 +33,7 @@ pub enum Entry {
     /// A request that is answered without the machine: ApiVersions.
     Answer {
         /// The data for writing the response.
-        ask: Ask,
+        ask: RequestInfo,
         /// The response.
         response: Response,
         /// The name and version of the client software.
@@ -44,7 +44,7 @@ pub enum Entry {
 /// A decoded frame whose record batches are still being checked, one after the other.
 #[derive(Debug)]
 pub struct Decoded {
-    ask: Ask,
+    ask: RequestInfo,
     client_id: String,
     version_flags: VersionFlags,
     asked: RequestKind,
@@ -79,7 +79,12 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
     let (header, request) = match wire::decode_request(frame) {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
-            let ask = Ask { version: 0, correlation: correlation_id, bytes, ..Ask::default() };
+            let ask = RequestInfo {
+                version: 0,
+                correlation: correlation_id,
+                bytes,
+                ..RequestInfo::default()
+            };
             let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded {
                 ask,
@@ -90,7 +95,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         }
         Err(unreadable) => return Err(unreadable),
     };
-    let ask = Ask {
+    let ask = RequestInfo {
         version: header.version,
         correlation: header.correlation_id,
         bytes,
@@ -173,11 +178,11 @@ mod tests {
     const ID: TopicId = TopicId([7; 16]);
 
     /// Returns the result of checking a batch without keys in a produce request of this version.
-    fn judged(version: i16, codec: Codec) -> Result<(), i16> {
-        judged_by(&Rules::default(), version, codec)
+    fn validated(version: i16, codec: Codec) -> Result<(), i16> {
+        validated_by(&Rules::default(), version, codec)
     }
 
-    fn judged_by(rules: &Rules, version: i16, codec: Codec) -> Result<(), i16> {
+    fn validated_by(rules: &Rules, version: i16, codec: Codec) -> Result<(), i16> {
         let mut batch = BatchBuilder::new().compression(codec, None);
         batch.push(Timestamp(1_000), None, Some(b"value"));
         let partition = PartitionProduceData { index: 0, records: Some(batch.build().to_bytes()) };
@@ -196,8 +201,8 @@ mod tests {
         let Entry::Ask { request: Request::Produce(mut produce), .. } = parsed else {
             panic!("{parsed:?}")
         };
-        let (_, judged) = produce.topics.remove(0).partitions.remove(0);
-        judged.map(drop).map_err(|refused| refused.code())
+        let (_, validated) = produce.topics.remove(0).partitions.remove(0);
+        validated.map(drop).map_err(|refused| refused.code())
     }
 
     #[test]
@@ -205,9 +210,9 @@ mod tests {
         for version in ApiKey::Produce.accepted() {
             let expected =
                 if version < 7 { Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.0) } else { Ok(()) };
-            assert_eq!(judged(version, Codec::Zstd), expected, "version {version}");
+            assert_eq!(validated(version, Codec::Zstd), expected, "version {version}");
             for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
-                assert_eq!(judged(version, codec), Ok(()), "{codec:?} in version {version}");
+                assert_eq!(validated(version, codec), Ok(()), "{codec:?} in version {version}");
             }
         }
     }
@@ -221,8 +226,8 @@ mod tests {
         by_id.by_id.insert(ID, compacted);
         let refused = Err(ErrorCode::INVALID_RECORD.0);
         for (version, named, identified) in [(12, refused, Ok(())), (13, Ok(()), refused)] {
-            assert_eq!(judged_by(&by_name, version, Codec::None), named, "version {version}");
-            assert_eq!(judged_by(&by_id, version, Codec::None), identified, "version {version}");
+            assert_eq!(validated_by(&by_name, version, Codec::None), named, "version {version}");
+            assert_eq!(validated_by(&by_id, version, Codec::None), identified, "version {version}");
         }
     }
 }

@@ -17,7 +17,7 @@ use self::error::LoginError;
 pub use self::error::RealmError;
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
 use crate::broker::interface::Request;
-use crate::exchange::replies::Ask;
+use crate::exchange::replies::RequestInfo;
 use crate::exchange::request_decoding::{self, Entry};
 use crate::quoted::quoted;
 use crate::record::check::Rules;
@@ -69,15 +69,15 @@ struct Chosen {
 
 /// What the connection does with a frame.
 #[derive(Debug)]
-pub enum Step {
+pub enum FrameAction {
     /// Handle it as a request of the user.
     Pass,
     /// Send this response.
-    Reply(Ask, Response),
+    Reply(RequestInfo, Response),
     /// Send this frame, which has no header.
     ReplyBare(Bytes),
     /// Log the reason, wait, send the response if there is one, and close the connection.
-    Fail(String, Option<(Ask, Response)>),
+    Fail(String, Option<(RequestInfo, Response)>),
 }
 
 impl Session {
@@ -92,7 +92,7 @@ impl Session {
     }
 
     /// Handles the next frame.
-    pub fn receive(&mut self, context: &Context<'_>, frame: &Bytes) -> Step {
+    pub fn receive(&mut self, context: &Context<'_>, frame: &Bytes) -> FrameAction {
         let key = frame.first_chunk().and_then(|key| ApiKey::from_number(i16::from_be_bytes(*key)));
         let is_sasl = matches!(key, Some(ApiKey::SaslHandshake | ApiKey::SaslAuthenticate));
         // The session has failed unless a step sets another state.
@@ -101,15 +101,15 @@ impl Session {
                 if !is_sasl && until.is_none_or(|until| context.now.mono <= until) =>
             {
                 self.state = State::Authenticated { until };
-                return Step::Pass;
+                return FrameAction::Pass;
             }
             State::Authenticated { .. } if !is_sasl => {
                 "its token or connections.max.reauth.ms has expired, and it did not log in again"
             }
             State::Chosen(chosen) if chosen.is_bare => {
                 return self.exchange(context, chosen, frame).map_or_else(
-                    |why| Step::Fail(why.to_string(), None),
-                    |r| Step::ReplyBare(r.auth_bytes),
+                    |why| FrameAction::Fail(why.to_string(), None),
+                    |r| FrameAction::ReplyBare(r.auth_bytes),
                 );
             }
             state
@@ -122,10 +122,10 @@ impl Session {
                  security.protocol"
             }
         };
-        Step::Fail(why.into(), None)
+        FrameAction::Fail(why.into(), None)
     }
 
-    fn answer(&mut self, context: &Context<'_>, state: State, frame: &Bytes) -> Step {
+    fn answer(&mut self, context: &Context<'_>, state: State, frame: &Bytes) -> FrameAction {
         use wire::Request::{SaslAuthenticate, SaslHandshake};
         match (state, request_decoding::read(frame, 0, context.rules, context.now.wall)) {
             (
@@ -133,7 +133,7 @@ impl Session {
                 Ok(Entry::Answer { ask, response, .. }),
             ) => {
                 self.state = State::Anonymous { version_requests: seen + 1 };
-                Step::Reply(ask, response)
+                FrameAction::Reply(ask, response)
             }
             (
                 State::Anonymous { .. } | State::Authenticated { .. },
@@ -145,18 +145,18 @@ impl Session {
             ) => {
                 let mechanism = chosen.mechanism;
                 match self.exchange(context, chosen, &r.auth_bytes) {
-                    Ok(response) => Step::Reply(ask, response.into()),
-                    Err(why) => Step::Fail(why.to_string(), Some((ask, denied(mechanism)))),
+                    Ok(response) => FrameAction::Reply(ask, response.into()),
+                    Err(why) => FrameAction::Fail(why.to_string(), Some((ask, denied(mechanism)))),
                 }
             }
-            _ => Step::Fail(
+            _ => FrameAction::Fail(
                 "it sent a request of its login out of turn, or one that cannot be read".into(),
                 None,
             ),
         }
     }
 
-    fn handshake(&mut self, ask: Ask, name: &str) -> Step {
+    fn handshake(&mut self, ask: RequestInfo, name: &str) -> FrameAction {
         let offered = self.realm.mechanisms();
         let mechanisms: Vec<String> =
             offered.iter().map(|(mechanism, _)| mechanism.name().into()).collect();
@@ -172,7 +172,7 @@ impl Session {
                 error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
                 mechanisms,
             };
-            return Step::Fail(why, Some((ask, response.into())));
+            return FrameAction::Fail(why, Some((ask, response.into())));
         };
         self.state = State::Chosen(Chosen {
             mechanism,
@@ -180,7 +180,10 @@ impl Session {
             is_bare: ask.version == 0 && self.login.is_none(),
             open: None,
         });
-        Step::Reply(ask, SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms }.into())
+        FrameAction::Reply(
+            ask,
+            SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms }.into(),
+        )
     }
 
     fn exchange(
@@ -234,6 +237,10 @@ fn denied(mechanism: Mechanism) -> Response {
     }
     .into()
 }
+
+/// The former name of [`FrameAction`].
+#[deprecated(note = "renamed to `FrameAction`")]
+pub type Step = FrameAction;
 
 #[cfg(test)]
 mod tests;

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
     use crate::ids::LogId;
     use crate::ids::LogRange;
-    use crate::log::segments::Shape;
+    use crate::log::segments::RollParams;
     use crate::log::{AppendContext, Slice};
     use crate::record::BatchBuilder;
     use crate::storage::ops::SegmentSpan;
@@ -130,7 +130,7 @@ mod tests {
             }
             let mut builder = BatchBuilder::new();
             builder.push(Timestamp(at), Some(b"k"), Some(b"v"));
-            let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
+            let shape = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
             let context =
                 AppendContext { epoch: crate::ids::LeaderEpoch(0), shape, at: Timestamp(at) };
             log.append(&mut builder.build(), &context, space);

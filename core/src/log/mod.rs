@@ -34,7 +34,7 @@ pub mod transactions;
 use crate::ids::LogRange;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::log::epochs::Epochs;
-use crate::log::segments::{Segments, Shape};
+use crate::log::segments::{RollParams, Segments};
 use crate::log::tail::{Tail, TailSpace};
 use crate::log::transactions::Transactions;
 use crate::producer_state::ProducerTable;
@@ -57,7 +57,7 @@ pub struct Log {
     tail: Tail,
     /// The number of truncations and restarts. A disk operation that was sent before a truncation
     /// says nothing about records appended after it.
-    cuts: u64,
+    truncations: u64,
     /// The durable log start offset. After a crash, the log starts at this offset or a later one.
     kept_start: Offset,
     /// The first offset that was not compacted yet.
@@ -112,7 +112,7 @@ impl Log {
             producers: ProducerTable::default(),
             transactions: Transactions::default(),
             tail: Tail::new(Offset(0)),
-            cuts: 0,
+            truncations: 0,
             kept_start: Offset(0),
             compacted_to: Offset(0),
             kept_compacted_to: Offset(0),
@@ -147,7 +147,7 @@ impl Log {
             producers: found.producers.clone(),
             transactions: Transactions::recovered(&found.producers),
             tail: Tail::new(found.end),
-            cuts: 0,
+            truncations: 0,
             kept_start: found.start,
             compacted_to: found.compacted_to,
             kept_compacted_to: found.compacted_to,
@@ -184,7 +184,7 @@ impl Log {
     pub fn follow(
         &mut self,
         batch: &Batch,
-        shape: Shape,
+        roll_params: RollParams,
         at: Timestamp,
         space: &mut TailSpace,
     ) -> Result<Appended, OutOfSequence> {
@@ -199,7 +199,11 @@ impl Log {
                 batch_epoch: header.leader_epoch,
             });
         }
-        Ok(self.take_in(batch, &AppendContext { epoch: header.leader_epoch, shape, at }, space))
+        Ok(self.take_in(
+            batch,
+            &AppendContext { epoch: header.leader_epoch, shape: roll_params, at },
+            space,
+        ))
     }
 
     fn take_in(
@@ -266,7 +270,7 @@ impl Log {
         self.producers.truncate(to);
         self.transactions.truncate(to, &self.producers, self.high);
         self.tail.truncate(to, space);
-        self.cuts += 1;
+        self.truncations += 1;
         self.assert_marks();
     }
 
@@ -281,9 +285,9 @@ impl Log {
     pub fn restart(&mut self, at: Offset, epoch: Option<LeaderEpoch>, space: &mut TailSpace) {
         self.tail.clear(at, space);
         // After a crash, the disk has either the old log or the new one.
-        let cuts = self.cuts + 1;
+        let truncations = self.truncations + 1;
         let kept_start = self.kept_start.min(at);
-        *self = Log { cuts, kept_start, ..Log::begun_at(self.id, at) };
+        *self = Log { truncations, kept_start, ..Log::begun_at(self.id, at) };
         if let Some(epoch) = epoch {
             self.epochs.assign(epoch, at);
         }
@@ -421,7 +425,7 @@ impl Log {
 
     /// Returns the number of truncations and restarts.
     pub fn truncations(&self) -> u64 {
-        self.cuts
+        self.truncations
     }
 
     /// The former name of [`Self::truncations`].
@@ -475,7 +479,7 @@ pub struct AppendContext {
     /// The leader epoch.
     pub epoch: LeaderEpoch,
     /// The limits at which a new segment is rolled.
-    pub shape: Shape,
+    pub shape: RollParams,
     /// The wall clock time.
     pub at: Timestamp,
 }

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::epochs::Epochs;
-use super::segments::Shape;
+use super::segments::RollParams;
 use super::tail::TailSpace;
 use super::{AppendContext, Log};
 use crate::ids::{LeaderEpoch, LogId, Offset, ProducerId, TopicId};
@@ -92,7 +92,7 @@ impl World {
         }
         (0..records).for_each(|_| builder.push(Timestamp(5), None, Some(b"v")));
         let mut batch: Batch = builder.build();
-        let shape = Shape { bytes: 300, age_ms: i64::MAX };
+        let shape = RollParams { bytes: 300, age_ms: i64::MAX };
         let context = AppendContext { epoch: LeaderEpoch(self.epoch), shape, at: Timestamp(5) };
         if batch.header().has_producer() {
             assert_eq!(self.log.producers().check(batch.header()), Admission::Next);
@@ -111,7 +111,7 @@ impl World {
             batch.stamp(base, LeaderEpoch(self.epoch));
         }
         let newest = self.log.epochs().last().map(|last| last.epoch.0);
-        let shape = Shape { bytes: 300, age_ms: i64::MAX };
+        let shape = RollParams { bytes: 300, age_ms: i64::MAX };
         let copied = self.log.follow(&batch, shape, Timestamp(5), &mut self.space);
         assert_eq!(copied.is_ok(), gap == 0 || newest.is_none_or(|newest| newest == self.epoch));
         if copied.is_ok() {
@@ -220,11 +220,12 @@ fn reconcile(leader: &[i32], follower: &mut Vec<i32>, current: LeaderEpoch) -> u
         let here = of_records(follower);
         let Some(last) = here.last() else { return asked };
         let end = Offset(follower.len() as i64);
-        let tip = older.take().unwrap_or((last.epoch, end));
-        let agreed =
-            leads.end_of(tip.0, current, Offset(leader.len() as i64)).expect("no epoch to come");
-        if agreed.0 == tip.0 && agreed.1 >= tip.1 {
-            assert_eq!(tip.1, end, "an older epoch agrees, and what follows was cut before");
+        let log_end = older.take().unwrap_or((last.epoch, end));
+        let agreed = leads
+            .end_of(log_end.0, current, Offset(leader.len() as i64))
+            .expect("no epoch to come");
+        if agreed.0 == log_end.0 && agreed.1 >= log_end.1 {
+            assert_eq!(log_end.1, end, "an older epoch agrees, and what follows was cut before");
             return asked;
         }
         match here.parting(agreed, current, end) {

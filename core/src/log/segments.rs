@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 
 /// The limits at which a new segment is rolled (`segment.bytes`, `segment.ms`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct RollParams {
     /// The largest size in bytes.
     pub bytes: u64,
     /// The longest time between the first record of a segment and a new one, in milliseconds. If
@@ -104,10 +104,10 @@ impl Segments {
         end: Offset,
         batch: &BatchHeader,
         size: u64,
-        shape: Shape,
+        roll_params: RollParams,
         now: Timestamp,
     ) -> bool {
-        let roll = self.is_full(batch, size, shape, now);
+        let roll = self.is_full(batch, size, roll_params, now);
         let active = *self.active();
         let must_roll = self.must_roll;
         self.unflushed.push_back(Before { batch: batch.base_offset, end, active, must_roll });
@@ -130,7 +130,13 @@ impl Segments {
         roll
     }
 
-    fn is_full(&self, batch: &BatchHeader, size: u64, shape: Shape, now: Timestamp) -> bool {
+    fn is_full(
+        &self,
+        batch: &BatchHeader,
+        size: u64,
+        roll_params: RollParams,
+        now: Timestamp,
+    ) -> bool {
         let Segment { span, begun_at, markers, .. } = self.active();
         if span.bytes == 0 {
             return false;
@@ -140,9 +146,9 @@ impl Segments {
             (0.., Timestamp(..0)) => (span.first_timestamp, now),
             (0.., newest) => (span.first_timestamp, newest),
         };
-        let aged = first != NONE && newest.0.saturating_sub(first.0) > shape.age_ms;
+        let aged = first != NONE && newest.0.saturating_sub(first.0) > roll_params.age_ms;
         let too_far = batch.last_offset() - span.base > i64::from(i32::MAX);
-        let large = span.bytes + size > shape.bytes;
+        let large = span.bytes + size > roll_params.bytes;
         self.must_roll || aged || too_far || large || *markers >= MAX_MARKERS
     }
 
@@ -247,6 +253,10 @@ impl Segment {
     }
 }
 
+/// The former name of [`RollParams`].
+#[deprecated(note = "renamed to `RollParams`")]
+pub type Shape = RollParams;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -307,13 +317,13 @@ mod tests {
 
     #[test]
     fn what_is_cut_off_before_it_was_durable_is_as_if_it_had_never_been() {
-        let shape = Shape { bytes: 250, age_ms: i64::MAX };
+        let roll_params = RollParams { bytes: 250, age_ms: i64::MAX };
         for (flushed, cut) in (0..6).flat_map(|f| (f..6).map(move |c| (f, c))) {
             let mut s = Segments::empty();
             s.roll_next();
             let mut states = vec![s.clone()];
             for at in 0..5 {
-                s.append(Offset(at), &header(at, 10 - at), 100, shape, Timestamp(0));
+                s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0));
                 states.push(s.clone());
             }
             s.flushed(Offset(flushed));
@@ -324,8 +334,9 @@ mod tests {
                 (&wanted.segments, wanted.must_roll),
                 "{flushed} {cut}"
             );
-            let again = (cut..5)
-                .map(|at| s.append(Offset(at), &header(at, 10 - at), 100, shape, Timestamp(0)));
+            let again = (cut..5).map(|at| {
+                s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0))
+            });
             assert_eq!(
                 again.filter(|rolled| *rolled).count(),
                 s.segments.len() - wanted.segments.len()
@@ -336,9 +347,10 @@ mod tests {
 
     #[test]
     fn a_segment_whose_elder_was_trimmed_is_empty_once_its_only_batch_is_cut_off() {
-        let shape = Shape { bytes: 100, age_ms: i64::MAX };
+        let roll_params = RollParams { bytes: 100, age_ms: i64::MAX };
         let mut s = Segments::empty();
-        let rolls = [0, 1].map(|at| s.append(Offset(at), &header(at, 1), 100, shape, Timestamp(0)));
+        let rolls =
+            [0, 1].map(|at| s.append(Offset(at), &header(at, 1), 100, roll_params, Timestamp(0)));
         assert_eq!(rolls, [false, true]);
         s.flushed(Offset(1));
         s.trim(Offset(1));
@@ -363,7 +375,7 @@ mod tests {
             Offset(10),
             &header(10, 1),
             50,
-            Shape { bytes: 250, age_ms: i64::MAX },
+            RollParams { bytes: 250, age_ms: i64::MAX },
             Timestamp(0),
         );
         s.truncate(Offset(10));
@@ -376,17 +388,18 @@ mod tests {
     fn segments_without_timestamps_go_by_when_they_were_written() {
         let keep = keep(Some(5_000), None);
         let mut s = Segments::empty();
-        let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: 1_000 };
         let rolls = [(0, 10_000), (1, 11_000), (2, 11_001), (3, 11_500)];
-        let rolls = rolls
-            .map(|(at, now)| s.append(Offset(at), &header(at, -1), 100, shape, Timestamp(now)));
+        let rolls = rolls.map(|(at, now)| {
+            s.append(Offset(at), &header(at, -1), 100, roll_params, Timestamp(now))
+        });
         assert_eq!(rolls, [false, false, true, false]);
         assert_eq!(s.expired(keep, Timestamp(16_000), Offset(4)), None);
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(4)), Some(Offset(2)));
         assert_eq!(s.expired(keep, Timestamp(16_501), Offset(4)), Some(Offset(4)));
         // One timestamp in a segment is enough: the time of the write then no longer counts, as in
         // Kafka.
-        s.append(Offset(4), &header(4, 7), 100, shape, Timestamp(11_600));
+        s.append(Offset(4), &header(4, 7), 100, roll_params, Timestamp(11_600));
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(5)), Some(Offset(5)));
     }
 
@@ -406,13 +419,13 @@ mod tests {
             None,
             "not known"
         );
-        let shape = Shape { bytes: u64::MAX, age_ms: 1_000 };
-        assert!(s.append(Offset(20), &header(20, -1), 100, shape, Timestamp(3_001)));
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: 1_000 };
+        assert!(s.append(Offset(20), &header(20, -1), 100, roll_params, Timestamp(3_001)));
     }
 
     #[test]
     fn segment_is_rolled_after_so_many_markers_that_their_index_stays_small() {
-        let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
         let marker =
             BatchHeader { producer_id: ProducerId(7), attributes: 0b11_0000, ..header(0, 1) };
         let mut s = Segments::empty();
@@ -422,7 +435,7 @@ mod tests {
                     Offset(*at),
                     &BatchHeader { base_offset: Offset(*at), ..marker },
                     1,
-                    shape,
+                    roll_params,
                     Timestamp(0),
                 )
             })

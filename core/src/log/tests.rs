@@ -11,7 +11,7 @@ fn a_log_that_begins_anew_has_nothing_of_before_and_follows_on_from_there() {
     for (at, epoch) in [(9, Some(LeaderEpoch(4))), (1, None), (0, None)] {
         let mut log = Log::empty(LOG);
         let mut space = TailSpace::new(1 << 20);
-        let shape = Shape { bytes: 1, age_ms: i64::MAX };
+        let shape = RollParams { bytes: 1, age_ms: i64::MAX };
         let context = AppendContext { epoch: LeaderEpoch(2), shape, at: Timestamp(1) };
         for sequence in 0..3 {
             let mut builder = BatchBuilder::new().producer(ProducerId(9), 0, sequence);
@@ -47,7 +47,7 @@ fn a_log_that_begins_anew_has_nothing_of_before_and_follows_on_from_there() {
 fn tail_of_log_with_gap_returns_next_batch_and_is_dropped_by_truncation_into_gap() {
     let mut log = Log::empty(LOG);
     let mut space = TailSpace::new(1 << 20);
-    let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
+    let shape = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
     for base in [0, 1, 7] {
         let mut builder = BatchBuilder::new();
         builder.push(Timestamp(1), None, Some(b"v"));
@@ -76,7 +76,7 @@ fn tail_of_log_with_gap_returns_next_batch_and_is_dropped_by_truncation_into_gap
 fn what_left_the_tail_before_it_was_flushed_is_there_for_a_replica_once_it_is() {
     let mut log = Log::empty(LOG);
     let mut space = TailSpace::new(0);
-    let shape = Shape { bytes: u64::MAX, age_ms: i64::MAX };
+    let shape = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
     let context = AppendContext { epoch: LeaderEpoch(2), shape, at: Timestamp(1) };
     let mut builder = BatchBuilder::new();
     builder.push(Timestamp(1), None, Some(b"v"));

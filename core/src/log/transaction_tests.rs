@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::segments::Shape;
+use super::segments::RollParams;
 use super::tail::TailSpace;
 use super::transactions::Transactions;
 use super::{AppendContext, Log};
@@ -18,7 +18,7 @@ use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;
 
 const NOW: Timestamp = Timestamp(5);
-const SHAPE: Shape = Shape { bytes: 300, age_ms: i64::MAX };
+const ROLL_PARAMS: RollParams = RollParams { bytes: 300, age_ms: i64::MAX };
 
 /// An event in the life of a log. Offsets are given in percent of the possible range.
 #[derive(Clone, Debug)]
@@ -115,7 +115,7 @@ impl World {
     }
 
     fn append(&mut self, mut batch: Batch) {
-        let context = AppendContext { epoch: LeaderEpoch(1), shape: SHAPE, at: NOW };
+        let context = AppendContext { epoch: LeaderEpoch(1), shape: ROLL_PARAMS, at: NOW };
         self.log.append(&mut batch, &context, &mut self.space);
         self.batches.push(batch);
         while let Some((_, base)) = self.space.overdue() {
@@ -176,7 +176,7 @@ proptest! {
         let (mut follower, mut space) = (Log::empty(id), TailSpace::new(1 << 20));
         let mut table = ProducerTable::default();
         for batch in &world.batches {
-            follower.follow(batch, SHAPE, NOW, &mut space).expect("it follows");
+            follower.follow(batch, ROLL_PARAMS, NOW, &mut space).expect("it follows");
             match Marker::read(batch) {
                 Some(marker) => table.end_transaction(&marker, batch.header().base_offset, NOW),
                 None => table.append(batch.header(), NOW),

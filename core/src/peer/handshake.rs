@@ -15,15 +15,15 @@ use crate::peer::stream_prefix::FRONT;
 pub const SPEAKS: u16 = 9;
 /// The protocol versions that this release reads and can write.
 pub const READS: RangeInclusive<u16> = 2..=9;
-/// The first version in which greetings contain runs.
+/// The first version in which hello messages contain runs.
 const RUNS: u16 = 3;
 /// The first version with a stream for records, and the byte after the runs that marks its
-/// greeting.
+/// hello.
 const CHANNELS: u16 = 7;
 const FOR_RECORDS: u8 = 1;
-/// The size of the longest greeting or answer in bytes, without its length. A broker that is not
+/// The size of the longest hello or answer in bytes, without its length. A broker that is not
 /// accepted yet gets no more memory.
-pub const LONGEST_GREETING: usize = 4096;
+pub const MAX_HANDSHAKE_BYTES: usize = 4096;
 /// The size of the longest address in bytes: a DNS name and a port.
 const LONGEST_ADDRESS: usize = 262;
 /// The number of characters of a refusal that are sent and shown.
@@ -46,7 +46,7 @@ pub struct Me {
     pub runs: Vec<u64>,
 }
 
-/// The greeting: the first message of the broker that opens a stream.
+/// The hello: the first message of the broker that opens a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The protocol version of the messages that follow.
@@ -64,7 +64,7 @@ pub struct Hello {
     /// The address for answers to the sender, as `host:port`. A broker that does not know the
     /// sender yet has no other way to reach it.
     pub address: Option<String>,
-    /// The runs in the sender's log directory that the cluster may know. Appended to the greeting
+    /// The runs in the sender's log directory that the cluster may know. Appended to the hello
     /// since version 3.
     #[serde(skip)]
     pub runs: Vec<u64>,
@@ -73,7 +73,7 @@ pub struct Hello {
     pub channel: Channel,
 }
 
-/// The answer of a broker that accepts a greeting.
+/// The answer of a broker that accepts a hello.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// The cluster id, if known.
@@ -90,16 +90,16 @@ pub struct Welcome {
     pub runs: Vec<u64>,
 }
 
-/// The answer to a greeting.
+/// The answer to a hello.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reception {
-    /// The greeting is accepted.
+    /// The hello is accepted.
     Welcome(Welcome),
-    /// The greeting is refused, for this reason. Nothing more is read from the stream.
+    /// The hello is refused, for this reason. Nothing more is read from the stream.
     Refused(String),
 }
 
-/// The identity of the other broker, from its greeting or answer.
+/// The identity of the other broker, from its hello or answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
     /// Its `node.id`.
@@ -207,12 +207,12 @@ fn listed(brokers: &[BrokerId]) -> String {
 }
 
 impl Me {
-    /// Returns the greeting for another broker, in the newest version.
+    /// Returns the hello for another broker, in the newest version.
     pub fn hello(&self, to: BrokerId) -> Hello {
         self.hello_in(SPEAKS, to)
     }
 
-    /// Returns the greeting for another broker, in this version.
+    /// Returns the hello for another broker, in this version.
     pub fn hello_in(&self, protocol: u16, to: BrokerId) -> Hello {
         Hello {
             protocol,
@@ -231,7 +231,7 @@ impl Me {
         if protocol >= RUNS { self.runs.clone() } else { Vec::new() }
     }
 
-    /// Returns the answer to a greeting of this version that [`judge`] accepts.
+    /// Returns the answer to a hello of this version that [`validate_hello`] accepts.
     pub fn welcome(&self, protocol: u16) -> Welcome {
         Welcome {
             cluster: self.cluster.clone(),
@@ -243,13 +243,17 @@ impl Me {
     }
 }
 
-/// Checks whether the sender of a greeting may send messages to this broker. `expected` contains
+/// Checks whether the sender of a hello may send messages to this broker. `expected` contains
 /// all other brokers whose address is known here. Any other broker must name an address in its
-/// greeting.
+/// hello.
 ///
 /// # Errors
 /// The reason for the refusal, for people on both sides, with the setting to check.
-pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), HandshakeError> {
+pub fn validate_hello(
+    hello: &Hello,
+    me: &Me,
+    expected: &BTreeSet<BrokerId>,
+) -> Result<(), HandshakeError> {
     let from = hello.from;
     let id = me.id;
     if !READS.contains(&hello.protocol) {
@@ -314,7 +318,7 @@ pub fn recent_enough(hello: &Hello, oldest: u16) -> Result<(), HandshakeError> {
 ///
 /// # Errors
 /// The reason why it is not, with the setting to check.
-pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
+pub fn validate_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
     one_cluster(
         Membership { broker: me.id, cluster: &me.cluster },
         Membership { broker: welcome.from, cluster: &welcome.cluster },
@@ -344,7 +348,7 @@ fn one_cluster(a: Membership<'_>, b: Membership<'_>) -> Result<(), HandshakeErro
 }
 
 impl Welcome {
-    /// Returns the identity of the broker that answered a greeting of this version.
+    /// Returns the identity of the broker that answered a hello of this version.
     pub fn speaker(&self, protocol: u16) -> PeerIdentity {
         let Welcome { cluster, from, directory, incarnation, runs } = self.clone();
         PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
@@ -358,20 +362,20 @@ impl Hello {
         PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
     }
 
-    /// Encodes the greeting, with the front before it.
+    /// Encodes the hello, with the front before it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let runs = (self.protocol >= RUNS).then_some(&self.runs);
 
         match self.channel {
-            Channel::Records if self.protocol >= CHANNELS => greeting(self, runs, &[FOR_RECORDS]),
-            Channel::Records | Channel::Control => greeting(self, runs, &[]),
+            Channel::Records if self.protocol >= CHANNELS => encode(self, runs, &[FOR_RECORDS]),
+            Channel::Records | Channel::Control => encode(self, runs, &[]),
         }
     }
 
-    /// Decodes a greeting, without the front and the length.
+    /// Decodes a hello, without the front and the length.
     ///
     /// # Errors
-    /// The bytes are not a greeting, or it has an unsupported version.
+    /// The bytes are not a hello, or it has an unsupported version.
     pub fn read(bytes: &[u8]) -> Result<Hello, HandshakeError> {
         match postcard::take_from_bytes::<u16>(bytes) {
             Ok((version, _)) if !READS.contains(&version) => {
@@ -402,14 +406,14 @@ impl Reception {
             Reception::Welcome(welcome) => Some(&welcome.runs).filter(|runs| !runs.is_empty()),
             Reception::Refused(_) => None,
         };
-        greeting(self, runs, &[])
+        encode(self, runs, &[])
     }
 
-    /// Decodes the answer to a greeting, without the front and the length. Control characters in a
+    /// Decodes the answer to a hello, without the front and the length. Control characters in a
     /// refusal are replaced, so that it can be shown.
     ///
     /// # Errors
-    /// The bytes are not an answer to a greeting.
+    /// The bytes are not an answer to a hello.
     pub fn read(bytes: &[u8]) -> Result<Reception, HandshakeError> {
         Ok(match parts(bytes)? {
             (_, _, rest @ [_, ..]) => return Err(HandshakeError::TrailingBytes(rest.len())),
@@ -424,7 +428,7 @@ impl Reception {
     }
 }
 
-fn greeting(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec<u8> {
+fn encode(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec<u8> {
     let mut out = FRONT.to_vec();
     out.extend([0; 4]);
     let mut out = postcard::to_extend(value, out).expect("plain values always encode");
@@ -438,7 +442,7 @@ fn greeting(value: &impl Serialize, runs: Option<&Vec<u64>>, rest: &[u8]) -> Vec
     out
 }
 
-/// A greeting, the runs after it if there are any, and the bytes after those.
+/// A hello, the runs after it if there are any, and the bytes after those.
 type Parts<'a, T> = (T, Option<Vec<u64>>, &'a [u8]);
 
 fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, HandshakeError> {
@@ -454,3 +458,19 @@ fn parts<T: DeserializeOwned>(bytes: &[u8]) -> Result<Parts<'_, T>, HandshakeErr
 /// The former name of [`PeerIdentity`].
 #[deprecated(note = "renamed to `PeerIdentity`")]
 pub type Speaker = PeerIdentity;
+
+/// The former name of [`validate_hello`].
+#[deprecated(note = "renamed to `validate_hello`")]
+pub fn judge(hello: &Hello, me: &Me, expected: &BTreeSet<BrokerId>) -> Result<(), HandshakeError> {
+    validate_hello(hello, me, expected)
+}
+
+/// The former name of [`validate_welcome`].
+#[deprecated(note = "renamed to `validate_welcome`")]
+pub fn judge_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), HandshakeError> {
+    validate_welcome(welcome, me, to)
+}
+
+/// The former name of [`MAX_HANDSHAKE_BYTES`].
+#[deprecated(note = "renamed to `MAX_HANDSHAKE_BYTES`")]
+pub const LONGEST_GREETING: usize = MAX_HANDSHAKE_BYTES;

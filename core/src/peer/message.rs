@@ -14,8 +14,10 @@ use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::record::Batch;
 use crate::replica::isr::{NotChanged, Proposal};
-use crate::replica::messages::{Incarnation, News, ReplicaAnswer, ReplicaFetch, ReplicaFlushed};
-use crate::share::coordinator::Question;
+use crate::replica::messages::{
+    FetchResult, Incarnation, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
+};
+use crate::share::coordinator::ShareStateRequest;
 use crate::time::{Instant, Timestamp};
 
 /// A message from one broker to another. To add a variant, put it at the end, derive serde's traits
@@ -82,15 +84,15 @@ pub enum PeerMessage {
         /// The client.
         origin: Origin,
     },
-    /// A question to the share coordinator. The frame of its `Response` is the verdict as postcard.
+    /// A request to the share coordinator. The frame of its `Response` is the verdict as postcard.
     /// Since version 3.
     ShareState {
         /// The id of the request.
         id: RequestId,
         /// The share group.
         group: String,
-        /// The question.
-        question: Question,
+        /// The request.
+        question: ShareStateRequest,
     },
     /// `ForwardFor` of a client whose user has a former name. Since version 9.
     ForwardForRenamed {
@@ -319,8 +321,10 @@ impl PeerMessage {
             PeerMessage::ReplicaAnswer(answer) => {
                 let lists =
                     answer.partitions.iter().filter_map(|(_, partition)| match &partition.news {
-                        News::Records { records, .. } => Some(&records.batches),
-                        News::Diverging(_) | News::Restart(_) | News::Refused(_) => None,
+                        FetchResult::Records { records, .. } => Some(&records.batches),
+                        FetchResult::Diverging(_)
+                        | FetchResult::Restart(_)
+                        | FetchResult::Refused(_) => None,
                     });
                 lists.collect()
             }
@@ -360,8 +364,10 @@ impl PeerMessage {
                     answer.partitions.iter_mut().filter_map(|(_, partition)| match &mut partition
                         .news
                     {
-                        News::Records { records, .. } => Some(&mut records.batches),
-                        News::Diverging(_) | News::Restart(_) | News::Refused(_) => None,
+                        FetchResult::Records { records, .. } => Some(&mut records.batches),
+                        FetchResult::Diverging(_)
+                        | FetchResult::Restart(_)
+                        | FetchResult::Refused(_) => None,
                     });
                 lists.collect()
             }

@@ -1,7 +1,7 @@
 //! The protocol between brokers: its messages, their encoding, and the handshake.
 //!
 //! Each stream has one direction: the broker that opened it sends messages. The other side sends
-//! only its answer to the greeting, and keep-alives from time to time. Two brokers that exchange
+//! only its answer to the hello, and keep-alives from time to time. Two brokers that exchange
 //! messages therefore have two streams, each with its own protocol version. A leader opens one more
 //! to each follower, for records ([`message::Channel`]).
 //!
@@ -18,7 +18,7 @@
 //!
 //! # Changes between releases
 //!
-//! - The first bytes ([`stream_prefix`]) and the format of the greeting and its answer
+//! - The first bytes ([`stream_prefix`]) and the format of the hello and its answer
 //!   ([`handshake`]) never change: brokers of any two releases must be able to explain why they
 //!   cannot talk. Everything else belongs in messages.
 //! - The format of the frames and of every [`message::PeerMessage`] is identified by the protocol
@@ -26,8 +26,8 @@
 //!   postcard identifies variants by their position and fields by their order. New variants go to
 //!   the end. `tests/golden.rs` pins the bytes of every variant.
 //! - A release reads and writes a range of versions ([`handshake::READS`]). A broker that opens a
-//!   stream greets in its newest version. If the other side refuses that, its refusal names the
-//!   versions that it reads, and the first broker greets again in the newest version that both
+//!   stream sends its hello in its newest version. If the other side refuses that, its refusal names the
+//!   versions that it reads, and the first broker sends another hello in the newest version that both
 //!   read. A cluster can therefore be upgraded one broker at a time.
 //! - A new version only adds variants, or fields after a message
 //!   ([`message::PeerMessage::protocol`] returns the first version that has a message). The machine

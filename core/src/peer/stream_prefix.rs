@@ -2,7 +2,7 @@
 //! this port.
 
 /// The first bytes that each side sends: the mark of a Quipu broker, and the version of the
-/// greeting.
+/// hello.
 pub const FRONT: [u8; 6] = *b"QPEER\x01";
 
 /// What the other side of a stream probably is, if it is not a broker of this release.

@@ -53,7 +53,9 @@ impl Quorum {
     pub fn longest_log(&self, log: &Log) -> BrokerId {
         let other = self.distrusted.as_ref().and_then(DistrustedLog::longest);
 
-        other.filter(|(_, tip)| *tip >= self.tip(log)).map_or(self.config.me.id, |(voter, _)| voter)
+        other
+            .filter(|(_, log_end)| *log_end >= self.log_end(log))
+            .map_or(self.config.me.id, |(voter, _)| voter)
     }
 
     /// Notes the log end in a fetch. A voter that has lost its directory has nothing that was
@@ -69,11 +71,11 @@ impl Quorum {
     }
 
     /// Notes the log end of another voter.
-    pub(super) fn saw_log(&mut self, now: Instant, voter: BrokerId, tip: OffsetAndEpoch) {
+    pub(super) fn saw_log(&mut self, now: Instant, voter: BrokerId, log_end: OffsetAndEpoch) {
         if let Some(distrusted) = &mut self.distrusted
             && self.voters.nodes().any(|known| known == voter)
         {
-            distrusted.saw(now, voter, tip, self.config.times.election * 2);
+            distrusted.saw(now, voter, log_end, self.config.times.election * 2);
         }
     }
 

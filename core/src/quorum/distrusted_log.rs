@@ -11,7 +11,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(super) struct DistrustedLog {
     /// The log ends of the voters that have asked for a vote or for records.
-    tips: BTreeMap<BrokerId, OffsetAndEpoch>,
+    log_ends: BTreeMap<BrokerId, OffsetAndEpoch>,
     /// The voters that were gone before the crash. They are not awaited.
     gone: BTreeSet<BrokerId>,
     /// How much longer the node waits for the other voters. `None` means for ever.
@@ -24,7 +24,7 @@ pub(super) struct DistrustedLog {
 
 impl DistrustedLog {
     pub(super) fn new(patience: Option<Duration>, gone: BTreeSet<BrokerId>) -> DistrustedLog {
-        DistrustedLog { tips: BTreeMap::new(), gone, patience, heard: None, committed: None }
+        DistrustedLog { log_ends: BTreeMap::new(), gone, patience, heard: None, committed: None }
     }
 
     /// Notes a committed log end that the node's own log does not reach.
@@ -38,10 +38,10 @@ impl DistrustedLog {
         &mut self,
         now: Instant,
         voter: BrokerId,
-        tip: OffsetAndEpoch,
+        log_end: OffsetAndEpoch,
         interval: Duration,
     ) {
-        self.tips.insert(voter, tip);
+        self.log_ends.insert(voter, log_end);
 
         // The time in which this node is cut off from all voters says nothing about the absent
         // ones.
@@ -60,14 +60,17 @@ impl DistrustedLog {
         };
 
         voters.retain(|voter| {
-            self.heard.is_some() && !self.tips.contains_key(voter) && is_awaited(voter)
+            self.heard.is_some() && !self.log_ends.contains_key(voter) && is_awaited(voter)
         });
         voters
     }
 
     /// Returns the voter with the longest log that was seen, and its log end.
     pub(super) fn longest(&self) -> Option<(BrokerId, OffsetAndEpoch)> {
-        self.tips.iter().map(|(voter, tip)| (*voter, *tip)).max_by_key(|(_, tip)| *tip)
+        self.log_ends
+            .iter()
+            .map(|(voter, log_end)| (*voter, *log_end))
+            .max_by_key(|(_, log_end)| *log_end)
     }
 
     /// Returns whether the wait ends by itself.
@@ -83,14 +86,14 @@ impl DistrustedLog {
             return true;
         }
 
-        voters.iter().all(|voter| match self.tips.get(voter) {
-            Some(tip) => *tip <= candidate,
+        voters.iter().all(|voter| match self.log_ends.get(voter) {
+            Some(log_end) => *log_end <= candidate,
             None => self.gone.contains(voter) && !lacks_committed,
         })
     }
 
     /// Returns whether records are known to be committed that no log seen so far has.
     fn is_lacked_by_all(&self) -> bool {
-        self.committed > self.longest().map(|(_, tip)| tip)
+        self.committed > self.longest().map(|(_, log_end)| log_end)
     }
 }

@@ -4,7 +4,7 @@
 use crate::ids::{BrokerId, LeaderEpoch};
 use crate::quorum::Quorum;
 use crate::quorum::election_state::ElectionState;
-use crate::quorum::messages::{Body, Message, Question, QuorumAnswer, QuorumRefusal};
+use crate::quorum::messages::{Body, Message, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{FollowerState, QuorumRole};
 use crate::time::Instant;
@@ -57,15 +57,20 @@ impl Quorum {
             QuorumRole::Following(FollowerState::new(leader, now + self.config.times.fetch));
     }
 
-    /// Sends a question to a node, and returns its correlation number.
-    pub(super) fn ask(&mut self, to: BrokerId, question: Question, out: &mut Vec<Output>) -> u64 {
+    /// Sends a request to a node, and returns its correlation number.
+    pub(super) fn ask(
+        &mut self,
+        to: BrokerId,
+        request: QuorumRequest,
+        out: &mut Vec<Output>,
+    ) -> u64 {
         let correlation = self.next_correlation();
-        let body = Body::Question(question);
+        let body = Body::Question(request);
         self.outgoing.send(to, Message { correlation, epoch: self.election.epoch, body }, out);
         correlation
     }
 
-    /// Refuses a question.
+    /// Refuses a request.
     pub(super) fn answer(
         &mut self,
         to: BrokerId,
@@ -77,7 +82,7 @@ impl Quorum {
         self.reply(to, correlation, QuorumAnswer::Refused { why, leader }, out);
     }
 
-    /// Answers a question.
+    /// Answers a request.
     pub(super) fn reply(
         &mut self,
         to: BrokerId,

@@ -6,23 +6,23 @@ use crate::quorum::Quorum;
 use crate::quorum::conflict::Conflict;
 use crate::quorum::election_state::ElectionState;
 use crate::quorum::gathering::Gathering;
-use crate::quorum::messages::{Body, Fetch, Question, QuorumAnswer, QuorumRefusal};
+use crate::quorum::messages::{Body, Fetch, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{FollowerState, QuorumRole};
 use crate::record::Batch;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
-/// A correlation number that no question has, because they start at one.
-const NO_QUESTION: u64 = 0;
+/// A correlation number that no request has, because they start at one.
+const NO_REQUEST: u64 = 0;
 
 impl Quorum {
     /// Returns the next fetch.
     pub(super) fn fetch(&self, log: &Log) -> Fetch {
         let older =
             if let QuorumRole::Following(following) = &self.role { following.older } else { None };
-        let tip = older.unwrap_or_else(|| self.tip(log));
-        Fetch { by: self.config.me, tip, flushed: log.flushed().min(tip.end) }
+        let log_end = older.unwrap_or_else(|| self.log_end(log));
+        Fetch { by: self.config.me, tip: log_end, flushed: log.flushed().min(log_end.end) }
     }
 
     /// Sends the next fetch if none is in flight. Otherwise reports the flushed offset, if it has
@@ -32,25 +32,26 @@ impl Quorum {
         let leader = following.leader;
         let flushed = log.flushed();
         let waits = following.under_way.is_some_and(|(_, again)| now < again);
-        let news = following.agrees && flushed > following.told;
+        let has_flushed_more = following.agrees && flushed > following.reported_flushed;
         let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
         if !waits && !stores {
             let wanted =
                 following.gathering.as_ref().map(|snapshot| snapshot.wants(self.config.me));
-            let question = wanted.map_or_else(|| Question::Fetch(self.fetch(log)), Question::Piece);
-            let correlation = self.ask(leader, question, out);
+            let request =
+                wanted.map_or_else(|| QuorumRequest::Fetch(self.fetch(log)), QuorumRequest::Piece);
+            let correlation = self.ask(leader, request, out);
             let again = now + self.config.times.request;
             self.following(|f| {
                 f.under_way = Some((correlation, again));
-                f.told = flushed;
+                f.reported_flushed = flushed;
             });
-        } else if news {
-            self.following(|f| f.told = flushed);
+        } else if has_flushed_more {
+            self.following(|f| f.reported_flushed = flushed);
             self.tell(leader, Body::Flushed(flushed), out);
         }
     }
 
-    /// Notes that the link to a node broke. If that node is the leader, the question in flight may
+    /// Notes that the link to a node broke. If that node is the leader, the request in flight may
     /// be lost, so it is retried at once.
     pub fn unlinked(&mut self, now: Instant, node: BrokerId, log: &Log, out: &mut Vec<Output>) {
         if matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
@@ -69,7 +70,7 @@ impl Quorum {
             self.role = self.unattached(now);
         }
         let again = now + self.config.times.fetch / 3;
-        self.following(|f| f.under_way = Some((NO_QUESTION, again)));
+        self.following(|f| f.under_way = Some((NO_REQUEST, again)));
     }
 
     pub(super) fn following(&mut self, change: impl FnOnce(&mut FollowerState)) {
@@ -121,14 +122,14 @@ impl Quorum {
         }
     }
 
-    /// Returns whether this answers the question in flight. Any other answer may be stale and
+    /// Returns whether this answers the request in flight. Any other answer may be stale and
     /// describe a log that has changed since.
     fn is_awaited(&self, from: BrokerId, correlation: u64) -> bool {
         matches!(&self.role, QuorumRole::Following(f)
             if f.leader == from && f.under_way.is_some_and(|(number, _)| number == correlation))
     }
 
-    /// Notes that the leader is alive and that no question is in flight.
+    /// Notes that the leader is alive and that no request is in flight.
     fn heard(&mut self, now: Instant) {
         let until = now + self.config.times.fetch;
         self.following(|f| {

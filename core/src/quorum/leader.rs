@@ -8,7 +8,7 @@ use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::election_state::ElectionState;
 use crate::quorum::leader_state::{NodeProgress, ParkedFetch};
-use crate::quorum::messages::{Fetch, Question, QuorumAnswer, QuorumRefusal};
+use crate::quorum::messages::{Fetch, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::{Output, ServingRecords};
 use crate::quorum::role::QuorumRole;
 use crate::quorum::voters::Voter;
@@ -40,9 +40,9 @@ impl Quorum {
         successors.sort_by_key(|id| std::cmp::Reverse(far(id)));
         // Observers are told as well, so that they look for the next leader at once.
         let observers = leading.progress.keys().filter(|id| !successors.contains(id)).copied();
-        let told: Vec<BrokerId> = successors.iter().copied().chain(observers).collect();
-        for id in told {
-            self.ask(id, Question::End { successors: successors.clone() }, out);
+        let recipients: Vec<BrokerId> = successors.iter().copied().chain(observers).collect();
+        for id in recipients {
+            self.ask(id, QuorumRequest::End { successors: successors.clone() }, out);
         }
         self.step_down(now, out);
     }
@@ -96,7 +96,7 @@ impl Quorum {
             fetched: now,
             caught_up,
             leader_end: log.end(),
-            told: before.and_then(|p| p.told_already(correlation)),
+            sent_high_watermark: before.and_then(|p| p.known_high_watermark(correlation)),
             parked: Some(ParkedFetch { correlation, until: parks }),
         };
         leading.progress.insert(from, progress);
@@ -147,11 +147,11 @@ impl Quorum {
         let high = leading.high.max(log.high_watermark());
         for (id, progress) in &mut leading.progress {
             let Some(parked) = progress.parked else { continue };
-            let has_news =
-                log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
-            if has_news || parked.until <= now {
+            let has_update = log.has_for_replica(progress.end)
+                || progress.sent_high_watermark.is_none_or(|sent| sent < high);
+            if has_update || parked.until <= now {
                 progress.parked = None;
-                progress.told = Some(high);
+                progress.sent_high_watermark = Some(high);
                 let to = *id;
                 let correlation = parked.correlation;
                 let from = progress.end;
@@ -170,7 +170,7 @@ impl Quorum {
         leading.next_begin = now + self.config.times.request;
         let unheard: Vec<BrokerId> = leading.unheard(&self.voters, me).collect();
         for id in unheard {
-            self.ask(id, Question::Begin, out);
+            self.ask(id, QuorumRequest::Begin, out);
         }
     }
 }
@@ -193,7 +193,7 @@ fn caught_up(
 /// Returns whether a log with this end can no longer be compared with this one, which continues
 /// after a snapshot. It ends before this log starts, or in an epoch of which this log has no
 /// records left (Kafka: `ReplicatedLog.validateOffsetAndEpoch`).
-fn has_lost_touch(tip: OffsetAndEpoch, snapshot: OffsetAndEpoch, log: &Log) -> bool {
-    let before_first = log.epochs().first().is_some_and(|first| tip.epoch < first.epoch);
-    log.start() > Offset(0) && tip != snapshot && (tip.end < log.start() || before_first)
+fn has_lost_touch(log_end: OffsetAndEpoch, snapshot: OffsetAndEpoch, log: &Log) -> bool {
+    let before_first = log.epochs().first().is_some_and(|first| log_end.epoch < first.epoch);
+    log.start() > Offset(0) && log_end != snapshot && (log_end.end < log.start() || before_first)
 }

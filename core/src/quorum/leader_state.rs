@@ -37,7 +37,7 @@ pub struct NodeProgress {
     /// The leader's log end offset at its last fetch.
     pub(super) leader_end: Offset,
     /// The high watermark that it was last sent.
-    pub(super) told: Option<Offset>,
+    pub(super) sent_high_watermark: Option<Offset>,
     /// Its fetch that is parked until there is news.
     pub(super) parked: Option<ParkedFetch>,
 }
@@ -62,17 +62,17 @@ impl NodeProgress {
             fetched,
             caught_up,
             leader_end,
-            told: None,
+            sent_high_watermark: None,
             parked: None,
         }
     }
 
-    /// Returns the high watermark that a node was last sent, for its question with this number. If
-    /// another question is still parked, the node has given it up and may not know that the leader
-    /// is alive. Then this returns `None`, so the new question is answered at once.
-    pub(super) fn told_already(&self, correlation: u64) -> Option<Offset> {
-        let asks_again = self.parked.is_some_and(|parked| parked.correlation != correlation);
-        self.told.filter(|_| !asks_again)
+    /// Returns the high watermark that a node was last sent, for its request with this number. If
+    /// another request is still parked, the node has given it up and may not know that the leader
+    /// is alive. Then this returns `None`, so the new request is answered at once.
+    pub(super) fn known_high_watermark(&self, correlation: u64) -> Option<Offset> {
+        let is_retry = self.parked.is_some_and(|parked| parked.correlation != correlation);
+        self.sent_high_watermark.filter(|_| !is_retry)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::replica::divergence::OffsetAndEpoch;
 /// A message, with the epoch of its sender.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Message {
-    /// The number of a question, which its answer repeats. Other messages have none.
+    /// The number of a request, which its answer repeats. Other messages have none.
     pub correlation: u64,
     /// The sender's epoch.
     pub epoch: LeaderEpoch,
@@ -23,8 +23,8 @@ pub struct Message {
 /// The content of a message.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Body {
-    /// A question, which needs an answer.
-    Question(Question),
+    /// A request, which needs an answer.
+    Question(QuorumRequest),
     /// An answer.
     Answer(QuorumAnswer),
     /// A follower's report that it has flushed everything below this offset. Only records that it
@@ -32,9 +32,9 @@ pub enum Body {
     Flushed(Offset),
 }
 
-/// A question to another node.
+/// A request to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+pub enum QuorumRequest {
     /// Requests a vote.
     Vote(Vote),
     /// Announces that the sender leads this epoch (Kafka: `BeginQuorumEpoch`).
@@ -108,7 +108,7 @@ impl fmt::Debug for Piece {
     }
 }
 
-/// An answer to a question.
+/// An answer to a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum QuorumAnswer {
     /// Answers a request for a vote.
@@ -131,7 +131,7 @@ pub enum QuorumAnswer {
     /// The leader's answer to a fetch if the logs diverge: the last epoch in which they may agree,
     /// and its end offset in the leader's log.
     Diverging(OffsetAndEpoch),
-    /// Refuses any question.
+    /// Refuses any request.
     Refused {
         /// The reason.
         why: QuorumRefusal,
@@ -147,11 +147,15 @@ pub enum QuorumAnswer {
     Piece(Piece),
 }
 
-/// Why a question is refused.
+/// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QuorumRefusal {
-    /// The question is from an earlier epoch.
+    /// The request is from an earlier epoch.
     Epoch,
     /// The node does not lead.
     NotLeader,
 }
+
+/// The former name of [`QuorumRequest`].
+#[deprecated(note = "renamed to `QuorumRequest`")]
+pub type Question = QuorumRequest;

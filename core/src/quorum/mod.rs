@@ -8,7 +8,7 @@
 //! - No message of an epoch is sent before the epoch, and the vote in it, are durable.
 //! - A voter's records count up to its flushed offset. Nothing is committed in an epoch before the
 //!   epoch's own first record.
-//! - An answer is used only if it belongs to the question in flight: a stale "diverging" must not
+//! - An answer is used only if it belongs to the request in flight: a stale "diverging" must not
 //!   truncate a log.
 //! - A node that led an epoch and has restarted never leads in that epoch again.
 
@@ -42,7 +42,7 @@ pub use crate::quorum::config::{Config, QuorumTimeouts};
 use crate::quorum::distrusted_log::DistrustedLog;
 pub use crate::quorum::election_state::{ElectionState, ElectionStateError, WriteId};
 pub use crate::quorum::leader_state::NodeProgress;
-use crate::quorum::messages::{Body, Message, Question, QuorumRefusal};
+use crate::quorum::messages::{Body, Message, QuorumRefusal, QuorumRequest};
 use crate::quorum::outgoing::Outgoing;
 pub use crate::quorum::outputs::{Output, ServingPiece, ServingRecords};
 use crate::quorum::role::{FollowerState, QuorumRole};
@@ -68,7 +68,7 @@ pub struct Quorum {
     role: QuorumRole,
     outgoing: Outgoing,
     /// The correlation id of the last request that this node sent. No id is used twice.
-    asked: u64,
+    last_correlation: u64,
     /// How many times this node has stood for election or asked for the leader since it last had
     /// one.
     attempts: u32,
@@ -96,8 +96,8 @@ impl Quorum {
         let mut quorum = Quorum {
             role: QuorumRole::Unattached { until: now, named: false },
             outgoing: Outgoing::default(),
-            // An answer to the previous run must not match a question of this one.
-            asked: config.seed >> 1,
+            // An answer to the previous run must not match a request of this one.
+            last_correlation: config.seed >> 1,
             attempts: 0,
             snapshot: None,
             is_leaving: false,
@@ -179,8 +179,8 @@ impl Quorum {
             Body::Question(_) if stale => {
                 self.answer(from, message.correlation, QuorumRefusal::Epoch, out)
             }
-            Body::Question(question) => {
-                self.question(now, from, message.correlation, question, log, out)
+            Body::Question(request) => {
+                self.request(now, from, message.correlation, request, log, out)
             }
             Body::Answer(_) if stale => {}
             Body::Answer(answer) => self.answered(now, from, message.correlation, answer, log, out),
@@ -250,7 +250,7 @@ impl Quorum {
 
     /// Notes that another broker has completed its handshake. If this node is a majority by itself,
     /// it then needs to wait only a little longer for objections.
-    pub fn greeted(&mut self, now: Instant) {
+    pub fn handshake_completed(&mut self, now: Instant) {
         let soon = now + OBJECTS_WITHIN;
         if let QuorumRole::Unattached { until, .. } = &mut self.role
             && self.voters.holds(self.config.me)
@@ -259,6 +259,12 @@ impl Quorum {
         {
             *until = soon.min(*until);
         }
+    }
+
+    /// The former name of [`Self::handshake_completed`].
+    #[deprecated(note = "renamed to `handshake_completed`")]
+    pub fn greeted(&mut self, now: Instant) {
+        self.handshake_completed(now)
     }
 
     /// Sets the data directory. The new directory has no vote yet.
@@ -308,28 +314,30 @@ impl Quorum {
         matches!(self.role, QuorumRole::Leading(_))
     }
 
-    fn question(
+    fn request(
         &mut self,
         now: Instant,
         from: BrokerId,
         correlation: u64,
-        question: Question,
+        request: QuorumRequest,
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        match question {
+        match request {
             // A node may only ask in its own name.
-            Question::Vote(vote) if vote.candidate.id != from => {}
-            Question::Fetch(fetch) if fetch.by.id != from => {}
-            Question::Piece(wanted) if wanted.by.id != from => {}
-            Question::Vote(vote) => self.asked_for_vote(now, from, correlation, &vote, log, out),
-            Question::Begin => self.begun(now, from, correlation, out),
-            Question::End { successors } => self.ended(now, from, &successors, out),
-            Question::Fetch(fetch) => {
+            QuorumRequest::Vote(vote) if vote.candidate.id != from => {}
+            QuorumRequest::Fetch(fetch) if fetch.by.id != from => {}
+            QuorumRequest::Piece(wanted) if wanted.by.id != from => {}
+            QuorumRequest::Vote(vote) => {
+                self.asked_for_vote(now, from, correlation, &vote, log, out)
+            }
+            QuorumRequest::Begin => self.begun(now, from, correlation, out),
+            QuorumRequest::End { successors } => self.ended(now, from, &successors, out),
+            QuorumRequest::Fetch(fetch) => {
                 self.saw_fetch(now, &fetch);
                 self.fetched_by(now, from, correlation, &fetch, log, out);
             }
-            Question::Piece(wanted) => self.piece_wanted(now, from, correlation, &wanted, out),
+            QuorumRequest::Piece(wanted) => self.piece_wanted(now, from, correlation, &wanted, out),
         }
     }
 
@@ -348,10 +356,10 @@ impl Quorum {
         self.voters.holds(self.config.me)
     }
 
-    /// Returns the number for the next question.
+    /// Returns the number for the next request.
     fn next_correlation(&mut self) -> u64 {
-        self.asked += 1;
-        self.asked
+        self.last_correlation += 1;
+        self.last_correlation
     }
 
     /// Returns the role of a node without a leader. An observer soon asks the other nodes for the

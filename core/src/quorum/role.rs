@@ -44,7 +44,7 @@ pub(super) struct FollowerState {
     pub(super) leader: BrokerId,
     /// When the follower gives up the leader, unless it hears from it.
     pub(super) until: Instant,
-    /// The number of the question in flight, and when to retry it.
+    /// The number of the request in flight, and when to retry it.
     pub(super) under_way: Option<(u64, Instant)>,
     /// The snapshot that is being fetched, if the leader's log no longer has the records after this
     /// one.
@@ -52,7 +52,7 @@ pub(super) struct FollowerState {
     /// True once the leader has confirmed, in this epoch, that this log is a prefix of its own.
     pub(super) agrees: bool,
     /// The flushed offset that the leader was last sent.
-    pub(super) told: Offset,
+    pub(super) reported_flushed: Offset,
     /// The end of an older epoch of this log. The leader is asked about it before anything is
     /// truncated.
     pub(super) older: Option<OffsetAndEpoch>,
@@ -66,7 +66,7 @@ impl FollowerState {
             under_way: None,
             gathering: None,
             agrees: false,
-            told: Offset(0),
+            reported_flushed: Offset(0),
             older: None,
         }
     }

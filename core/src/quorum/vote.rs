@@ -7,7 +7,7 @@ use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::election_state::ElectionState;
 use crate::quorum::leader_state::LeaderState;
-use crate::quorum::messages::{Question, QuorumAnswer, Vote};
+use crate::quorum::messages::{QuorumAnswer, QuorumRequest, Vote};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{CandidateState, QuorumRole};
 use crate::quorum::voters::{Voter, Voters};
@@ -17,7 +17,7 @@ use crate::time::Instant;
 impl Quorum {
     /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the
     /// epoch of the last record.
-    pub(super) fn tip(&self, log: &Log) -> OffsetAndEpoch {
+    pub(super) fn log_end(&self, log: &Log) -> OffsetAndEpoch {
         let epoch = log.epochs().last().map_or(LeaderEpoch(-1), |last| last.epoch);
         OffsetAndEpoch {
             epoch: epoch.max(self.snapshot.map_or(epoch, |snapshot| snapshot.epoch)),
@@ -33,7 +33,7 @@ impl Quorum {
             // The previous leader may still be alive. If it answers, this node follows it again.
             if let Some(leader) = self.election.leader.filter(|leader| *leader != self.config.me.id)
             {
-                self.ask(leader, Question::Fetch(self.fetch(log)), out);
+                self.ask(leader, QuorumRequest::Fetch(self.fetch(log)), out);
             }
             let named = matches!(self.role, QuorumRole::Unattached { named: true, .. });
             // A pre-vote is of no use if this node's own vote is enough.
@@ -49,10 +49,12 @@ impl Quorum {
             let epoch = LeaderEpoch(self.election.epoch.0 + 1);
             self.elect(ElectionState { epoch, voted: Some(me), leader: None }, out);
         }
-        let vote = Vote { pre, candidate: me, tip: self.tip(log) };
+        let vote = Vote { pre, candidate: me, tip: self.log_end(log) };
         let others = self.voters.others(me.id);
-        let asked =
-            others.into_iter().map(|id| (id, self.ask(id, Question::Vote(vote), out))).collect();
+        let asked = others
+            .into_iter()
+            .map(|id| (id, self.ask(id, QuorumRequest::Vote(vote), out)))
+            .collect();
         let until = self.patience(now);
         let has_own_vote = self.is_voter() && self.covers_lost_records(vote.tip);
         let own = has_own_vote.then_some((me.id, me.directory));
@@ -73,7 +75,7 @@ impl Quorum {
         let listed = self.config.listed.iter().copied().filter(|id| *id != me);
         let asked: BTreeSet<BrokerId> = self.voters.others(me).into_iter().chain(listed).collect();
         for node in asked {
-            self.ask(node, Question::Fetch(self.fetch(log)), out);
+            self.ask(node, QuorumRequest::Fetch(self.fetch(log)), out);
         }
     }
 
@@ -89,7 +91,7 @@ impl Quorum {
     ) {
         self.saw_log(now, from, vote.tip);
 
-        let long_enough = vote.tip >= self.tip(log) && self.covers_lost_records(vote.tip);
+        let long_enough = vote.tip >= self.log_end(log) && self.covers_lost_records(vote.tip);
         let granted = if vote.pre {
             // A node that has a leader does not grant pre-votes.
             long_enough && !matches!(self.role, QuorumRole::Following(_) | QuorumRole::Leading(_))

@@ -21,7 +21,7 @@ use crate::time::Instant;
 /// fetch also acknowledges the answers before it, and the leader sends further ones without waiting
 /// for that.
 #[derive(Clone, Debug)]
-pub struct Asking {
+pub struct ReplicaFetcher {
     leader: BrokerId,
     incarnation: Incarnation,
     limits: FetchLimits,
@@ -29,8 +29,8 @@ pub struct Asking {
     /// leader.
     followed: BTreeMap<LogId, Option<Position>>,
     changed: BTreeSet<LogId>,
-    /// Those among them that [`Asking::tell`] has not looked at since they changed.
-    untold: Vec<LogId>,
+    /// Those among them that [`ReplicaFetcher::tell`] has not looked at since they changed.
+    unreported: Vec<LogId>,
     gone: BTreeSet<LogId>,
     last: u64,
     /// The last answered fetch, if the leader may still rely on its positions.
@@ -67,16 +67,16 @@ pub struct FetchLimits {
     pub max_bytes: u32,
 }
 
-impl Asking {
+impl ReplicaFetcher {
     /// Creates the state for a leader of which no partition is followed yet.
-    pub fn new(leader: BrokerId, incarnation: Incarnation, limits: FetchLimits) -> Asking {
-        Asking {
+    pub fn new(leader: BrokerId, incarnation: Incarnation, limits: FetchLimits) -> ReplicaFetcher {
+        ReplicaFetcher {
             leader,
             incarnation,
             limits,
             followed: BTreeMap::new(),
             changed: BTreeSet::new(),
-            untold: Vec::new(),
+            unreported: Vec::new(),
             gone: BTreeSet::new(),
             last: NONE,
             amends: None,
@@ -107,7 +107,7 @@ impl Asking {
     pub fn changed(&mut self, log: LogId) {
         if self.followed.contains_key(&log) {
             self.changed.insert(log);
-            self.untold.push(log);
+            self.unreported.push(log);
         }
     }
 
@@ -180,18 +180,18 @@ impl Asking {
             None => self.followed.keys().copied().collect(),
         };
         self.changed.clear();
-        self.untold.clear();
+        self.unreported.clear();
         let mut partitions = Vec::new();
         for log in asked {
-            let told = self.followed.get_mut(&log).expect("what changes is followed");
+            let sent = self.followed.get_mut(&log).expect("what changes is followed");
             match position(log) {
-                Some(at) if self.amends.is_some() && *told == Some(at) => {}
+                Some(at) if self.amends.is_some() && *sent == Some(at) => {}
                 Some(at) => {
-                    *told = Some(at);
+                    *sent = Some(at);
                     partitions.push((log, at));
                 }
                 None => {
-                    if told.take().is_some() {
+                    if sent.take().is_some() {
                         self.gone.insert(log);
                     }
                 }
@@ -223,7 +223,7 @@ impl Asking {
         if let Some(answers) = &mut self.answers {
             answers.taken += 1;
             if answer.number != Some(answers.taken) {
-                // An answer is lost, and the leader believes that this broker has its news.
+                // An answer is lost, and the leader believes that this broker has received it.
                 self.start_over();
                 return Vec::new();
             }
@@ -234,7 +234,7 @@ impl Asking {
         let ours = answer.partitions.into_iter().filter(|(log, _)| self.followed.contains_key(log));
         let ours: Vec<_> = ours.collect();
         self.changed.extend(ours.iter().map(|(log, _)| *log));
-        self.untold.extend(ours.iter().map(|(log, _)| *log));
+        self.unreported.extend(ours.iter().map(|(log, _)| *log));
         ours
     }
 
@@ -256,18 +256,18 @@ impl Asking {
     /// them.
     ///
     /// The message may get lost, since the next fetch repeats its content. `flushed` returns the
-    /// news about a partition, if there is any ([`crate::replica::follower::Following::flushed`]).
+    /// progress in a partition, if there is any ([`crate::replica::follower::Following::flushed`]).
     pub fn tell(&mut self, flushed: impl FnMut(LogId) -> Option<OnDisk>) -> Option<ReplicaFlushed> {
         if self.under_way.is_none() && !self.is_paused {
             return None;
         }
 
-        let untold = self.untold.drain(..).filter(|log| self.changed.contains(log));
-        let logs: Vec<OnDisk> = untold.filter_map(flushed).collect();
+        let unreported = self.unreported.drain(..).filter(|log| self.changed.contains(log));
+        let logs: Vec<OnDisk> = unreported.filter_map(flushed).collect();
         (!logs.is_empty()).then_some(ReplicaFlushed { incarnation: self.incarnation, logs })
     }
 
-    /// Returns when [`Asking::ask`] must be called next, unless something happens before.
+    /// Returns when [`ReplicaFetcher::ask`] must be called next, unless something happens before.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.under_way.map(|(_, until)| until)
     }
@@ -282,3 +282,7 @@ impl Asking {
         self.followed.keys().copied()
     }
 }
+
+/// The former name of [`ReplicaFetcher`].
+#[deprecated(note = "renamed to `ReplicaFetcher`")]
+pub type Asking = ReplicaFetcher;

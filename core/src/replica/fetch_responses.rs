@@ -1,5 +1,5 @@
 //! The leader's end of a link: the fetch that each follower has parked here, and which of its
-//! partitions have news.
+//! partitions have new results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::record::Batch;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::fetch_session::FollowerSession;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
-use crate::replica::messages::{Incarnation, News, Position, ReplicaAnswer, ReplicaFetch};
+use crate::replica::messages::{FetchResult, Incarnation, Position, ReplicaAnswer, ReplicaFetch};
 use crate::time::Instant;
 
 /// The part of an answer that in-sync partitions leave to those that catch up: one quarter.
@@ -86,7 +86,7 @@ impl Serving {
         if let Some(held) =
             self.sessions.get_mut(&follower).and_then(|session| session.held.get_mut(&log))
         {
-            held.told = None;
+            held.last_sent = None;
         }
     }
 
@@ -128,7 +128,7 @@ impl Serving {
         self.sessions.values().filter_map(FollowerSession::deadline).min()
     }
 
-    /// Returns the answer to a follower's fetch, if there is news or the fetch was parked for long
+    /// Returns the answer to a follower's fetch, if there are new results or the fetch was parked for long
     /// enough. `look` returns what a partition has for it. In-sync partitions go first, or they
     /// would drop out of the ISR while others catch up. The caller must pass the complete answer to
     /// [`Serving::sent`].
@@ -151,12 +151,14 @@ impl Serving {
                 && let Some(log) = session.next(in_sync)
             {
                 let room = Room { bytes: most - used, at_least_one: used == 0, sent_below: None };
-                let Some((found, is_news)) = session.look(log, room, &mut look) else { continue };
+                let Some((found, has_changed)) = session.look(log, room, &mut look) else {
+                    continue;
+                };
                 if found.quota == Share::Taken {
                     self.turns += 1;
                     session.turn = self.turns;
                 }
-                if is_news {
+                if has_changed {
                     used += found.bytes;
                     partitions.push((log, found.answer));
                 }
@@ -193,7 +195,8 @@ impl Serving {
         let mut bytes = 0;
         let mut ends = Vec::new();
         for (log, partition) in &answer.partitions {
-            let (News::Records { records, .. }, Some(about)) = (&partition.news, partition.about)
+            let (FetchResult::Records { records, .. }, Some(about)) =
+                (&partition.news, partition.about)
             else {
                 continue;
             };

@@ -1,5 +1,5 @@
 //! The session of one follower at a leader: what each side has last sent, and the order in which
-//! partitions are checked for news.
+//! partitions are checked for new results.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::ids::LogId;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::follower_read::{FollowerRead, Room, Share};
-use crate::replica::messages::{Incarnation, News, Position, ReplicaFetch};
+use crate::replica::messages::{FetchResult, Incarnation, Position, ReplicaFetch};
 use crate::replica::window::AnswerWindow;
 use crate::time::Instant;
 
@@ -18,14 +18,14 @@ pub(super) struct FollowerSession {
     /// The fetch with all positions that began the session, and the last fetch.
     pub(super) first: u64,
     pub(super) last: u64,
-    /// When the last fetch is answered even without news, unless another answer is in flight.
+    /// When the last fetch is answered even without new results, unless another answer is in flight.
     pub(super) parked_until: Instant,
     pub(super) window: AnswerWindow,
     pub(super) held: BTreeMap<LogId, CachedPartition>,
     /// The turn in which this follower last had a part of the quota. Turns are counted over all
     /// followers.
     pub(super) turn: u64,
-    /// In-sync partitions that may have news. Those that were served last are at the end, so that
+    /// In-sync partitions that may have new results. Those that were served last are at the end, so that
     /// each has its turn.
     tail: VecDeque<LogId>,
     /// The same for partitions in which the follower is not in sync.
@@ -49,7 +49,7 @@ pub(super) struct FollowerSession {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CachedPartition {
     pub(super) position: Position,
-    pub(super) told: Option<News<()>>,
+    pub(super) last_sent: Option<FetchResult<()>>,
     /// Whether the follower was in sync at the last check.
     pub(super) in_sync: bool,
     ahead: Option<Ahead>,
@@ -128,10 +128,11 @@ impl FollowerSession {
             let before = before.filter(|held| {
                 held.position.tip == position.tip || held.position.tip.end < position.tip.end
             });
-            let told = before
-                .and_then(|held| held.told)
-                .filter(|told| matches!(told, News::Records { .. }));
-            self.held.insert(*log, CachedPartition { position: *position, told, in_sync, ahead });
+            let last_sent = before
+                .and_then(|held| held.last_sent)
+                .filter(|last_sent| matches!(last_sent, FetchResult::Records { .. }));
+            self.held
+                .insert(*log, CachedPartition { position: *position, last_sent, in_sync, ahead });
             self.queue(*log);
         }
         self.in_sync.clear();
@@ -178,7 +179,7 @@ impl FollowerSession {
 
     fn tell_again(&mut self, log: LogId) {
         if let Some(held) = self.held.get_mut(&log) {
-            held.told = None;
+            held.last_sent = None;
         }
         self.queue(log);
     }
@@ -197,17 +198,17 @@ impl FollowerSession {
         let room = Room { sent_below: held.ahead.map(|ahead| ahead.end.end), ..room };
         let mut found = look(log, &held.position, self.incarnation, room);
 
-        // Only records continue the answers in flight. All other news is about the position that
+        // Only records continue the answers in flight. Every other result is about the position that
         // the follower has sent.
         found.answer.about = self.window.is_offered().then(|| match found.answer.news {
-            News::Records { .. } => held.expected_end(),
+            FetchResult::Records { .. } => held.expected_end(),
             _ => held.position.tip,
         });
         held.in_sync = found.in_sync;
-        let news = Some(found.answer.news.marks());
-        let is_news = found.bytes > 0 || held.told != news;
-        if is_news {
-            held.told = news;
+        let result = Some(found.answer.news.marks());
+        let has_changed = found.bytes > 0 || held.last_sent != result;
+        if has_changed {
+            held.last_sent = result;
         }
         if found.bytes > 0 || found.more {
             self.again[usize::from(found.bytes > 0)].push(log);
@@ -216,7 +217,7 @@ impl FollowerSession {
             Share::Awaited(until) => self.rest(log, until),
             Share::None | Share::Taken => drop(self.resting.remove(&log)),
         }
-        Some((found, is_news))
+        Some((found, has_changed))
     }
 
     /// Queues a partition to be checked.
@@ -306,7 +307,7 @@ impl FollowerSession {
         self.window.is_open(now) && (ready || self.is_overdue(now))
     }
 
-    /// Returns whether the follower must get an answer even without news, to know that its leader
+    /// Returns whether the follower must get an answer even without new results, to know that its leader
     /// is alive.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
         self.window.is_empty() && self.parked_until <= now
@@ -318,10 +319,10 @@ impl FollowerSession {
 
         let paused_until = self.window.paused_until();
         let idle = self.window.is_empty().then_some(self.parked_until);
-        let news = paused_until.filter(|_| !self.queued.is_empty());
+        let unpaused = paused_until.filter(|_| !self.queued.is_empty());
         let quota = (!self.resting.is_empty())
             .then(|| self.rest_until.max(paused_until.unwrap_or_default()));
 
-        [idle, news, quota].into_iter().flatten().min()
+        [idle, unpaused, quota].into_iter().flatten().min()
     }
 }

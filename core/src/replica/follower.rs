@@ -5,7 +5,7 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::record::Batch;
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::messages::{News, OnDisk, PartitionAnswer, Position, ReplicaRefusal};
+use crate::replica::messages::{FetchResult, OnDisk, PartitionAnswer, Position, ReplicaRefusal};
 
 /// One thing to do to the log of a follower. Steps must be done in order.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ pub struct Following {
     /// [`Epochs::parting`]: crate::log::epochs::Epochs::parting
     older: Option<OffsetAndEpoch>,
     /// The flushed offset and the durable log start that the leader was last sent.
-    told: (Offset, Offset),
+    reported: (Offset, Offset),
 }
 
 impl Following {
@@ -68,20 +68,20 @@ impl Following {
             reconciled: false,
             asked: None,
             older: None,
-            told: Default::default(),
+            reported: Default::default(),
         }
     }
 
     /// Returns this replica's position, for the next fetch.
     pub fn ask(&mut self, log: &Log) -> Position {
-        let tip = OffsetAndEpoch::of(log);
-        self.asked = Some(tip);
-        self.told = (log.flushed(), log.kept_start());
-        let tip = self.older.unwrap_or(tip);
+        let log_end = OffsetAndEpoch::of(log);
+        self.asked = Some(log_end);
+        self.reported = (log.flushed(), log.kept_start());
+        let log_end = self.older.unwrap_or(log_end);
         Position {
             epoch: self.epoch,
-            tip,
-            flushed: log.flushed().min(tip.end),
+            tip: log_end,
+            flushed: log.flushed().min(log_end.end),
             start: log.kept_start(),
         }
     }
@@ -91,15 +91,16 @@ impl Following {
     pub fn flushed(&mut self, log: &Log) -> Option<OnDisk> {
         let flushed = log.flushed();
         let start = log.kept_start();
-        let news = self.reconciled && (flushed > self.told.0 || start > self.told.1);
-        if news {
-            self.told = (flushed, start);
+        let has_advanced =
+            self.reconciled && (flushed > self.reported.0 || start > self.reported.1);
+        if has_advanced {
+            self.reported = (flushed, start);
         }
-        news.then_some(OnDisk { log: log.id(), epoch: self.epoch, flushed, start })
+        has_advanced.then_some(OnDisk { log: log.id(), epoch: self.epoch, flushed, start })
     }
 
     /// Returns what to do after an awaited answer
-    /// ([`crate::replica::fetch_requests::Asking::take`]). An answer for another epoch, or about
+    /// ([`crate::replica::fetch_requests::ReplicaFetcher::take`]). An answer for another epoch, or about
     /// another end of this log, is ignored: a stale "diverging" must not truncate anything.
     pub fn answered(
         &mut self,
@@ -122,17 +123,17 @@ impl Following {
         match answer.news {
             // The leader was asked about an older epoch. Its answer does not confirm the records
             // after that epoch.
-            News::Records { .. } if older.is_some() => Vec::new(),
-            News::Records { records, high, start } => self.take(records, high, start, log),
-            News::Diverging(agreed) => self.cut(agreed, log).into_iter().collect(),
+            FetchResult::Records { .. } if older.is_some() => Vec::new(),
+            FetchResult::Records { records, high, start } => self.take(records, high, start, log),
+            FetchResult::Diverging(agreed) => self.cut(agreed, log).into_iter().collect(),
             // Nothing beyond that offset is committed here: the logs diverged before it.
-            News::Restart(start) if start >= log.high_watermark() => {
+            FetchResult::Restart(start) if start >= log.high_watermark() => {
                 vec![FollowerStep::Restart(start)]
             }
-            News::Restart(start) => {
+            FetchResult::Restart(start) => {
                 vec![FollowerStep::Lost { to: start, high: log.high_watermark(), anew: start }]
             }
-            News::Refused(why) => vec![FollowerStep::Wait(why)],
+            FetchResult::Refused(why) => vec![FollowerStep::Wait(why)],
         }
     }
 
@@ -146,19 +147,19 @@ impl Following {
         self.reconciled = true;
         let mut steps = Vec::new();
         let within = begins_within(&records, log);
-        let mut tip = within.map_or(OffsetAndEpoch::of(log), |end| OffsetAndEpoch {
+        let mut log_end = within.map_or(OffsetAndEpoch::of(log), |end| OffsetAndEpoch {
             end,
             ..OffsetAndEpoch::of(log)
         });
         let good = records.into_iter().take_while(|batch| {
             let header = batch.header();
-            let follows = header.follows(tip.end, tip.epoch)
+            let follows = header.follows(log_end.end, log_end.epoch)
                 && header.leader_epoch <= self.epoch
                 && header.count >= 0;
-            tip = if follows {
+            log_end = if follows {
                 OffsetAndEpoch { epoch: header.leader_epoch, end: header.next_offset() }
             } else {
-                tip
+                log_end
             };
             follows
         });
@@ -170,7 +171,7 @@ impl Following {
         }
         // The leader's high watermark applies here only up to where this log agrees with the
         // leader's.
-        let high = high.min(tip.end).max(log.high_watermark());
+        let high = high.min(log_end.end).max(log.high_watermark());
         if high > within.unwrap_or(log.high_watermark()) {
             steps.push(FollowerStep::Commit(high));
         }

@@ -9,7 +9,9 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::replica::divergence::{OffsetAndEpoch, diverging_epoch};
 use crate::replica::isr::{Isr, Proposal};
-use crate::replica::messages::{Follower, Incarnation, News, OnDisk, Position, ReplicaRefusal};
+use crate::replica::messages::{
+    FetchResult, Follower, Incarnation, OnDisk, Position, ReplicaRefusal,
+};
 use crate::replica::progress::Progress;
 use crate::time::Instant;
 
@@ -31,7 +33,7 @@ pub struct Leadership {
 
 /// The configs and metadata that a leader's decisions depend on, besides its own state.
 #[derive(Clone, Copy, Debug)]
-pub struct LeaderTerms<'a> {
+pub struct LeaderContext<'a> {
     /// `replica.lag.time.max.ms`.
     pub lag_max: Duration,
     /// `min.insync.replicas`.
@@ -103,7 +105,7 @@ impl Leading {
     /// diverging fetch is no progress (KAFKA-13141).
     ///
     /// Call this for every position when a fetch arrives, and again whenever the partition is
-    /// checked for news; the outcome is the same. The caller has already checked that the follower
+    /// checked for new results; the outcome is the same. The caller has already checked that the follower
     /// is in the run that the metadata names
     /// ([`crate::replica::fetch_responses::Serving::receive`]).
     pub fn fetched(
@@ -112,9 +114,9 @@ impl Leading {
         from: Follower,
         at: &Position,
         log: &Log,
-    ) -> News<RecordRange> {
-        let news = self.answer(from.id, at, log);
-        if matches!(news, News::Records { .. }) {
+    ) -> FetchResult<RecordRange> {
+        let result = self.answer(from.id, at, log);
+        if matches!(result, FetchResult::Records { .. }) {
             let Follower { id, run } = from;
             let before = self.progress.get(&id);
             if let Some(same) = before.filter(|p| p.incarnation() == run).copied() {
@@ -133,38 +135,38 @@ impl Leading {
                 self.progress.insert(id, Progress::new(now, run, at, log.end(), had));
             }
         }
-        news
+        result
     }
 
-    fn answer(&self, from: BrokerId, at: &Position, log: &Log) -> News<RecordRange> {
+    fn answer(&self, from: BrokerId, at: &Position, log: &Log) -> FetchResult<RecordRange> {
         let from_end = at.tip.end;
         if at.epoch < self.epoch {
-            return News::Refused(ReplicaRefusal::Fenced);
+            return FetchResult::Refused(ReplicaRefusal::Fenced);
         } else if at.epoch > self.epoch {
-            return News::Refused(ReplicaRefusal::UnknownEpoch);
+            return FetchResult::Refused(ReplicaRefusal::UnknownEpoch);
         } else if from == self.me || !self.replicas.contains(&from) {
-            return News::Refused(ReplicaRefusal::NotReplica);
+            return FetchResult::Refused(ReplicaRefusal::NotReplica);
         } else if lies_below(at.tip, log) {
-            return News::Restart(log.start());
+            return FetchResult::Restart(log.start());
         } else if let Some(agreed) = diverging_epoch(at.tip, self.epoch, log) {
-            return News::Diverging(agreed);
+            return FetchResult::Diverging(agreed);
         } else if from_end > log.end() {
             // The follower's log has no records that could diverge, and starts beyond the end of
             // this one.
-            return News::Restart(log.start());
+            return FetchResult::Restart(log.start());
         }
         let records = RecordRange { from: from_end, below: log.end() };
-        News::Records { records, high: log.high_watermark(), start: log.start() }
+        FetchResult::Records { records, high: log.high_watermark(), start: log.start() }
     }
 
     /// Notes that a follower has flushed more, or that a later log start is durable there. Returns
     /// whether that was new.
-    pub fn flushed(&mut self, now: Instant, from: Follower, told: &OnDisk, log: &Log) -> bool {
+    pub fn flushed(&mut self, now: Instant, from: Follower, report: &OnDisk, log: &Log) -> bool {
         let known = self.progress.get_mut(&from.id).filter(|p| p.incarnation() == from.run);
-        let Some(progress) = known.filter(|_| told.epoch == self.epoch) else { return false };
+        let Some(progress) = known.filter(|_| report.epoch == self.epoch) else { return false };
         let before = (progress.disk().at(), progress.start());
-        progress.flushed(now, told.flushed, log.end());
-        progress.start_kept(told.start);
+        progress.flushed(now, report.flushed, log.end());
+        progress.start_kept(report.start);
         before != (progress.disk().at(), progress.start())
     }
 
@@ -182,21 +184,21 @@ impl Leading {
     /// the leader among them, have flushed and reported in this epoch. Followers that keep up and
     /// are about to join the ISR count as well, or the high watermark would stay ahead of them
     /// (Kafka: `maybeIncrementLeaderHW`).
-    pub fn high_watermark(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
+    pub fn high_watermark(&self, now: Instant, log: &Log, context: &LeaderContext) -> Offset {
         if !self.is_shared() {
             return log.flushed().max(log.high_watermark());
         }
-        if self.check_isr(terms.min_isr).is_err() {
+        if self.check_isr(context.min_isr).is_err() {
             return log.high_watermark();
         }
-        let others = self.least(now, log.end(), terms, |p| p.disk().at());
+        let others = self.least(now, log.end(), context, |p| p.disk().at());
         others.unwrap_or(log.flushed()).min(log.flushed()).max(log.high_watermark())
     }
 
     /// The former name of [`Self::high_watermark`].
     #[deprecated(note = "renamed to `high_watermark`")]
-    pub fn high(&self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
-        self.high_watermark(now, log, terms)
+    pub fn high(&self, now: Instant, log: &Log, context: &LeaderContext) -> Offset {
+        self.high_watermark(now, log, context)
     }
 
     /// Raises the low watermark and returns it.
@@ -210,11 +212,11 @@ impl Leading {
     /// are about to join the ISR count as well. A follower joins only once its log start has
     /// reached the low watermark, so the low watermark must stop as soon as the follower keeps up
     /// with the log.
-    pub fn raise_low(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Offset {
+    pub fn raise_low(&mut self, now: Instant, log: &Log, context: &LeaderContext) -> Offset {
         if !self.is_shared() {
             self.low = self.low.max(log.kept_start());
-        } else if self.check_isr(terms.min_isr).is_ok() {
-            let others = self.least(now, log.end(), terms, Progress::start);
+        } else if self.check_isr(context.min_isr).is_ok() {
+            let others = self.least(now, log.end(), context, Progress::start);
             self.low = others.unwrap_or(log.kept_start()).min(log.kept_start()).max(self.low);
         }
         self.low
@@ -226,7 +228,7 @@ impl Leading {
         &self,
         now: Instant,
         end: Offset,
-        terms: &LeaderTerms,
+        context: &LeaderContext,
         has: impl Fn(&Progress) -> Offset,
     ) -> Option<Offset> {
         let maximal = self.isr.maximal();
@@ -234,8 +236,8 @@ impl Leading {
         let in_sync = others.map(|id| self.progress.get(id).map_or(Offset(0), &has));
         let joining = self.progress.iter().filter(|(id, progress)| {
             !maximal.contains(id)
-                && self.may_join(**id, progress, terms)
-                && progress.keeps_up(now, end, terms.lag_max)
+                && self.may_join(**id, progress, context)
+                && progress.keeps_up(now, end, context.lag_max)
         });
         in_sync.chain(joining.map(|(_, progress)| has(progress))).min()
     }
@@ -297,14 +299,18 @@ impl Leading {
 
 /// Returns whether a log with this end has nothing in common with this one: it ends before this log
 /// starts, or ends exactly there and its last epoch can no longer be compared.
-fn lies_below(tip: OffsetAndEpoch, log: &Log) -> bool {
-    let unknown = || log.epochs().of(log.start()).is_none_or(|first| tip.epoch < first);
+fn lies_below(log_end: OffsetAndEpoch, log: &Log) -> bool {
+    let unknown = || log.epochs().of(log.start()).is_none_or(|first| log_end.epoch < first);
     // Its last epoch was over before this log starts. So it diverges from this log below the start,
     // even if it reaches beyond it.
     let trimmed = log.start() > Offset(0);
     let parts_below =
-        || trimmed && log.epochs().of(log.start()).is_some_and(|first| tip.epoch < first);
-    tip.end < log.start()
-        || tip.epoch >= LeaderEpoch(0)
-            && if tip.end == log.start() { unknown() } else { parts_below() }
+        || trimmed && log.epochs().of(log.start()).is_some_and(|first| log_end.epoch < first);
+    log_end.end < log.start()
+        || log_end.epoch >= LeaderEpoch(0)
+            && if log_end.end == log.start() { unknown() } else { parts_below() }
 }
+
+/// The former name of [`LeaderContext`].
+#[deprecated(note = "renamed to `LeaderContext`")]
+pub type LeaderTerms<'a> = LeaderContext<'a>;

@@ -77,7 +77,7 @@ pub struct ReplicaAnswer<R> {
     /// amended, or does not know this run of the follower. The follower must send all positions
     /// again.
     pub resync: bool,
-    /// The partitions with news, each at most once.
+    /// The partitions with a new result, each at most once.
     pub partitions: Vec<(LogId, PartitionAnswer<R>)>,
     /// In a window, the number of the answer. It counts from 1 after each fetch with all positions.
     /// It follows the message in its frame, since version 7.
@@ -98,14 +98,14 @@ impl<R> ReplicaAnswer<R> {
     }
 }
 
-/// The news about one partition.
+/// The result of a fetch for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionAnswer<R> {
     /// The leader epoch in the follower's position.
     pub epoch: LeaderEpoch,
-    /// The news.
-    pub news: News<R>,
-    /// In a window, the end of the follower's log that the news is about. Earlier answers may have
+    /// The result.
+    pub news: FetchResult<R>,
+    /// In a window, the end of the follower's log that the result is about. Earlier answers may have
     /// moved it beyond the position in the fetch. It follows the message in its frame, since
     /// version 7.
     #[serde(skip)]
@@ -113,15 +113,15 @@ pub struct PartitionAnswer<R> {
 }
 
 impl<R> PartitionAnswer<R> {
-    /// Returns news about the position in the fetch.
-    pub fn new(epoch: LeaderEpoch, news: News<R>) -> PartitionAnswer<R> {
-        PartitionAnswer { epoch, news, about: None }
+    /// Returns a result about the position in the fetch.
+    pub fn new(epoch: LeaderEpoch, result: FetchResult<R>) -> PartitionAnswer<R> {
+        PartitionAnswer { epoch, news: result, about: None }
     }
 }
 
 /// A leader's answer to a follower's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum News<R> {
+pub enum FetchResult<R> {
     /// The follower's log is a prefix of the leader's. These are the next records, with the high
     /// watermark and the log start.
     Records {
@@ -178,28 +178,32 @@ pub struct OnDisk {
     pub start: Offset,
 }
 
-impl<R> News<R> {
+impl<R> FetchResult<R> {
     /// Converts the records.
-    pub fn map<S>(self, carry: impl FnOnce(R) -> S) -> News<S> {
+    pub fn map<S>(self, carry: impl FnOnce(R) -> S) -> FetchResult<S> {
         match self {
-            News::Records { records, high, start } => {
-                News::Records { records: carry(records), high, start }
+            FetchResult::Records { records, high, start } => {
+                FetchResult::Records { records: carry(records), high, start }
             }
-            News::Diverging(tip) => News::Diverging(tip),
-            News::Restart(start) => News::Restart(start),
-            News::Refused(why) => News::Refused(why),
+            FetchResult::Diverging(log_end) => FetchResult::Diverging(log_end),
+            FetchResult::Restart(start) => FetchResult::Restart(start),
+            FetchResult::Refused(why) => FetchResult::Refused(why),
         }
     }
 
-    /// Returns the news without the records.
-    pub fn marks(&self) -> News<()> {
+    /// Returns the result without the records.
+    pub fn marks(&self) -> FetchResult<()> {
         match self {
-            News::Records { high, start, .. } => {
-                News::Records { records: (), high: *high, start: *start }
+            FetchResult::Records { high, start, .. } => {
+                FetchResult::Records { records: (), high: *high, start: *start }
             }
-            News::Diverging(tip) => News::Diverging(*tip),
-            News::Restart(start) => News::Restart(*start),
-            News::Refused(why) => News::Refused(*why),
+            FetchResult::Diverging(log_end) => FetchResult::Diverging(*log_end),
+            FetchResult::Restart(start) => FetchResult::Restart(*start),
+            FetchResult::Refused(why) => FetchResult::Refused(*why),
         }
     }
 }
+
+/// The former name of [`FetchResult`].
+#[deprecated(note = "renamed to `FetchResult`")]
+pub type News<R> = FetchResult<R>;

@@ -27,7 +27,7 @@ mod fetch_session;
 pub mod follower;
 pub mod follower_read;
 pub mod isr;
-mod isr_changes;
+mod isr_shrink_expand;
 pub mod leader;
 pub mod log_copy;
 pub mod messages;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::ids::BrokerId;
 use crate::log::Log;
-use crate::replica::leader::{LeaderTerms, Leading};
+use crate::replica::leader::{LeaderContext, Leading};
 use crate::time::Instant;
 
 /// Producers slow down when the followers are behind by this part of `replica.lag.time.max.ms`: a
@@ -71,10 +71,10 @@ impl FollowerLags {
 
     /// Returns whether producers with acks=1 must wait for a partition's followers, as those with
     /// acks=all always do.
-    pub fn is_overloaded(&self, now: Instant, leading: &Leading, terms: &LeaderTerms) -> bool {
-        let limit = terms.lag_max / SLOW_DOWN_AT;
+    pub fn is_overloaded(&self, now: Instant, leading: &Leading, context: &LeaderContext) -> bool {
+        let limit = context.lag_max / SLOW_DOWN_AT;
 
-        self.shared(now, leading, limit) > limit && leading.check_isr(terms.min_isr).is_ok()
+        self.shared(now, leading, limit) > limit && leading.check_isr(context.min_isr).is_ok()
     }
 
     /// Returns the lag of a partition's fastest in-sync follower. It is zero if one of them has

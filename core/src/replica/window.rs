@@ -109,13 +109,13 @@ impl AnswerWindow {
         self.room().is_some() && self.paused_until.is_none_or(|until| until <= now)
     }
 
-    /// Returns the end of the pause after the last answer, unless the leader has looked for news
+    /// Returns the end of the pause after the last answer, unless the leader has looked for new results
     /// since.
     pub(super) fn paused_until(&self) -> Option<Instant> {
         self.paused_until
     }
 
-    /// Notes that the leader looks for news.
+    /// Notes that the leader looks for new results.
     pub(super) fn end_pause(&mut self) {
         self.paused_until = None;
     }

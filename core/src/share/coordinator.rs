@@ -20,7 +20,7 @@ const MAX_SNAPSHOTS: usize = 100_000;
 
 /// What a broker asks the share coordinator about a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+pub enum ShareStateRequest {
     /// The leader of a partition takes over its state, in this leader epoch.
     Claim(LogId, i32),
     /// It stores a later version.
@@ -117,14 +117,14 @@ impl ShareCoordinator {
         &mut self,
         context: &Context<'_>,
         group: &str,
-        question: Question,
+        request: ShareStateRequest,
     ) -> (Decision, Verdict) {
         let mut out = Decision::default();
         let mut changes = Changes::new();
         let none = Snapshots::new();
         let Ok(shard) = self.0.check(group) else { return (out, Verdict::Unavailable) };
         let own = self.0.state(shard).groups.get(group).unwrap_or(&none);
-        let Some(verdict) = context.decide(own, question, &mut changes) else {
+        let Some(verdict) = context.decide(own, request, &mut changes) else {
             return (out, Verdict::Unavailable);
         };
         let more = changes.keys().filter(|log| !own.contains_key(log)).count();
@@ -166,11 +166,11 @@ impl Context<'_> {
     fn decide(
         &self,
         own: &Snapshots,
-        question: Question,
+        request: ShareStateRequest,
         changes: &mut Changes,
     ) -> Option<Verdict> {
-        Some(match question {
-            Question::Claim(log, leader_epoch) => {
+        Some(match request {
+            ShareStateRequest::Claim(log, leader_epoch) => {
                 let known = self.known(own, log, changes)?;
                 if leader_epoch < known.leader_epoch.max((self.leader_epoch)(log)?) {
                     return None;
@@ -180,7 +180,7 @@ impl Context<'_> {
                 changes.insert(log, Some(claimed.clone()));
                 Verdict::Claimed(claimed)
             }
-            Question::Write(log, new) => {
+            ShareStateRequest::Write(log, new) => {
                 match own.get(&log).filter(|old| old.state_epoch == new.state_epoch) {
                     None => Verdict::Fenced,
                     Some(old) if new.version.wrapping_sub(old.version) < 0 => Verdict::Stored,
@@ -190,17 +190,17 @@ impl Context<'_> {
                     }
                 }
             }
-            Question::Describe => Verdict::Partitions(
+            ShareStateRequest::Describe => Verdict::Partitions(
                 own.iter().map(|(log, snapshot)| summary(*log, snapshot)).collect(),
             ),
-            Question::Reset(starts) => {
+            ShareStateRequest::Reset(starts) => {
                 for (log, start) in starts {
                     self.known(own, log, changes)?;
                     changes.insert(log, Some(self.unclaimed(start)));
                 }
                 Verdict::Stored
             }
-            Question::Delete(topics) => {
+            ShareStateRequest::Delete(topics) => {
                 let gone = own.iter().filter(|(log, _)| {
                     topics.as_ref().is_none_or(|topics| topics.contains(&log.topic))
                 });
@@ -262,3 +262,7 @@ impl Coordinator for ShareCoordinator {
         Vec::new()
     }
 }
+
+/// The former name of [`ShareStateRequest`].
+#[deprecated(note = "renamed to `ShareStateRequest`")]
+pub type Question = ShareStateRequest;

@@ -43,7 +43,7 @@ impl Session {
 
     /// Notes the error of a partition, and returns whether it differs from the last one.
     pub(crate) fn is_news(&mut self, log: LogId, error: ErrorCode) -> bool {
-        self.partitions.get_mut(&log).is_some_and(|told| std::mem::replace(told, error) != error)
+        self.partitions.get_mut(&log).is_some_and(|sent| std::mem::replace(sent, error) != error)
     }
 }
 

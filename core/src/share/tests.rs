@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 
-use super::coordinator::{Context, Question, ShareCoordinator, Verdict};
+use super::coordinator::{Context, ShareCoordinator, ShareStateRequest, Verdict};
 use super::in_flight::{InFlight, are_valid};
 use super::sessions::{SessionId, Sessions};
 use super::snapshot::{self, Progress, Snapshot};
@@ -155,14 +155,14 @@ impl TopicView for i32 {
 }
 
 impl Desk {
-    fn ask(&mut self, question: Question) -> Verdict {
+    fn ask(&mut self, request: ShareStateRequest) -> Verdict {
         self.1 += 1;
         let context = Context {
             now: Timestamp(0),
             fresh_epoch: self.1,
             leader_epoch: &|log| (log.partition < self.2).then_some(0),
         };
-        let (decision, verdict) = self.0.ask(&context, "g", question);
+        let (decision, verdict) = self.0.ask(&context, "g", request);
         decision
             .records
             .iter()
@@ -172,7 +172,7 @@ impl Desk {
 
     fn claim(&mut self, partition: i32, leader_epoch: i32) -> Snapshot {
         let Verdict::Claimed(snapshot) =
-            self.ask(Question::Claim(LogId { partition, ..LOG }, leader_epoch))
+            self.ask(ShareStateRequest::Claim(LogId { partition, ..LOG }, leader_epoch))
         else {
             panic!("it is refused")
         };
@@ -186,7 +186,7 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
     desk.0.shard_logs().lead(0);
     desk.0.loaded(Now { mono: Instant(0), wall: Timestamp(0) }, 0, &desk.2);
     let write = |of: &Snapshot, version, at| {
-        Question::Write(LOG, Snapshot { version, progress: Progress::at(at), ..*of })
+        ShareStateRequest::Write(LOG, Snapshot { version, progress: Progress::at(at), ..*of })
     };
     let first = desk.claim(0, 1);
     assert_eq!(
@@ -196,11 +196,11 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
     let second = desk.claim(0, 2);
     assert_eq!(second.progress.end, 20, "a late write changes nothing");
     assert_eq!(
-        [write(&first, 3, 30), Question::Claim(LOG, 1)].map(|q| desk.ask(q)),
+        [write(&first, 3, 30), ShareStateRequest::Claim(LOG, 1)].map(|q| desk.ask(q)),
         [Verdict::Fenced, Verdict::Unavailable]
     );
     assert_eq!(
-        [Question::Reset(vec![(LOG, 5)]), write(&second, 1, 30)].map(|q| desk.ask(q)),
+        [ShareStateRequest::Reset(vec![(LOG, 5)]), write(&second, 1, 30)].map(|q| desk.ask(q)),
         [Verdict::Stored, Verdict::Fenced]
     );
     desk.2 = 3;
@@ -209,7 +209,7 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
         [0, -1, 5],
         "an added partition begins at 0"
     );
-    desk.ask(Question::Delete(None));
+    desk.ask(ShareStateRequest::Delete(None));
     assert_eq!(
         (desk.claim(0, 2).progress.end, desk.ask(write(&first, 9, 90))),
         (-1, Verdict::Fenced)

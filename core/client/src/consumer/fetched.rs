@@ -9,14 +9,14 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{FetchResponse, PartitionData};
 use quipu_protocol::wire::records::Records as RecordBytes;
 
-use super::partition_state::Place;
-use super::{Consumer, FetchQuestion};
+use super::partition_state::Position;
+use super::{Consumer, PendingFetch};
 use crate::aborted::Aborted;
 use crate::address::Address;
 use crate::cluster::Cluster;
 use crate::connections::Net;
 use crate::interface::{Event, Failure, Fetched, TopicPartition};
-use crate::requests::AskId;
+use crate::requests::RequestId;
 
 /// The size limit of a decompressed batch. Brokers accept nothing near it by default.
 const UNFOLDED_MAX_BYTES: usize = 256 << 20;
@@ -35,44 +35,45 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
-        question: &FetchQuestion,
+        request_id: RequestId,
+        pending: &PendingFetch,
         mut r: FetchResponse,
     ) {
         let says_anew =
-            self.sessions.entry(question.leader).or_default().answered(&r) && question.goes_on;
-        let goes_on = question.goes_on && r.error_code == ErrorCode::NONE;
+            self.sessions.entry(pending.leader).or_default().answered(&r) && pending.goes_on;
+        let goes_on = pending.goes_on && r.error_code == ErrorCode::NONE;
         let endpoints = std::mem::take(&mut r.node_endpoints);
         let mut any = false;
         for topic in r.responses {
-            let by_id = question.names.get(&topic.topic_id).cloned();
+            let by_id = pending.names.get(&topic.topic_id).cloned();
             let by_name = (!topic.topic.is_empty()).then(|| topic.topic.as_str().into());
             let Some(name) = by_name.or(by_id) else { continue };
             for part in topic.partitions {
                 let of = TopicPartition { topic: name.clone(), partition: part.partition_index };
-                let Some((_, asked_at)) = question.parts.iter().find(|(p, _)| *p == of) else {
+                let Some((_, asked_at)) = pending.parts.iter().find(|(p, _)| *p == of) else {
                     continue;
                 };
                 let leader = (part.current_leader.leader_id, part.current_leader.leader_epoch);
                 let addr = endpoints.iter().find(|n| n.node_id == leader.0);
                 cluster.hint(net, &of, leader, addr.and_then(|n| Address::of(&n.host, n.port)));
                 let end = self.end_in(&part);
-                self.sessions.entry(question.leader).or_default().ends_at(&of, end);
+                self.sessions.entry(pending.leader).or_default().ends_at(&of, end);
                 // Ignore partitions that have been assigned or sought again since the request.
-                let released = self.release(&of, ask).is_some();
-                if released && self.spots.get(&of).is_some_and(|s| s.place == Place::At(*asked_at))
+                let released = self.release(&of, request_id).is_some();
+                if released
+                    && self.spots.get(&of).is_some_and(|s| s.position == Position::At(*asked_at))
                 {
-                    any |= self.part_fetched(net, cluster, &of, question.leader, *asked_at, part);
+                    any |= self.part_fetched(net, cluster, &of, pending.leader, *asked_at, part);
                 }
             }
         }
-        for (of, at) in &question.parts {
-            if self.release(of, ask).is_some() && !says_anew {
-                self.left_out(net, of, question.leader, *at, goes_on);
+        for (of, at) in &pending.parts {
+            if self.release(of, request_id).is_some() && !says_anew {
+                self.left_out(net, of, pending.leader, *at, goes_on);
             }
         }
         if any {
-            self.served.insert(question.leader);
+            self.served.insert(pending.leader);
         }
     }
 
@@ -92,7 +93,7 @@ impl Consumer {
             return self.retry(net, of);
         }
         let end = self.sessions.get(&leader).and_then(|session| session.end(of));
-        if self.spots.get(of).is_some_and(|spot| spot.place == Place::At(at)) {
+        if self.spots.get(of).is_some_and(|spot| spot.position == Position::At(at)) {
             self.deliver(net, of, Vec::new(), at, end);
         }
     }
@@ -176,11 +177,11 @@ impl Consumer {
     ) -> bool {
         let Some(spot) = self.spots.get_mut(of) else { return false };
         spot.attempts = 0;
-        spot.place = Place::At(next);
-        let news = spot.told != Some((next, end));
+        spot.position = Position::At(next);
+        let has_moved = spot.reported != Some((next, end));
         let any = !records.is_empty();
-        spot.told = Some((next, end));
-        if news || any {
+        spot.reported = Some((next, end));
+        if has_moved || any {
             net.event(Event::Records { partition: of.clone(), records, next, end });
         }
         any

@@ -16,14 +16,14 @@ use quipu_protocol::wire::{ErrorCode, Response};
 use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, Start, TopicPartition};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::Reset;
 use super::settings::{ConsumerSettings, Isolation};
-use partition_state::{Place, Spot};
+use partition_state::{Position, Spot};
 use session::Session;
 
 /// The number of consecutive failures of a partition after which the user is told.
-const TOLD_AFTER: u32 = 5;
+const REPORTED_AFTER: u32 = 5;
 
 /// The consumer's state.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct Consumer {
     settings: ConsumerSettings,
     spots: BTreeMap<TopicPartition, Spot>,
     /// The requests in flight.
-    asked: BTreeMap<AskId, Question>,
+    asked: BTreeMap<RequestId, PendingRequest>,
     /// The fetch session with each broker.
     sessions: BTreeMap<BrokerId, Session>,
     /// Brokers that have returned records since the last poll. They are not asked again before the
@@ -42,15 +42,15 @@ pub(crate) struct Consumer {
 
 /// A request in flight.
 #[derive(Debug)]
-enum Question {
+enum PendingRequest {
     /// ListOffsets, with the partitions and the requested timestamps.
     Offsets(Vec<(TopicPartition, i64)>),
-    Fetch(FetchQuestion),
+    Fetch(PendingFetch),
 }
 
 /// A fetch in flight.
 #[derive(Debug)]
-struct FetchQuestion {
+struct PendingFetch {
     leader: BrokerId,
     /// The partitions and the requested offsets.
     parts: Vec<(TopicPartition, Offset)>,
@@ -103,7 +103,7 @@ impl Consumer {
     /// Stops reading a partition and tells the user why.
     pub(crate) fn lose(&mut self, net: &mut Net, of: &TopicPartition, failure: Failure) {
         if let Some(spot) = self.spots.get_mut(of) {
-            spot.place = Place::Lost;
+            spot.position = Position::Lost;
             net.event(Event::Unreadable { partition: of.clone(), failure });
         }
     }
@@ -117,9 +117,9 @@ impl Consumer {
     /// Sends all requests that are possible now.
     pub(crate) fn pump(&mut self, net: &mut Net, cluster: &mut Cluster) {
         let ready = self.ready(net, cluster);
-        self.ask_offsets(net, &ready);
+        self.send_list_offsets(net, &ready);
         if self.polled {
-            self.ask_records(net, cluster, &ready);
+            self.send_fetch(net, cluster, &ready);
         }
     }
 
@@ -133,7 +133,7 @@ impl Consumer {
         let mut ready = Vec::new();
         let mut lost = Vec::new();
         for (of, spot) in &self.spots {
-            if spot.busy.is_some() || spot.place == Place::Lost || !net.due(spot.retry_at) {
+            if spot.busy.is_some() || spot.position == Position::Lost || !net.due(spot.retry_at) {
                 continue;
             }
             cluster.want(net, &of.topic);
@@ -166,7 +166,7 @@ impl Consumer {
         ready
     }
 
-    fn ask_records(
+    fn send_fetch(
         &mut self,
         net: &mut Net,
         cluster: &Cluster,
@@ -175,14 +175,16 @@ impl Consumer {
         let mut leaders: BTreeMap<BrokerId, Vec<(&TopicPartition, Offset, i32)>> = BTreeMap::new();
         for (of, leader, epoch) in ready {
             let Some(spot) = self.spots.get(of) else { continue };
-            if let Place::At(offset) = spot.place {
+            if let Position::At(offset) = spot.position {
                 let from = spot.read_from(*leader, net.now.mono);
                 leaders.entry(from).or_default().push((of, offset, *epoch));
             }
         }
         for (leader, parts) in leaders {
-            let waiting =
-                self.asked.values().any(|q| matches!(q, Question::Fetch(f) if f.leader == leader));
+            let waiting = self
+                .asked
+                .values()
+                .any(|q| matches!(q, PendingRequest::Fetch(f) if f.leader == leader));
             if !waiting && !self.served.contains(&leader) {
                 self.fetch(net, cluster, leader, &parts);
             }
@@ -209,20 +211,21 @@ impl Consumer {
         };
         let goes_on = self.sessions.entry(leader).or_default().shorten(&mut request);
         let timeout_ms = net.settings.request_timeout_ms + i64::from(self.settings.max_wait_ms);
-        let ask = Ask::new(
+        let request_id = OutboundRequest::new(
             Peer::Broker(leader),
             Line::Fetch,
             Owner::Consumer,
             request.into(),
             timeout_ms,
         );
-        let id = net.ask(ask);
+        let id = net.send_request(request_id);
         let parts: Vec<(TopicPartition, Offset)> =
             parts.iter().map(|(of, at, _)| ((*of).clone(), *at)).collect();
         for (of, _) in &parts {
             self.occupy(of, id, leader);
         }
-        self.asked.insert(id, Question::Fetch(FetchQuestion { leader, parts, names, goes_on }));
+        self.asked
+            .insert(id, PendingRequest::Fetch(PendingFetch { leader, parts, names, goes_on }));
     }
 
     /// Groups the partitions by topic. Also returns each topic's name by its id.
@@ -255,29 +258,29 @@ impl Consumer {
         (topics, names)
     }
 
-    fn occupy(&mut self, of: &TopicPartition, id: AskId, leader: BrokerId) {
+    fn occupy(&mut self, of: &TopicPartition, id: RequestId, leader: BrokerId) {
         if let Some(spot) = self.spots.get_mut(of) {
             spot.busy = Some((id, leader));
         }
     }
 
     pub(crate) fn answered(&mut self, net: &mut Net, cluster: &mut Cluster, done: Done) {
-        let Some(question) = self.asked.remove(&done.ask) else { return };
-        match (question, done.result) {
-            (Question::Offsets(parts), Ok(Response::ListOffsets(r))) => {
-                self.positioned(net, cluster, done.ask, &parts, r)
+        let Some(pending) = self.asked.remove(&done.request_id) else { return };
+        match (pending, done.result) {
+            (PendingRequest::Offsets(parts), Ok(Response::ListOffsets(r))) => {
+                self.positioned(net, cluster, done.request_id, &parts, r)
             }
-            (Question::Fetch(question), Ok(Response::Fetch(r))) => {
-                self.fetched(net, cluster, done.ask, &question, r)
+            (PendingRequest::Fetch(pending), Ok(Response::Fetch(r))) => {
+                self.fetched(net, cluster, done.request_id, &pending, r)
             }
-            (question, Ok(_)) => self.unanswered(
+            (pending, Ok(_)) => self.unanswered(
                 net,
                 cluster,
-                done.ask,
-                question,
+                done.request_id,
+                pending,
                 Lost::NotSent("another answer".into()),
             ),
-            (question, Err(lost)) => self.unanswered(net, cluster, done.ask, question, lost),
+            (pending, Err(lost)) => self.unanswered(net, cluster, done.request_id, pending, lost),
         }
     }
 
@@ -285,20 +288,20 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
-        question: Question,
+        request_id: RequestId,
+        pending: PendingRequest,
         lost: Lost,
     ) {
-        if let Question::Fetch(FetchQuestion { leader, .. }) = &question {
+        if let PendingRequest::Fetch(PendingFetch { leader, .. }) = &pending {
             self.sessions.entry(*leader).or_default().lost();
         }
-        let parts: Vec<TopicPartition> = match question {
-            Question::Offsets(parts) => parts.into_iter().map(|(of, _)| of).collect(),
-            Question::Fetch(question) => question.parts.into_iter().map(|(of, _)| of).collect(),
+        let parts: Vec<TopicPartition> = match pending {
+            PendingRequest::Offsets(parts) => parts.into_iter().map(|(of, _)| of).collect(),
+            PendingRequest::Fetch(pending) => pending.parts.into_iter().map(|(of, _)| of).collect(),
         };
         cluster.doubt();
         for of in parts {
-            let Some(asked) = self.release(&of, ask) else { continue };
+            let Some(asked) = self.release(&of, request_id) else { continue };
             cluster.depose(&of, asked);
             match &lost {
                 Lost::Unsupported(text) => self.lose(net, &of, Failure::local(text.clone())),
@@ -309,9 +312,9 @@ impl Consumer {
 
     /// Ends a request for a partition and returns its broker. Returns `None` if the partition has
     /// been assigned or sought again since.
-    fn release(&mut self, of: &TopicPartition, ask: AskId) -> Option<BrokerId> {
+    fn release(&mut self, of: &TopicPartition, request_id: RequestId) -> Option<BrokerId> {
         let spot = self.spots.get_mut(of)?;
-        let (_, leader) = spot.busy.filter(|(id, _)| *id == ask)?;
+        let (_, leader) = spot.busy.filter(|(id, _)| *id == request_id)?;
         spot.busy = None;
         Some(leader)
     }
@@ -342,7 +345,7 @@ impl Consumer {
         if (code.retriable() && code != ErrorCode::CORRUPT_MESSAGE) || passing {
             cluster.depose(of, leader);
             self.retry(net, of);
-            if self.spots.get(of).is_some_and(|spot| spot.attempts == TOLD_AFTER) {
+            if self.spots.get(of).is_some_and(|spot| spot.attempts == REPORTED_AFTER) {
                 net.event(Event::Delayed {
                     partition: of.clone(),
                     failure: Failure::broker(code, of),

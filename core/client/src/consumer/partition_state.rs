@@ -4,7 +4,7 @@ use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::{Instant, Timestamp};
 
 use crate::interface::{Failure, Start};
-use crate::requests::AskId;
+use crate::requests::RequestId;
 use crate::settings::Reset;
 
 /// The timestamp in ListOffsets for the end of the log.
@@ -15,13 +15,13 @@ pub(crate) const EARLIEST: i64 = -2;
 /// A partition that the consumer reads.
 #[derive(Debug)]
 pub(crate) struct Spot {
-    pub(crate) place: Place,
+    pub(crate) position: Position,
     /// The request in flight for this partition, and its broker.
-    pub(crate) busy: Option<(AskId, BrokerId)>,
+    pub(crate) busy: Option<(RequestId, BrokerId)>,
     pub(crate) retry_at: Instant,
     pub(crate) attempts: u32,
     /// The position and the end of the log as last reported to the user.
-    pub(crate) told: Option<(Offset, Option<Offset>)>,
+    pub(crate) reported: Option<(Offset, Option<Offset>)>,
     /// The follower to read from, and until when. After that time the leader is asked again for the
     /// best replica.
     pub(crate) nearer: Option<(BrokerId, Instant)>,
@@ -29,7 +29,7 @@ pub(crate) struct Spot {
 
 /// The position in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Position {
     /// The position must be looked up first.
     Sought {
         /// The position to look up.
@@ -48,16 +48,16 @@ pub(crate) enum Place {
 impl Spot {
     /// Returns a partition to be read from `start`.
     pub(crate) fn new(start: Start) -> Spot {
-        let place = match start {
-            Start::Offset(offset) => Place::At(offset),
-            other => Place::Sought { start: other, instead_of: None, nothing_later: false },
+        let position = match start {
+            Start::Offset(offset) => Position::At(offset),
+            other => Position::Sought { start: other, instead_of: None, nothing_later: false },
         };
         Spot {
-            place,
+            position,
             busy: None,
             retry_at: Instant::default(),
             attempts: 0,
-            told: None,
+            reported: None,
             nearer: None,
         }
     }
@@ -68,16 +68,16 @@ impl Spot {
     }
 
     /// Returns the timestamp for ListOffsets if the position must be looked up.
-    pub(crate) fn question(&self) -> Option<i64> {
-        match self.place {
-            Place::Sought { nothing_later: true, .. } => Some(LATEST),
-            Place::Sought { start, .. } => match start {
+    pub(crate) fn list_offsets_timestamp(&self) -> Option<i64> {
+        match self.position {
+            Position::Sought { nothing_later: true, .. } => Some(LATEST),
+            Position::Sought { start, .. } => match start {
                 Start::Beginning => Some(EARLIEST),
                 Start::End => Some(LATEST),
                 Start::Time(Timestamp(at)) => Some(at.max(0)),
                 Start::Offset(_) => None,
             },
-            Place::At(_) | Place::Lost => None,
+            Position::At(_) | Position::Lost => None,
         }
     }
 
@@ -88,7 +88,7 @@ impl Spot {
             Reset::Earliest => Start::Beginning,
             Reset::Latest => Start::End,
             Reset::Fail => {
-                self.place = Place::Lost;
+                self.position = Position::Lost;
                 return Err(Failure {
                     code: quipu_protocol::wire::ErrorCode::OFFSET_OUT_OF_RANGE,
                     text: format!(
@@ -97,7 +97,7 @@ impl Spot {
                 });
             }
         };
-        self.place = Place::Sought { start, instead_of: Some(offset), nothing_later: false };
+        self.position = Position::Sought { start, instead_of: Some(offset), nothing_later: false };
         Ok(())
     }
 }

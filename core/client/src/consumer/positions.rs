@@ -9,20 +9,24 @@ use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsTopic,
 };
 
-use super::partition_state::Place;
-use super::{Consumer, Question};
+use super::partition_state::Position;
+use super::{Consumer, PendingRequest};
 use crate::cluster::Cluster;
 use crate::connections::Net;
 use crate::interface::{Event, Start, TopicPartition};
-use crate::requests::{Ask, AskId, Line, Owner, Peer};
+use crate::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
 use crate::settings::Isolation;
 
 impl Consumer {
     /// Sends ListOffsets requests for all positions that are not known.
-    pub(super) fn ask_offsets(&mut self, net: &mut Net, ready: &[(TopicPartition, BrokerId, i32)]) {
+    pub(super) fn send_list_offsets(
+        &mut self,
+        net: &mut Net,
+        ready: &[(TopicPartition, BrokerId, i32)],
+    ) {
         let mut leaders: BTreeMap<BrokerId, Vec<(TopicPartition, i64, i32)>> = BTreeMap::new();
         for (of, leader, epoch) in ready {
-            if let Some(time) = self.spots.get(of).and_then(|s| s.question()) {
+            if let Some(time) = self.spots.get(of).and_then(|s| s.list_offsets_timestamp()) {
                 leaders.entry(*leader).or_default().push((of.clone(), time, *epoch));
             }
         }
@@ -35,13 +39,18 @@ impl Consumer {
             };
             let peer = Peer::Broker(leader);
             let timeout_ms = net.settings.request_timeout_ms;
-            let id =
-                net.ask(Ask::new(peer, Line::Main, Owner::Consumer, request.into(), timeout_ms));
+            let id = net.send_request(OutboundRequest::new(
+                peer,
+                Line::Main,
+                Owner::Consumer,
+                request.into(),
+                timeout_ms,
+            ));
             for (of, _, _) in &parts {
                 self.occupy(of, id, leader);
             }
             let parts = parts.into_iter().map(|(of, time, _)| (of, time)).collect();
-            self.asked.insert(id, Question::Offsets(parts));
+            self.asked.insert(id, PendingRequest::Offsets(parts));
         }
     }
 
@@ -49,7 +58,7 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
+        request_id: RequestId,
         parts: &[(TopicPartition, i64)],
         r: ListOffsetsResponse,
     ) {
@@ -61,7 +70,7 @@ impl Consumer {
         }
         for (of, _) in parts {
             let answer = found.remove(&(of.topic.to_string(), of.partition));
-            let Some(leader) = self.release(of, ask) else { continue };
+            let Some(leader) = self.release(of, request_id) else { continue };
             match answer {
                 Some(p) if p.error_code.is_none() => self.place_at(net, of, p.offset),
                 Some(p) => self.failed(net, cluster, of, leader, p.error_code),
@@ -75,23 +84,23 @@ impl Consumer {
     fn place_at(&mut self, net: &mut Net, of: &TopicPartition, offset: i64) {
         let Some(spot) = self.spots.get_mut(of) else { return };
         spot.attempts = 0;
-        match &mut spot.place {
-            Place::Sought { start: Start::Time(_), nothing_later, .. }
+        match &mut spot.position {
+            Position::Sought { start: Start::Time(_), nothing_later, .. }
                 if offset < 0 && !*nothing_later =>
             {
                 *nothing_later = true
             }
-            Place::Sought { instead_of, .. } if offset >= 0 => {
+            Position::Sought { instead_of, .. } if offset >= 0 => {
                 let instead_of = *instead_of;
-                spot.place = Place::At(Offset(offset));
+                spot.position = Position::At(Offset(offset));
                 net.event(Event::Positioned {
                     partition: of.clone(),
                     offset: Offset(offset),
                     instead_of,
                 });
             }
-            Place::Sought { .. } => self.retry(net, of),
-            Place::At(_) | Place::Lost => {}
+            Position::Sought { .. } => self.retry(net, of),
+            Position::At(_) | Position::Lost => {}
         }
     }
 }

@@ -56,10 +56,10 @@ impl Session {
             topic.partitions.retain(|asked| {
                 let of = TopicPartition { topic: name.clone(), partition: asked.partition };
                 let known = before.remove(&of).filter(|_| goes_on);
-                let is_news = known.as_ref().is_none_or(|said| said.asked != *asked);
+                let has_changed = known.as_ref().is_none_or(|said| said.asked != *asked);
                 let end = known.and_then(|said| said.end);
                 self.said.insert(of, Said { topic_id: topic.topic_id, asked: asked.clone(), end });
-                is_news
+                has_changed
             });
         }
         request.topics.retain(|topic| !topic.partitions.is_empty());
@@ -153,20 +153,23 @@ mod tests {
     #[test]
     fn fetch_session_sends_only_changes_until_a_response_is_lost() {
         let mut session = Session::default();
-        let ask = |session: &mut Session, partitions: &[(i32, i64)]| {
+        let request_id = |session: &mut Session, partitions: &[(i32, i64)]| {
             let mut request = fetch(partitions);
             let short = session.shorten(&mut request);
             (short, said(&request))
         };
         let given = FetchResponse { session_id: 9, ..Default::default() };
-        assert_eq!(ask(&mut session, &[(0, 0), (1, 0)]), (false, (0, 0, vec![0, 1], vec![])));
+        assert_eq!(
+            request_id(&mut session, &[(0, 0), (1, 0)]),
+            (false, (0, 0, vec![0, 1], vec![]))
+        );
         assert!(!session.answered(&given));
-        assert_eq!(ask(&mut session, &[(0, 5), (1, 0)]), (true, (9, 1, vec![0], vec![])));
+        assert_eq!(request_id(&mut session, &[(0, 5), (1, 0)]), (true, (9, 1, vec![0], vec![])));
         assert!(!session.answered(&given));
-        assert_eq!(ask(&mut session, &[(1, 0), (2, 0)]), (true, (9, 2, vec![2], vec![0])));
+        assert_eq!(request_id(&mut session, &[(1, 0), (2, 0)]), (true, (9, 2, vec![2], vec![0])));
         session.lost();
         assert_eq!(
-            ask(&mut session, &[(1, 0)]),
+            request_id(&mut session, &[(1, 0)]),
             (false, (9, 0, vec![1], vec![])),
             "and that session may end"
         );
@@ -175,10 +178,10 @@ mod tests {
             ..Default::default()
         };
         assert!(session.answered(&unknown));
-        assert_eq!(ask(&mut session, &[(1, 0)]), (false, (9, 0, vec![1], vec![])));
+        assert_eq!(request_id(&mut session, &[(1, 0)]), (false, (9, 0, vec![1], vec![])));
         session.answered(&FetchResponse::default());
         assert_eq!(
-            ask(&mut session, &[(1, 0)]),
+            request_id(&mut session, &[(1, 0)]),
             (false, (0, 0, vec![1], vec![])),
             "the leader gives none"
         );

@@ -14,7 +14,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 use super::{Member, World};
 use crate::connections::Net;
 use crate::interface::{Event, Failure, Outcome, TopicPartition};
-use crate::requests::{AskId, Done, Line, Lost};
+use crate::requests::{Done, Line, Lost, RequestId};
 
 /// The commits of a member.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(crate) struct Commits {
 /// The commit in progress.
 #[derive(Debug)]
 struct Flight {
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     tags: Vec<u64>,
     offsets: BTreeMap<TopicPartition, Offset>,
     /// The time after which it is no longer retried.
@@ -78,14 +78,14 @@ impl Commits {
         self.flight.is_none() && self.wanted.is_empty() && !self.due
     }
 
-    pub(super) fn is_asking(&self, ask: AskId) -> bool {
-        self.flight.as_ref().is_some_and(|f| f.asking == Some(ask))
+    pub(super) fn is_pending(&self, request_id: RequestId) -> bool {
+        self.flight.as_ref().is_some_and(|f| f.pending_request == Some(request_id))
     }
 
     /// Fails all commits, because this member may no longer commit offsets for its partitions.
     pub(super) fn drop_all(&mut self, net: &mut Net, why: &Failure) {
         let flight = self.flight.take();
-        let unknown = flight.as_ref().is_some_and(|f| f.unknown || f.asking.is_some());
+        let unknown = flight.as_ref().is_some_and(|f| f.unknown || f.pending_request.is_some());
         for tag in flight.map(|f| f.tags).unwrap_or_default() {
             let outcome =
                 if unknown { Outcome::Unknown(why.clone()) } else { Outcome::Failed(why.clone()) };
@@ -129,7 +129,7 @@ impl Commits {
         if self.flight.is_none() && (self.due || !self.wanted.is_empty()) {
             self.due = false;
             self.flight = Some(Flight {
-                asking: None,
+                pending_request: None,
                 tags: std::mem::take(&mut self.wanted),
                 offsets: self.fresh(),
                 until: net.now.mono.after_ms(net.settings.request_timeout_ms),
@@ -167,7 +167,7 @@ impl Member {
     pub(super) fn pump_commits(&mut self, net: &mut Net, coordinator: BrokerId) {
         self.commits.launch(net);
         let Some(flight) = &mut self.commits.flight else { return };
-        if flight.asking.is_some() || !net.due(flight.retry_at) {
+        if flight.pending_request.is_some() || !net.due(flight.retry_at) {
             return;
         }
         let request = OffsetCommitRequest {
@@ -178,9 +178,9 @@ impl Member {
             topics: by_topic(&flight.offsets),
             ..Default::default()
         };
-        let asking = self.ask(net, coordinator, Line::Group, request.into());
+        let pending_request = self.send_request(net, coordinator, Line::Group, request.into());
         if let Some(flight) = &mut self.commits.flight {
-            flight.asking = Some(asking);
+            flight.pending_request = Some(pending_request);
         }
     }
 
@@ -223,7 +223,7 @@ impl Member {
     fn commit_again(&mut self, net: &mut Net, unknown: bool, why: Failure) {
         let Some(flight) = &mut self.commits.flight else { return };
         flight.unknown |= unknown;
-        flight.asking = None;
+        flight.pending_request = None;
         flight.retry_at = net.retry_at(flight.attempts);
         flight.attempts = flight.attempts.saturating_add(1);
         if flight.retry_at > flight.until {

@@ -33,15 +33,15 @@ use crate::settings::Reset;
 /// The protocol type of consumer groups.
 const CONSUMER: &str = "consumer";
 /// The version of subscriptions and assignments. All clients of the last years can read version 1.
-const TOLD_IN: i16 = 1;
+const PROTOCOL_VERSION: i16 = 1;
 
 impl Member {
-    pub(super) fn ask_join(&mut self, net: &mut Net, coordinator: BrokerId) {
-        let told = ConsumerProtocolSubscription {
+    pub(super) fn send_join(&mut self, net: &mut Net, coordinator: BrokerId) {
+        let subscription = ConsumerProtocolSubscription {
             topics: self.settings.topics.clone(),
             ..Default::default()
         };
-        let metadata = encode_subscription(TOLD_IN, &told).unwrap_or_default();
+        let metadata = encode_subscription(PROTOCOL_VERSION, &subscription).unwrap_or_default();
         let protocol = |s: &Strategy| JoinGroupRequestProtocol {
             name: s.name().into(),
             metadata: metadata.clone(),
@@ -56,7 +56,8 @@ impl Member {
             protocols: self.settings.strategies.iter().map(protocol).collect(),
             reason: None,
         };
-        self.asking = Some(self.ask(net, coordinator, Line::Group, request.into()));
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn joined(&mut self, world: &mut World<'_>, r: JoinGroupResponse) {
@@ -121,11 +122,11 @@ impl Member {
             let protocol = strategy.name().to_string();
             let shares = assign(*strategy, members.clone(), &partitions);
             self.stage = Stage::Sync { protocol, assignments: shares };
-            self.ask_sync(world.net, coordinator);
+            self.send_sync(world.net, coordinator);
         }
     }
 
-    pub(super) fn ask_sync(&mut self, net: &mut Net, coordinator: BrokerId) {
+    pub(super) fn send_sync(&mut self, net: &mut Net, coordinator: BrokerId) {
         let Stage::Sync { protocol, assignments } = &self.stage else { return };
         let mine = |(member_id, share): (&String, &Share)| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
@@ -140,7 +141,8 @@ impl Member {
             protocol_name: Some(protocol.clone()),
             assignments: assignments.iter().map(mine).collect(),
         };
-        self.asking = Some(self.ask(net, coordinator, Line::Group, request.into()));
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn synced(&mut self, world: &mut World<'_>, r: SyncGroupResponse) {
@@ -165,7 +167,7 @@ impl Member {
         self.stage = if self.assignment.is_empty() { Stage::Stable } else { Stage::Offsets };
     }
 
-    pub(super) fn ask_committed(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
+    pub(super) fn send_offset_fetch(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
         let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
         for of in &self.assignment {
             match topics.last_mut() {
@@ -187,7 +189,8 @@ impl Member {
         let require_stable = world.consumer.reads_committed();
         let request =
             OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
-        self.asking = Some(self.ask(world.net, coordinator, Line::Group, request.into()));
+        self.pending_request =
+            Some(self.send_request(world.net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn offsets_found(&mut self, world: &mut World<'_>, r: OffsetFetchResponse) {
@@ -248,7 +251,7 @@ fn written(share: &Share) -> Result<Bytes, WireError> {
         assigned_partitions: share.iter().map(topic).collect(),
         user_data: None,
     };
-    encode_assignment(TOLD_IN, &assignment)
+    encode_assignment(PROTOCOL_VERSION, &assignment)
 }
 
 /// Decodes an assignment and returns its partitions in order. The assignment of a member without

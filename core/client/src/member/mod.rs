@@ -18,7 +18,7 @@ use super::connections::Net;
 use super::consumer::Consumer;
 use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{Event, Failure, TopicPartition};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::MemberSettings;
 use assign::{Strategy, Subscriber};
 use commit::Commits;
@@ -40,12 +40,12 @@ pub(crate) struct Member {
     generation: i32,
     stage: Stage,
     /// The request in flight for the current stage.
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     retry_at: Instant,
     attempts: u32,
     assignment: Vec<TopicPartition>,
     commits: Commits,
-    beating: Option<AskId>,
+    beating: Option<RequestId>,
     next_beat: Instant,
     /// The deadline for leaving the group. Set once the user wants to leave.
     leaving: Option<Instant>,
@@ -79,7 +79,7 @@ impl Member {
             id: String::new(),
             generation: -1,
             stage: Stage::Join,
-            asking: None,
+            pending_request: None,
             retry_at: Instant::default(),
             attempts: 0,
             assignment: Vec::new(),
@@ -142,17 +142,17 @@ impl Member {
         };
         self.beat(world.net, coordinator);
         self.pump_commits(world.net, coordinator);
-        if self.asking.is_some() || !world.net.due(self.retry_at) {
+        if self.pending_request.is_some() || !world.net.due(self.retry_at) {
             return;
         }
         match &self.stage {
             // Commit the processed offsets first, before other members get the partitions.
             Stage::Join if !self.commits.is_quiet() => {}
-            Stage::Join => self.ask_join(world.net, coordinator),
+            Stage::Join => self.send_join(world.net, coordinator),
             Stage::Assign { .. } => self.assign_all(world, coordinator),
-            Stage::Sync { .. } => self.ask_sync(world.net, coordinator),
-            Stage::Offsets => self.ask_committed(world, coordinator),
-            Stage::Leave => self.ask_leave(world.net, coordinator),
+            Stage::Sync { .. } => self.send_sync(world.net, coordinator),
+            Stage::Offsets => self.send_offset_fetch(world, coordinator),
+            Stage::Leave => self.send_leave(world.net, coordinator),
             Stage::Stable | Stage::Gone => {}
         }
     }
@@ -167,7 +167,7 @@ impl Member {
             if self.commits.is_quiet() {
                 world.consumer.assign(Vec::new());
                 self.stage = if members { Stage::Leave } else { Stage::Gone };
-                self.asking = None;
+                self.pending_request = None;
             }
         }
         if matches!(self.stage, Stage::Gone) || world.net.due(until) {
@@ -182,7 +182,13 @@ impl Member {
         false
     }
 
-    fn ask(&self, net: &mut Net, coordinator: BrokerId, line: Line, request: Request) -> AskId {
+    fn send_request(
+        &self,
+        net: &mut Net,
+        coordinator: BrokerId,
+        line: Line,
+        request: Request,
+    ) -> RequestId {
         let parked = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
         // The coordinator answers these requests only when all members have joined or synced.
         let longer_ms =
@@ -190,7 +196,7 @@ impl Member {
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
         let peer = Peer::Broker(coordinator);
         let owner = Owner::Member;
-        net.ask(Ask::new(peer, line, owner, request, timeout_ms))
+        net.send_request(OutboundRequest::new(peer, line, owner, request, timeout_ms))
     }
 
     fn beat(&mut self, net: &mut Net, coordinator: BrokerId) {
@@ -205,10 +211,10 @@ impl Member {
             group_instance_id: self.settings.instance.clone(),
         };
         self.next_beat = net.now.mono.after_ms(self.settings.heartbeat_ms);
-        self.beating = Some(self.ask(net, coordinator, Line::Group, request.into()));
+        self.beating = Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
-    fn ask_leave(&mut self, net: &mut Net, coordinator: BrokerId) {
+    fn send_leave(&mut self, net: &mut Net, coordinator: BrokerId) {
         let member = MemberIdentity {
             member_id: self.id.clone(),
             group_instance_id: self.settings.instance.clone(),
@@ -221,11 +227,12 @@ impl Member {
         };
         // Use the main connection, because a JoinGroup request may block the connection for the
         // group.
-        self.asking = Some(self.ask(net, coordinator, Line::Main, request.into()));
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Main, request.into()));
     }
 
     pub(crate) fn answered(&mut self, world: &mut World<'_>, done: Done) {
-        if self.beating == Some(done.ask) {
+        if self.beating == Some(done.request_id) {
             self.beating = None;
             return match done.result {
                 Ok(Response::Heartbeat(r)) => self.obey(world, r.error_code),
@@ -233,13 +240,13 @@ impl Member {
                 Err(_) => world.coordinators.doubt(&self.coordinated()),
             };
         }
-        if self.commits.is_asking(done.ask) {
+        if self.commits.is_pending(done.request_id) {
             return self.commit_answered(world, done);
         }
-        if self.asking != Some(done.ask) {
+        if self.pending_request != Some(done.request_id) {
             return;
         }
-        self.asking = None;
+        self.pending_request = None;
         match done.result {
             Ok(Response::JoinGroup(r)) => self.joined(world, r),
             Ok(Response::SyncGroup(r)) => self.synced(world, r),
@@ -300,7 +307,7 @@ impl Member {
         }
         if self.leaving.is_none() || !matches!(self.stage, Stage::Leave) {
             self.stage = Stage::Join;
-            self.asking = None;
+            self.pending_request = None;
         }
     }
 

@@ -12,7 +12,7 @@ use crate::address::Address;
 use crate::cluster::Cluster;
 use crate::connections::Net;
 use crate::interface::{Failure, TopicPartition};
-use crate::requests::{AskId, Done, Lost};
+use crate::requests::{Done, Lost, RequestId};
 use crate::settings::Acks;
 
 impl Producer {
@@ -20,29 +20,36 @@ impl Producer {
         if self.identity.answered(net, &done) {
             return;
         }
-        let Some(carried) = self.asked.remove(&done.ask) else { return };
+        let Some(carried) = self.asked.remove(&done.request_id) else { return };
         match done.result {
             Ok(Response::Produce(r)) if self.settings.acks == Acks::None => {
                 drop(r);
                 for (of, batch) in carried.batches {
-                    self.handed_over(net, &of, batch, done.ask);
+                    self.handed_over(net, &of, batch, done.request_id);
                 }
             }
-            Ok(Response::Produce(r)) => self.produced(net, cluster, done.ask, carried, r),
+            Ok(Response::Produce(r)) => self.produced(net, cluster, done.request_id, carried, r),
             Ok(_) => self.all_lost(
                 net,
                 cluster,
-                done.ask,
+                done.request_id,
                 carried,
                 &Lost::Unknown("the broker sent an unexpected response".into()),
             ),
-            Err(lost) => self.all_lost(net, cluster, done.ask, carried, &lost),
+            Err(lost) => self.all_lost(net, cluster, done.request_id, carried, &lost),
         }
     }
 
-    fn handed_over(&mut self, net: &mut Net, of: &TopicPartition, batch: u64, ask: AskId) {
+    fn handed_over(
+        &mut self,
+        net: &mut Net,
+        of: &TopicPartition,
+        batch: u64,
+        request_id: RequestId,
+    ) {
         let lane = self.lanes.get_mut(of);
-        let written = lane.and_then(|lane| lane.find(batch, ask).and_then(|at| lane.written(at)));
+        let written =
+            lane.and_then(|lane| lane.find(batch, request_id).and_then(|at| lane.written(at)));
         if let Some(batch) = written {
             self.finish_written(net, of, batch, None);
         }
@@ -52,7 +59,7 @@ impl Producer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
+        request_id: RequestId,
         carried: Carried,
         mut r: ProduceResponse,
     ) {
@@ -69,29 +76,29 @@ impl Producer {
         for (of, batch) in carried.batches {
             let Some(answer) = answers.remove(&of) else {
                 let lost = Lost::Unknown(format!("{of}: the answer does not name the partition"));
-                self.one_lost(net, &of, batch, ask, &lost);
+                self.one_lost(net, &of, batch, request_id, &lost);
                 continue;
             };
             let leader = (answer.current_leader.leader_id, answer.current_leader.leader_epoch);
             let addr = endpoints.iter().find(|n| n.node_id == leader.0);
             let addr = addr.and_then(|n| Address::of(&n.host, n.port));
             cluster.hint(net, &of, leader, addr);
-            self.judge(net, cluster, &of, batch, ask, &answer);
+            self.handle_partition_response(net, cluster, &of, batch, request_id, &answer);
         }
     }
 
     /// Handles the response for one batch.
-    fn judge(
+    fn handle_partition_response(
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
         of: &TopicPartition,
         batch: u64,
-        ask: AskId,
+        request_id: RequestId,
         answer: &PartitionProduceResponse,
     ) {
         let Some(lane) = self.lanes.get_mut(of) else { return };
-        let Some(at) = lane.find(batch, ask) else { return };
+        let Some(at) = lane.find(batch, request_id) else { return };
         let failure = Failure { code: answer.error_code, text: words(of, answer) };
         match Verdict::of(answer.error_code, self.settings.acks, answer.base_offset >= 0) {
             Verdict::Written => {
@@ -170,7 +177,7 @@ impl Producer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
+        request_id: RequestId,
         carried: Carried,
         lost: &Lost,
     ) {
@@ -179,7 +186,7 @@ impl Producer {
             if let Some(broker) = self.lanes.get(&of).and_then(|lane| lane.sent_to()) {
                 cluster.depose(&of, broker);
             }
-            self.one_lost(net, &of, batch, ask, lost);
+            self.one_lost(net, &of, batch, request_id, lost);
         }
     }
 
@@ -188,10 +195,12 @@ impl Producer {
         net: &mut Net,
         of: &TopicPartition,
         batch: u64,
-        ask: AskId,
+        request_id: RequestId,
         lost: &Lost,
     ) {
-        let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, ask)) else { return };
+        let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, request_id)) else {
+            return;
+        };
         let failure = Failure::local(format!("{of}: {}", lost.text()));
         match lost {
             Lost::NotSent(_) => self.again(net, of, at, false, failure),

@@ -8,13 +8,13 @@ use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
 use super::partition_queue::Identity;
 use crate::connections::Net;
 use crate::interface::Failure;
-use crate::requests::{AskId, Done, Lost, Owner};
+use crate::requests::{Done, Lost, Owner, RequestId};
 
 /// The producer id, or the state of the request for it.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerIdentity {
     known: Option<Identity>,
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     not_before: Instant,
     attempts: u32,
     /// The last error of the request.
@@ -27,7 +27,7 @@ impl ProducerIdentity {
     /// Returns the producer id and epoch. If they are not known, sends an InitProducerId request.
     pub(crate) fn get(&mut self, net: &mut Net) -> Option<Identity> {
         if self.known.is_none()
-            && self.asking.is_none()
+            && self.pending_request.is_none()
             && !self.hopeless
             && net.due(self.not_before)
         {
@@ -37,7 +37,7 @@ impl ProducerIdentity {
                 ..Default::default()
             };
             let peer = net.any();
-            self.asking = Some(net.ask_main(peer, Owner::Producer, request.into()));
+            self.pending_request = Some(net.send_on_main(peer, Owner::Producer, request.into()));
         }
         self.known
     }
@@ -50,10 +50,10 @@ impl ProducerIdentity {
     /// Handles the response to the InitProducerId request. Returns false if the response belongs to
     /// another request.
     pub(crate) fn answered(&mut self, net: &Net, done: &Done) -> bool {
-        if self.asking != Some(done.ask) {
+        if self.pending_request != Some(done.request_id) {
             return false;
         }
-        self.asking = None;
+        self.pending_request = None;
         let failure = match &done.result {
             Ok(Response::InitProducerId(r)) if r.error_code.is_none() && r.producer_id >= 0 => {
                 *self = ProducerIdentity::default();

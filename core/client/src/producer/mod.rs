@@ -22,7 +22,7 @@ use super::cluster::{Cluster, Known};
 use super::connections::Net;
 use super::interface::{Event, Failure, NewRecord, Outcome, Placed, TopicPartition};
 use super::partitioner::Placement;
-use super::requests::{Ask, AskId, Line, Owner, Peer};
+use super::requests::{Line, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::{Acks, ProducerSettings};
 use identity::ProducerIdentity;
 use partition_queue::{Lane, Pending, Sealed};
@@ -38,7 +38,7 @@ pub(crate) struct Producer {
     lanes: BTreeMap<TopicPartition, Lane>,
     /// The lanes that have records.
     active: BTreeSet<TopicPartition>,
-    asked: BTreeMap<AskId, Carried>,
+    asked: BTreeMap<RequestId, Carried>,
     buffered: usize,
 }
 
@@ -135,7 +135,7 @@ impl Producer {
 
     /// Closes all open batches, so that they are sent at once.
     pub(crate) fn flush(&mut self, net: &mut Net, cluster: &Cluster) {
-        self.place(net, cluster);
+        self.position(net, cluster);
         for of in &self.active {
             if let Some(lane) = self.lanes.get_mut(of) {
                 lane.seal();
@@ -145,7 +145,7 @@ impl Producer {
 
     /// Does everything that is possible now.
     pub(crate) fn pump(&mut self, net: &mut Net, cluster: &mut Cluster) {
-        self.place(net, cluster);
+        self.position(net, cluster);
         self.give_up_unplaced(net, cluster);
         self.seal(net);
         self.expire(net);
@@ -153,7 +153,7 @@ impl Producer {
     }
 
     /// Assigns partitions to the records whose topics are known by now.
-    fn place(&mut self, net: &mut Net, cluster: &Cluster) {
+    fn position(&mut self, net: &mut Net, cluster: &Cluster) {
         for (topic, waiting) in &mut self.unplaced {
             let Known::Partitions(count) = cluster.known(net, topic) else { continue };
             for pending in waiting.drain(..) {
@@ -355,10 +355,18 @@ impl Producer {
             timeout_ms: i32::try_from(timeout_ms - timeout_ms / 10).unwrap_or(i32::MAX),
             topic_data: topics,
         };
-        let ask =
-            Ask::new(Peer::Broker(leader), Line::Main, Owner::Producer, request.into(), timeout_ms);
+        let request_id = OutboundRequest::new(
+            Peer::Broker(leader),
+            Line::Main,
+            Owner::Producer,
+            request.into(),
+            timeout_ms,
+        );
         let left_ms = bundle.until.since(net.now.mono).as_millis() as i64;
-        let id = net.ask(Ask { patience_ms: left_ms.clamp(1, timeout_ms), ..ask });
+        let id = net.send_request(OutboundRequest {
+            patience_ms: left_ms.clamp(1, timeout_ms),
+            ..request_id
+        });
         for (of, batch) in &batches {
             if let Some(lane) = self.lanes.get_mut(of)
                 && let Some(at) = lane.queue.iter().position(|b| b.id == *batch)

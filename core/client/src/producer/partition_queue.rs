@@ -17,7 +17,7 @@ use quipu_protocol::record::{BatchBuilder, Codec};
 use quipu_protocol::time::{Instant, Timestamp};
 
 use crate::interface::{Failure, NewRecord};
-use crate::requests::AskId;
+use crate::requests::RequestId;
 
 /// A record that has not been acknowledged yet.
 #[derive(Clone, Debug)]
@@ -71,7 +71,7 @@ pub(crate) struct Sealed {
     nth: u64,
     /// Whether the batch may be in the log: it was sent, and no response has ruled that out.
     pub(crate) may_exist: bool,
-    in_flight: Option<AskId>,
+    in_flight: Option<RequestId>,
     /// The last error.
     pub(crate) last: Option<Failure>,
 }
@@ -201,8 +201,8 @@ impl Lane {
     }
 
     /// Marks a batch as sent.
-    pub(crate) fn sent(&mut self, at: usize, ask: AskId, to: BrokerId) {
-        self.queue[at].in_flight = Some(ask);
+    pub(crate) fn sent(&mut self, at: usize, request_id: RequestId, to: BrokerId) {
+        self.queue[at].in_flight = Some(request_id);
         self.sent_to = Some(to);
     }
 
@@ -213,8 +213,8 @@ impl Lane {
 
     /// Returns the position of a batch that was sent with this request, or `None` if it no longer
     /// waits for the response.
-    pub(crate) fn find(&self, id: u64, ask: AskId) -> Option<usize> {
-        self.queue.iter().position(|b| b.id == id && b.in_flight == Some(ask))
+    pub(crate) fn find(&self, id: u64, request_id: RequestId) -> Option<usize> {
+        self.queue.iter().position(|b| b.id == id && b.in_flight == Some(request_id))
     }
 
     /// Removes a batch that is in the log.
@@ -340,12 +340,12 @@ mod tests {
         lane
     }
 
-    fn send(lane: &mut Lane, ask: u64) -> Option<(u64, i64, i32)> {
+    fn send(lane: &mut Lane, request_id: u64) -> Option<(u64, i64, i32)> {
         lane.settle();
         assert!(lane.align((ProducerId(9), 0)));
         let at = lane.next(BrokerId(1), 5)?;
         let header = *Batch::take(&mut lane.bytes(at, Codec::None, true)).unwrap().header();
-        lane.sent(at, AskId(ask), BrokerId(1));
+        lane.sent(at, RequestId(request_id), BrokerId(1));
         Some((lane.queue[at].id, i64::from(header.producer_epoch), header.base_sequence))
     }
 
@@ -400,7 +400,7 @@ mod tests {
     #[test]
     fn at_most_five_batches_follow_an_unresolved_one() {
         let mut lane = lane(8);
-        (0..5).for_each(|ask| assert!(send(&mut lane, ask).is_some()));
+        (0..5).for_each(|request_id| assert!(send(&mut lane, request_id).is_some()));
         lane.again(0, true, Failure::local("written, but not everywhere"));
         (0..4).for_each(|_| assert!(lane.written(1).is_some()));
         assert_eq!([send(&mut lane, 9), send(&mut lane, 10)], [Some((0, 0, 0)), None]);

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::check::{Terms, TopicRules, check};
+use super::check::{CheckContext, TopicRules, check};
 use super::{Batch, BatchBuilder, Codec, Records};
 use crate::ids::ProducerId;
 use crate::time::Timestamp;
@@ -46,9 +46,10 @@ fn a_batch_that_is_not_compressed_has_the_same_bytes_as_from_the_java_client() {
 
 #[test]
 fn the_java_clients_batches_pass_and_read_as_what_it_put_in() {
-    let terms = Terms { now: Timestamp(NOW), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
+    let context =
+        CheckContext { now: Timestamp(NOW), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
     for (codec, bytes) in golden() {
-        let batch = check(bytes.clone(), &TopicRules::default(), &terms).unwrap();
+        let batch = check(bytes.clone(), &TopicRules::default(), &context).unwrap();
         assert_eq!(batch.to_bytes(), bytes, "{codec} is left as it came");
         assert_eq!(batch.header().codec(), Some(codec));
         let records = Records::read_all(&batch, 1 << 20).unwrap();

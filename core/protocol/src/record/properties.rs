@@ -6,12 +6,12 @@ use proptest::option;
 use proptest::prelude::*;
 
 use super::batch::crc32c;
-use super::check::{CompressionType, Terms, TopicRules, check};
+use super::check::{CheckContext, CompressionType, TopicRules, check};
 use super::compress::{self, CompressionError};
 use super::{Batch, BatchBuilder, Codec, Record, Records};
 use crate::time::Timestamp;
 
-const TERMS: Terms = Terms {
+const CONTEXT: CheckContext = CheckContext {
     now: Timestamp(1_700_000_000_000),
     max_decompressed_bytes: 1 << 20,
     zstd_allowed: true,
@@ -33,7 +33,7 @@ fn codec() -> impl Strategy<Value = Codec> {
 fn plain() -> impl Strategy<Value = Plain> {
     let bytes = || vec(any::<u8>(), 0..200);
     let headers = vec((vec(any::<u8>(), 0..5), option::of(bytes())), 0..4);
-    (-1..TERMS.now.0 + 1000, option::of(bytes()), option::of(bytes()), headers)
+    (-1..CONTEXT.now.0 + 1000, option::of(bytes()), option::of(bytes()), headers)
 }
 
 fn build(codec: Codec, records: &[Plain]) -> Batch {
@@ -54,7 +54,7 @@ fn plain_again(record: Record) -> Plain {
 /// Asserts that a batch which passes the check is consistent: checksum, count, offsets and largest
 /// timestamp are right, and a second check passes it unchanged.
 fn passes_whole(bytes: &Bytes, rules: &TopicRules) {
-    let Ok(batch) = check(bytes.clone(), rules, &TERMS) else { return };
+    let Ok(batch) = check(bytes.clone(), rules, &CONTEXT) else { return };
     let stored = Batch::take(&mut batch.to_bytes()).expect("what passes is a batch");
     assert_eq!(stored.check_crc(), Ok(()));
     let records = Records::read_all(&stored, 64 << 20).expect("what passes can be read");
@@ -63,7 +63,7 @@ fn passes_whole(bytes: &Bytes, rules: &TopicRules) {
     let largest = records.iter().map(|r| r.timestamp).max().expect("what passes has a record");
     assert_eq!(largest.max(Timestamp(-1)), stored.header().max_timestamp);
     assert_eq!(
-        check(stored.to_bytes(), rules, &TERMS).map(|b| b.to_bytes()),
+        check(stored.to_bytes(), rules, &CONTEXT).map(|b| b.to_bytes()),
         Ok(stored.to_bytes())
     );
 }
@@ -81,7 +81,7 @@ proptest! {
     fn what_is_built_is_read_again_and_passes_the_check(codec in codec(), records in vec(plain(), 1..30)) {
         let batch = build(codec, &records);
         prop_assert_eq!(batch.check_crc(), Ok(()));
-        let checked = check(batch.to_bytes(), &TopicRules::default(), &TERMS).unwrap();
+        let checked = check(batch.to_bytes(), &TopicRules::default(), &CONTEXT).unwrap();
         prop_assert_eq!(checked.to_bytes(), batch.to_bytes());
         let read = Records::read_all(&batch, 1 << 20).unwrap();
         prop_assert!(read.iter().zip(0..).all(|(r, i)| r.offset.0 == i));
@@ -119,7 +119,7 @@ proptest! {
 
     #[test]
     fn random_bytes_are_no_batch(bytes in vec(any::<u8>(), 0..200)) {
-        prop_assert!(check(with_true_crc(bytes), &TopicRules::default(), &TERMS).is_err());
+        prop_assert!(check(with_true_crc(bytes), &TopicRules::default(), &CONTEXT).is_err());
     }
 
     #[test]

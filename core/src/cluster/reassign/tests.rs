@@ -1,9 +1,9 @@
 //! Reassignments: their start, completion and cancellation.
 
 use super::*;
-use crate::cluster::elections::elect;
+use crate::cluster::election_triggers::elect;
+use crate::cluster::leader_selection::Election;
 use crate::cluster::partition::PartitionState;
-use crate::cluster::partition_change::Election;
 use crate::cluster::tests::{Stage, code, ids, parts};
 
 fn wanted(replicas: Option<&[i32]>) -> Reassignment {

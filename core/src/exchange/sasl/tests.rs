@@ -78,10 +78,10 @@ fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
         secrets,
     };
     let step = |(at, frame): (i64, &&Bytes)| match session.receive(&context(at), frame) {
-        Step::Pass => 'p',
-        Step::Reply(..) => 'r',
-        Step::ReplyBare(_) => 'e',
-        Step::Fail(why, _) => {
+        FrameAction::Pass => 'p',
+        FrameAction::Reply(..) => 'r',
+        FrameAction::ReplyBare(_) => 'e',
+        FrameAction::Fail(why, _) => {
             assert!(!why.contains("ANN"), "the log would show a password: {why}");
             'F'
         }

@@ -7,7 +7,7 @@ use super::{batch, every_kind, joined, message, records, rest};
 use crate::ids::Offset;
 use crate::peer::frame::{LARGEST_FRAME, decode, encode, length};
 use crate::peer::message::PeerMessage;
-use crate::quorum::messages::{Body, Question, QuorumAnswer};
+use crate::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
 use crate::record::Batch;
 use crate::record::batch::PREFIX_BYTES;
 
@@ -101,7 +101,7 @@ fn framed(header: &[u8], payload: &[u8]) -> Bytes {
 fn records_without_a_list_for_them_and_lists_without_records_are_refused() {
     let header =
         |sizes: &[u64], message: &PeerMessage| postcard::to_stdvec(&(sizes, message)).unwrap();
-    let question = message(Body::Question(Question::Begin));
+    let question = message(Body::Question(QuorumRequest::Begin));
     let payload = batch(10, b"x").to_bytes();
     let size = payload.len() as u64;
     for (header, words) in [

@@ -10,7 +10,7 @@ use crate::peer::frame::decode;
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{
-    Incarnation, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
+    FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
 };
 
 const BYTES: [(&str, &str); 12] = [
@@ -102,7 +102,8 @@ fn compaction_reports_have_the_bytes_of_version_6() {
 fn windows_have_the_bytes_of_version_7() {
     let log = LogId { topic: TopicId([7; 16]), partition: 1 };
     let about = Some(OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(3) });
-    let news = PartitionAnswer { epoch: LeaderEpoch(2), news: News::Restart(Offset(4)), about };
+    let news =
+        PartitionAnswer { epoch: LeaderEpoch(2), news: FetchResult::Restart(Offset(4)), about };
 
     let fetch = ReplicaFetch {
         correlation: 9,

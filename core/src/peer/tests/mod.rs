@@ -2,7 +2,7 @@
 
 mod frames;
 mod golden;
-mod greeting;
+mod handshake;
 mod properties;
 
 use bytes::Bytes;
@@ -10,7 +10,9 @@ use bytes::Bytes;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::peer::frame::{PREFIX_BYTES, encode};
 use crate::peer::message::PeerMessage;
-use crate::quorum::messages::{Body, Fetch, Message, Question, QuorumAnswer, QuorumRefusal, Vote};
+use crate::quorum::messages::{
+    Body, Fetch, Message, QuorumAnswer, QuorumRefusal, QuorumRequest, Vote,
+};
 use crate::quorum::voters::Voter;
 use crate::record::{Batch, BatchBuilder};
 use crate::replica::divergence::OffsetAndEpoch;
@@ -43,10 +45,10 @@ fn every_kind() -> Vec<(&'static str, PeerMessage)> {
     let refused = |why| Body::Answer(QuorumAnswer::Refused { why, leader: Some(BrokerId(2)) });
     let granted = QuorumAnswer::Vote { by: VOTER, granted: true, leader: None };
     [
-        ("vote", Body::Question(Question::Vote(vote))),
-        ("begin", Body::Question(Question::Begin)),
-        ("end", Body::Question(Question::End { successors: vec![BrokerId(2), BrokerId(1)] })),
-        ("fetch", Body::Question(Question::Fetch(fetch))),
+        ("vote", Body::Question(QuorumRequest::Vote(vote))),
+        ("begin", Body::Question(QuorumRequest::Begin)),
+        ("end", Body::Question(QuorumRequest::End { successors: vec![BrokerId(2), BrokerId(1)] })),
+        ("fetch", Body::Question(QuorumRequest::Fetch(fetch))),
         ("voted", Body::Answer(granted)),
         (
             "nothing new",

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::world::World;
 use crate::ids::Offset;
-use crate::quorum::messages::{Body, Message, Question};
+use crate::quorum::messages::{Body, Message, QuorumRequest};
 
 impl World {
     /// M: a committed record is the same on every node, for ever.
@@ -37,14 +37,14 @@ impl World {
             story()
         );
         match &message.body {
-            Body::Question(Question::Vote(vote)) if !vote.pre => {
+            Body::Question(QuorumRequest::Vote(vote)) if !vote.pre => {
                 assert!(
                     kept.epoch > message.epoch || kept.voted == Some(me),
                     "{id} forgets its vote\n{}",
                     story()
                 );
             }
-            Body::Question(Question::Fetch(fetch)) => {
+            Body::Question(QuorumRequest::Fetch(fetch)) => {
                 let durable = self.nodes[id as usize - 1].disk.tail.end();
                 assert!(
                     fetch.flushed.0 <= durable,

@@ -7,14 +7,14 @@ use bytes::Bytes;
 
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::log::Log;
-use crate::log::segments::Shape;
+use crate::log::segments::RollParams;
 use crate::log::tail::TailSpace;
 use crate::quorum::{ElectionState, Quorum, Voter, Voters, WriteId};
 use crate::record::{Batch, Records};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::{Instant, Timestamp};
 
-pub(super) const SHAPE: Shape = Shape { bytes: 1 << 20, age_ms: i64::MAX };
+pub(super) const ROLL_PARAMS: RollParams = RollParams { bytes: 1 << 20, age_ms: i64::MAX };
 
 /// A write to the disk.
 pub(super) enum Write {
@@ -158,7 +158,7 @@ impl NodeDisk {
             log.restart(Offset(self.tail.start), None, space);
         }
         for batch in &self.tail.batches {
-            log.follow(batch, SHAPE, Timestamp(0), space).expect("a disk has a log");
+            log.follow(batch, ROLL_PARAMS, Timestamp(0), space).expect("a disk has a log");
         }
         log.flushed_to(log.end());
         log.raise_high(self.snapshot.as_ref().map_or(Offset(0), |s| s.of.end));

@@ -1,9 +1,11 @@
 //! One node that fetches a snapshot or serves one: which pieces it accepts, and what it refuses.
 
-use super::rules::{One, asked_of, questions, voter, write};
+use super::rules::{One, asked_of, requests, voter, write};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::quorum::conflict::Conflict;
-use crate::quorum::messages::{Body, Fetch, Message, Piece, Question, QuorumAnswer, SnapshotFetch};
+use crate::quorum::messages::{
+    Body, Fetch, Message, Piece, QuorumAnswer, QuorumRequest, SnapshotFetch,
+};
 use crate::quorum::{ElectionState, Output};
 use crate::record::batch::crc32c;
 use crate::replica::divergence::OffsetAndEpoch;
@@ -25,8 +27,8 @@ fn piece(of: OffsetAndEpoch, range: std::ops::Range<usize>) -> Piece {
 fn gathers(of: OffsetAndEpoch) -> (One, u64) {
     let mut one =
         One::new(&[1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
-    let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
-    let fetch = questions(&one.kept(write_last(&out)))[0].1;
+    let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Begin));
+    let fetch = requests(&one.kept(write_last(&out)))[0].1;
     let out = one.answer(2, 3, fetch, QuorumAnswer::Snapshot(of));
     let (wanted, number) = wanted(&out).expect("it asks for a piece");
     assert_eq!(wanted, SnapshotFetch { by: voter(1), of, from: 0 });
@@ -42,7 +44,7 @@ fn wanted(out: &[Output]) -> Option<(SnapshotFetch, u64)> {
     out.iter().find_map(|o| match o {
         Output::Send(
             _,
-            Message { correlation, body: Body::Question(Question::Piece(wanted)), .. },
+            Message { correlation, body: Body::Question(QuorumRequest::Piece(wanted)), .. },
         ) => Some((*wanted, *correlation)),
         _ => None,
     })
@@ -86,7 +88,7 @@ fn unexpected_piece_restarts_the_fetch() {
         let out = one.answer(2, 3, first, QuorumAnswer::Piece(wrong));
         assert!(warned(&out) && wanted(&out).is_none(), "{out:?}");
         let out = one.wait();
-        assert!(questions(&out).len() == 1 && wanted(&out).is_none(), "it fetches again: {out:?}");
+        assert!(requests(&out).len() == 1 && wanted(&out).is_none(), "it fetches again: {out:?}");
     }
 }
 
@@ -111,7 +113,7 @@ fn snapshot_of_previous_leader_is_not_used() {
     let (mut one, first) = gathers(of);
     let out = one.answer(2, 3, first, QuorumAnswer::Piece(piece(of, 0..CONTENTS.len())));
     assert!(kept(&out).is_some());
-    let out = one.hear(3, 4, 1, Body::Question(Question::Begin));
+    let out = one.hear(3, 4, 1, Body::Question(QuorumRequest::Begin));
     one.kept(write_last(&out));
     let mut out = Vec::new();
     one.quorum.snapshot_kept(one.now, of, true, &one.log, &mut out);
@@ -126,7 +128,7 @@ fn snapshot_is_fetched_again_later_if_disk_is_full() {
     let mut out = Vec::new();
     one.quorum.snapshot_kept(one.now, of, false, &one.log, &mut out);
     assert!(out.is_empty(), "{out:?}");
-    assert_eq!(questions(&one.wait()).len(), 1);
+    assert_eq!(requests(&one.wait()).len(), 1);
 }
 
 #[test]
@@ -134,7 +136,7 @@ fn snapshot_below_high_watermark_is_fatal() {
     let mut one =
         One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
-    let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
+    let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Begin));
     let fetch = asked_of(&one.kept(write_last(&out)), 2);
     let out = one.answer(2, 3, fetch, QuorumAnswer::Snapshot(tip(2, 1)));
     let epoch = LeaderEpoch(3);
@@ -147,7 +149,7 @@ fn uncommitted_tail_beyond_snapshot_is_truncated() {
     let mut one =
         One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
-    let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
+    let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Begin));
     let fetch = asked_of(&one.kept(write_last(&out)), 2);
     let out = one.answer(2, 3, fetch, QuorumAnswer::Snapshot(tip(1, 2)));
     assert!(matches!(out[..], [Output::Cut(Offset(2))]), "{out:?}");
@@ -164,7 +166,7 @@ fn trimmed() -> One {
 }
 
 fn fetch(tip: OffsetAndEpoch) -> Body {
-    Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: tip.end }))
+    Body::Question(QuorumRequest::Fetch(Fetch { by: voter(2), tip, flushed: tip.end }))
 }
 
 #[test]
@@ -199,8 +201,9 @@ fn follower_at_snapshot_end_fetches_from_log_start() {
 
 #[test]
 fn snapshot_fetch_counts_as_contact_with_the_leader() {
-    let ask =
-        || Body::Question(Question::Piece(SnapshotFetch { by: voter(2), of: tip(2, 3), from: 5 }));
+    let ask = || {
+        Body::Question(QuorumRequest::Piece(SnapshotFetch { by: voter(2), of: tip(2, 3), from: 5 }))
+    };
     let mut one = trimmed();
     let out = one.hear(2, 4, 70, ask());
     let served = |o: &Output| matches!(o, Output::ServePiece(s) if s.to == BrokerId(2) && s.from == 5 && s.correlation == 70);
@@ -226,7 +229,7 @@ fn empty_log_after_snapshot_has_the_snapshots_epoch() {
     let vote = |one: &mut One, epoch, end| {
         let vote =
             crate::quorum::messages::Vote { pre: true, candidate: voter(2), tip: tip(epoch, end) };
-        let out = one.hear(2, 3, 1, Body::Question(Question::Vote(vote)));
+        let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Vote(vote)));
         super::rules::votes(&out)
     };
     assert_eq!(vote(&mut one, 2, 9), [false]);

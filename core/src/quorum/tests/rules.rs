@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::world::TIMES;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::log::segments::Shape;
+use crate::log::segments::RollParams;
 use crate::log::tail::TailSpace;
 use crate::log::{AppendContext, Log};
 use crate::quorum::conflict::Conflict;
-use crate::quorum::messages::{Body, Fetch, Message, Question, QuorumAnswer, Vote};
+use crate::quorum::messages::{Body, Fetch, Message, QuorumAnswer, QuorumRequest, Vote};
 use crate::quorum::{Config, ElectionState, Output, Quorum, Voter, Voters, WriteId};
 use crate::record::build::BatchBuilder;
 use crate::replica::divergence::OffsetAndEpoch;
@@ -62,7 +62,7 @@ impl One {
     fn append(&mut self, epoch: i32) {
         let mut batch =
             BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
-        let shape = Shape { bytes: 1 << 20, age_ms: i64::MAX };
+        let shape = RollParams { bytes: 1 << 20, age_ms: i64::MAX };
         let context = AppendContext { epoch: LeaderEpoch(epoch), shape, at: Timestamp(0) };
         self.log.append(&mut batch, &context, &mut self.space);
     }
@@ -111,10 +111,10 @@ impl One {
             epochs,
             ElectionState { epoch: LeaderEpoch(epoch - 1), ..ElectionState::default() },
         );
-        let asked = questions(&one.wait());
+        let asked = requests(&one.wait());
         let granted = |granted| QuorumAnswer::Vote { by: voter(2), granted, leader: None };
         let out = one.answer(2, epoch - 1, asked[0].1, granted(true));
-        let asked = questions(&one.kept(write(&out)));
+        let asked = requests(&one.kept(write(&out)));
         let out = one.answer(2, epoch, asked[0].1, granted(true));
         assert!(
             out.iter().any(|o| matches!(o, Output::Lead { epoch: e, forms: None } if e.0 == epoch)),
@@ -134,20 +134,20 @@ pub(super) fn write(out: &[Output]) -> WriteId {
     out.iter().find_map(keep).unwrap_or_else(|| panic!("nothing is to be kept: {out:?}"))
 }
 
-/// Returns the questions that are sent: the receivers and the numbers.
-pub(super) fn questions(out: &[Output]) -> Vec<(i32, u64)> {
-    let question = |o: &Output| match o {
+/// Returns the requests that are sent: the receivers and the numbers.
+pub(super) fn requests(out: &[Output]) -> Vec<(i32, u64)> {
+    let request = |o: &Output| match o {
         Output::Send(to, Message { correlation, body: Body::Question(_), .. }) => {
             Some((to.0, *correlation))
         }
         _ => None,
     };
-    out.iter().filter_map(question).collect()
+    out.iter().filter_map(request).collect()
 }
 
-/// Returns the number of the last question to a node.
+/// Returns the number of the last request to a node.
 pub(super) fn asked_of(out: &[Output], node: i32) -> u64 {
-    questions(out).iter().rev().find(|(to, _)| *to == node).expect("it is asked something").1
+    requests(out).iter().rev().find(|(to, _)| *to == node).expect("it is asked something").1
 }
 
 pub(super) fn votes(out: &[Output]) -> Vec<bool> {
@@ -162,7 +162,7 @@ pub(super) fn votes(out: &[Output]) -> Vec<bool> {
 
 fn ask_for_vote(candidate: i32, epoch: i32, end: i64, pre: bool) -> Body {
     let tip = OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
-    Body::Question(Question::Vote(Vote { pre, candidate: voter(candidate), tip }))
+    Body::Question(QuorumRequest::Vote(Vote { pre, candidate: voter(candidate), tip }))
 }
 
 fn committed(out: &[Output]) -> Option<i64> {
@@ -187,10 +187,10 @@ fn vote_is_sent_only_after_it_is_durable() {
 fn votes_do_not_count_after_candidate_lost_records() {
     let mut one =
         One::new(&[1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
-    let asked = questions(&one.wait());
+    let asked = requests(&one.wait());
     let granted = || QuorumAnswer::Vote { by: voter(2), granted: true, leader: None };
     let out = one.answer(2, 1, asked[0].1, granted());
-    let asked = questions(&one.kept(write(&out)));
+    let asked = requests(&one.kept(write(&out)));
     one.quorum.found_no_room(one.now);
     let out = one.answer(2, 2, asked[0].1, granted());
     assert!(
@@ -223,7 +223,7 @@ fn restarted_node_keeps_its_vote() {
     assert_eq!(votes(&one.hear(2, 5, 2, ask_for_vote(2, 1, 1, false))), [true], "the same again");
     let wiped = Voter { directory: [99; 16], ..voter(2) };
     let tip = OffsetAndEpoch { epoch: LeaderEpoch(4), end: Offset(9) };
-    let again = Body::Question(Question::Vote(Vote { pre: false, candidate: wiped, tip }));
+    let again = Body::Question(QuorumRequest::Vote(Vote { pre: false, candidate: wiped, tip }));
     assert_eq!(
         votes(&one.hear(2, 5, 3, again)),
         [false],
@@ -239,7 +239,7 @@ fn requests_in_the_name_of_another_node_are_ignored() {
     let mut one = One::elected(&[1], 2);
     let tip = OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(2) };
     let fetch = Fetch { by: voter(2), tip, flushed: Offset(2) };
-    let out = one.hear(3, 2, 7, Body::Question(Question::Fetch(fetch)));
+    let out = one.hear(3, 2, 7, Body::Question(QuorumRequest::Fetch(fetch)));
     assert!(committed(&out).is_none() && one.quorum.progress().next().is_none(), "{out:?}");
 }
 
@@ -272,7 +272,7 @@ fn restarted_leader_does_not_lead_in_the_same_epoch() {
         ElectionState { epoch: LeaderEpoch(5), voted: Some(voter(1)), leader: Some(BrokerId(1)) };
     let mut one = One::new(&[1, 5], led);
     assert!(!one.quorum.is_leader() && one.quorum.leader().is_none());
-    let asked = questions(&one.wait());
+    let asked = requests(&one.wait());
     let granted = QuorumAnswer::Vote { by: voter(2), granted: true, leader: Some(BrokerId(1)) };
     one.answer(2, 5, asked[0].1, granted);
     assert_eq!(one.quorum.epoch(), LeaderEpoch(6), "it is elected anew");
@@ -285,7 +285,7 @@ fn records_of_earlier_epochs_commit_with_first_record_of_this_one() {
     let mut one = One::elected(&[1, 2], 4);
     let fetch = |end: i64, epoch: i32| {
         let tip = OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
-        Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: Offset(end) }))
+        Body::Question(QuorumRequest::Fetch(Fetch { by: voter(2), tip, flushed: Offset(end) }))
     };
     let out = one.hear(2, 4, 70, fetch(2, 2));
     assert_eq!(committed(&out), None, "two of three have it, but epoch 4 has nothing yet: {out:?}");
@@ -298,7 +298,8 @@ fn parked_fetch_is_answered_before_fetch_timeout() {
     let mut one = One::elected(&[1], 2);
     one.quorum.config.times.request = one.quorum.config.times.fetch * 4;
     let tip = OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(2) };
-    let fetch = || Body::Question(Question::Fetch(Fetch { by: voter(2), tip, flushed: Offset(2) }));
+    let fetch =
+        || Body::Question(QuorumRequest::Fetch(Fetch { by: voter(2), tip, flushed: Offset(2) }));
     let serves = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Serve(_)));
     assert!(serves(&one.hear(2, 2, 70, fetch())), "the high watermark is news");
     let now = one.now;
@@ -315,7 +316,7 @@ fn abandoned_leader_is_followed_again_only_on_its_own_message() {
     let given_up = |one: &mut One| {
         (0..10).map(|_| one.wait()).find(|out| out.iter().any(is_vote)).expect("it asks for votes")
     };
-    let asked = questions(&given_up(&mut one));
+    let asked = requests(&given_up(&mut one));
     let number = |of: i32| asked.iter().rev().find(|(to, _)| *to == of).expect("it was asked").1;
     let refused =
         |id| QuorumAnswer::Vote { by: voter(id), granted: false, leader: Some(BrokerId(2)) };
@@ -329,21 +330,21 @@ fn abandoned_leader_is_followed_again_only_on_its_own_message() {
 }
 
 fn is_vote(output: &Output) -> bool {
-    matches!(output, Output::Send(_, Message { body: Body::Question(Question::Vote(_)), .. }))
+    matches!(output, Output::Send(_, Message { body: Body::Question(QuorumRequest::Vote(_)), .. }))
 }
 
 fn is_fetch(message: &Message) -> bool {
-    matches!(message.body, Body::Question(Question::Fetch(_)))
+    matches!(message.body, Body::Question(QuorumRequest::Fetch(_)))
 }
 
 #[test]
 fn stale_diverging_answer_does_not_truncate() {
     let mut one =
         One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
-    let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
+    let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Begin));
     let asked =
         out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
-    let fetch = questions(&one.kept(asked.expect("the epoch is kept")))[0].1;
+    let fetch = requests(&one.kept(asked.expect("the epoch is kept")))[0].1;
     let diverging =
         || QuorumAnswer::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(1) });
     let cut = |out: &[Output]| out.iter().any(|o| matches!(o, Output::Cut(Offset(1))));
@@ -364,10 +365,10 @@ fn log_is_never_truncated_below_high_watermark() {
     let mut one =
         One::new(&[1, 1, 1], ElectionState { epoch: LeaderEpoch(1), ..ElectionState::default() });
     one.log.raise_high(Offset(2));
-    let out = one.hear(2, 3, 1, Body::Question(Question::Begin));
+    let out = one.hear(2, 3, 1, Body::Question(QuorumRequest::Begin));
     let kept =
         out.iter().filter_map(|o| if let Output::Keep(w, _) = o { Some(*w) } else { None }).max();
-    let fetch = questions(&one.kept(kept.expect("the epoch is kept")))[0].1;
+    let fetch = requests(&one.kept(kept.expect("the epoch is kept")))[0].1;
     let out = one.answer(
         2,
         3,
@@ -387,7 +388,7 @@ fn flushed_offset_counts_only_up_to_fetched_offset() {
         3,
         2,
         7,
-        Body::Question(Question::Fetch(Fetch { by: voter(3), tip, flushed: Offset(9) })),
+        Body::Question(QuorumRequest::Fetch(Fetch { by: voter(3), tip, flushed: Offset(9) })),
     );
     let out = one.hear(3, 2, 0, Body::Flushed(Offset(2)));
     assert_eq!(committed(&out), None, "its log was at 1 when it asked");
@@ -410,7 +411,7 @@ fn leader_in_vote_answer_belongs_to_the_answers_epoch() {
     let found = ElectionState { epoch: LeaderEpoch(1), voted: None, leader: Some(BrokerId(2)) };
     let mut one = One::new(&[1], found);
     one.wait();
-    let mut asked = questions(&one.wait());
+    let mut asked = requests(&one.wait());
     asked.retain(|(to, _)| *to == 3);
     // Node 3 has not given up the lost leader yet, and this node needs its vote.
     let granted = QuorumAnswer::Vote { by: voter(3), granted: true, leader: Some(BrokerId(2)) };
@@ -433,7 +434,7 @@ fn caught_up_time_is_the_previous_fetch_while_log_grows() {
             flushed: Offset(end),
         };
         correlation += 1;
-        one.hear(2, 2, correlation, Body::Question(Question::Fetch(fetch)));
+        one.hear(2, 2, correlation, Body::Question(QuorumRequest::Fetch(fetch)));
         let (_, progress) = one.quorum.progress().next().expect("it has fetched");
         (progress.fetched, progress.caught_up)
     };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::node::{Node, NodeDisk, Process, SHAPE, Write, voters_in};
+use super::node::{Node, NodeDisk, Process, ROLL_PARAMS, Write, voters_in};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::tail::TailSpace;
 use crate::log::{AppendContext, Log};
@@ -193,7 +193,7 @@ impl World {
         let Some(process) = &mut self.node(id).process else { return };
         let mut batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(value))]);
         let context =
-            AppendContext { epoch: process.quorum.epoch(), shape: SHAPE, at: Timestamp(0) };
+            AppendContext { epoch: process.quorum.epoch(), shape: ROLL_PARAMS, at: Timestamp(0) };
         process.log.append(&mut batch, &context, &mut process.space);
         process.store(due, Write::Append(batch));
     }
@@ -259,7 +259,7 @@ impl World {
                 let process = self.running(id);
                 process
                     .log
-                    .follow(&batch, SHAPE, Timestamp(0), &mut process.space)
+                    .follow(&batch, ROLL_PARAMS, Timestamp(0), &mut process.space)
                     .expect("it follows");
                 process.store(due, Write::Append(batch));
             }),

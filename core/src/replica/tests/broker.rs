@@ -2,18 +2,19 @@
 //! same.
 
 use super::controller::Image;
-use super::node::{Process, ReplicaRole, SHAPE, Write};
+use super::node::{Process, ROLL_PARAMS, ReplicaRole, Write};
 use super::world::{CONTROLLER, LAG_MAX, LIMITS, RETRY, Talk, World};
 use crate::config::min_isr::MinIsr;
 use crate::ids::{BrokerId, LogId};
 use crate::record::Batch;
-use crate::replica::fetch_requests::Asking;
+use crate::replica::fetch_requests::ReplicaFetcher;
 use crate::replica::fetch_responses::Received;
 use crate::replica::follower::{FollowerStep, Following};
 use crate::replica::follower_read::{FollowerRead, Share};
-use crate::replica::leader::{LeaderTerms, Leadership, Leading};
+use crate::replica::leader::{LeaderContext, Leadership, Leading};
 use crate::replica::messages::{
-    Follower, News, PartitionAnswer, ReplicaAnswer, ReplicaFetch, ReplicaFlushed, ReplicaRefusal,
+    FetchResult, Follower, PartitionAnswer, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
+    ReplicaRefusal,
 };
 use crate::time::Timestamp;
 
@@ -61,7 +62,7 @@ impl World {
                         let run = *run;
                         replica.role =
                             ReplicaRole::Follows(Following::new(leader, partition.epoch));
-                        let new = || Asking::new(leader, run, LIMITS);
+                        let new = || ReplicaFetcher::new(leader, run, LIMITS);
                         asking.entry(leader).or_insert_with(new).follow(*log);
                     }
                 }
@@ -156,7 +157,10 @@ impl World {
     fn take(&mut self, id: i32, log: LogId, batch: Batch) {
         let process = self.running(id);
         let replica = process.replicas.get_mut(&log).expect("it is kept here");
-        replica.log.follow(&batch, SHAPE, Timestamp(0), &mut process.space).expect("it follows");
+        replica
+            .log
+            .follow(&batch, ROLL_PARAMS, Timestamp(0), &mut process.space)
+            .expect("it follows");
         self.wrote(log, &batch);
         self.store(id, log, Write::Append(batch));
     }
@@ -181,9 +185,10 @@ impl World {
         };
         let replica = replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(leading) = &mut replica.role else { return };
-        let terms = LeaderTerms { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
-        let low = leading.raise_low(now, &replica.log, &terms);
-        if replica.log.raise_high(leading.high_watermark(now, &replica.log, &terms)) {
+        let context =
+            LeaderContext { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
+        let low = leading.raise_low(now, &replica.log, &context);
+        if replica.log.raise_high(leading.high_watermark(now, &replica.log, &context)) {
             serving.changed(log);
             self.check_committed(id, log);
             self.acknowledge(id, log);
@@ -197,13 +202,14 @@ impl World {
         let Some(Process { replicas, image, run, .. }) = &mut self.node(id).process else { return };
         let replica = replicas.get_mut(&log).expect("it is kept here");
         let ReplicaRole::Leads(leading) = &mut replica.role else { return };
-        let terms = LeaderTerms { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
+        let context =
+            LeaderContext { lag_max: LAG_MAX, min_isr, retry: RETRY, alive: &image.alive };
         let log_now = &replica.log;
         let run = *run;
         let proposal = leading
-            .resend(now, &terms)
-            .or_else(|| leading.shrink(now, log_now, &terms))
-            .or_else(|| leading.expand(now, log_now, &terms));
+            .resend(now, &context)
+            .or_else(|| leading.shrink(now, log_now, &context))
+            .or_else(|| leading.expand(now, log_now, &context));
         if let Some(proposal) = proposal {
             self.tell(format!("{id} proposes {log:?} {proposal:?}"));
             self.send(id, CONTROLLER, Talk::Propose(run, log, proposal));
@@ -223,7 +229,7 @@ impl World {
                     ReplicaRole::Leads(leading) => {
                         leading.fetched(now, Follower { id: to, run }, at, &replica.log)
                     }
-                    _ => News::Refused(ReplicaRefusal::NotLeader),
+                    _ => FetchResult::Refused(ReplicaRefusal::NotLeader),
                 };
                 let mut bytes = 0;
                 let mut more = false;

@@ -39,8 +39,8 @@ fn trim(one: &mut Leads, to: i64) {
 
 fn low(one: &mut Leads) -> i64 {
     let alive = one.alive.clone();
-    let terms = crate::replica::leader::LeaderTerms { alive: &alive, ..one.terms() };
-    one.leading.raise_low(one.now, &one.kept.log, &terms).0
+    let context = crate::replica::leader::LeaderContext { alive: &alive, ..one.context() };
+    one.leading.raise_low(one.now, &one.kept.log, &context).0
 }
 
 #[test]

@@ -12,17 +12,17 @@ use crate::record::build::BatchBuilder;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::follower::{FollowerStep, Following};
 use crate::replica::leader::{Leadership, Leading};
-use crate::replica::messages::{Follower, News, PartitionAnswer};
+use crate::replica::messages::{FetchResult, Follower, PartitionAnswer};
 use crate::time::{Instant, Timestamp};
 
-fn answer<R>(epoch: i32, news: News<R>) -> PartitionAnswer<R> {
+fn answer<R>(epoch: i32, news: FetchResult<R>) -> PartitionAnswer<R> {
     PartitionAnswer::new(LeaderEpoch(epoch), news)
 }
 
 #[test]
 fn follower_ignores_answers_for_another_epoch_or_changed_log() {
     let mut kept = FollowerLog::of(&[1, 1, 2, 2]);
-    let parts = || News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
+    let parts = || FetchResult::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     assert!(following.answered(answer(5, parts()), &kept.log).is_empty(), "nothing was asked");
     following.ask(&kept.log);
@@ -43,7 +43,7 @@ fn follower_reports_flushed_offset_after_logs_agree() {
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     following.ask(&kept.log);
     assert_eq!(following.flushed(&kept.log), None);
-    let records = News::Records { records: more, high: Offset(9), start: Offset(3) };
+    let records = FetchResult::Records { records: more, high: Offset(9), start: Offset(3) };
     let steps = following.answered(answer(5, records), &kept.log);
     let [
         FollowerStep::Take(batches),
@@ -72,8 +72,9 @@ fn log_is_never_truncated_below_high_watermark() {
     let mut kept = FollowerLog::of(&[1, 1, 2]);
     kept.log.raise_high(Offset(3));
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
-    let diverging = News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
-    for (news, begins) in [(diverging, 0), (News::Restart(Offset(1)), 1)] {
+    let diverging =
+        FetchResult::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(1), end: Offset(2) });
+    for (news, begins) in [(diverging, 0), (FetchResult::Restart(Offset(1)), 1)] {
         following.ask(&kept.log);
         let steps = following.answered(answer(5, news), &kept.log);
         let [FollowerStep::Lost { high: Offset(3), anew, .. }] = steps[..] else {
@@ -82,7 +83,7 @@ fn log_is_never_truncated_below_high_watermark() {
         assert_eq!(anew, Offset(begins), "what both have is not lacked afterwards");
     }
     following.ask(&kept.log);
-    let steps = following.answered(answer(5, News::Restart(Offset(8))), &kept.log);
+    let steps = following.answered(answer(5, FetchResult::Restart(Offset(8))), &kept.log);
     assert!(matches!(steps[..], [FollowerStep::Restart(Offset(8))]), "{steps:?}");
 }
 
@@ -95,8 +96,11 @@ fn empty_log_inside_a_batch_starts_at_its_base_offset() {
         let log = Log::begun_at(log_id(0), Offset(begins));
         let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
         following.ask(&log);
-        let news =
-            News::Records { records: vec![batch.clone()], high: Offset(8), start: Offset(7) };
+        let news = FetchResult::Records {
+            records: vec![batch.clone()],
+            high: Offset(8),
+            start: Offset(7),
+        };
         match &following.answered(answer(5, news), &log)[..] {
             [
                 FollowerStep::Restart(Offset(5)),
@@ -141,7 +145,7 @@ fn reconcile(leader: &[i32], follower: &[i32]) -> (Vec<i32>, usize) {
             &at,
             &theirs.log,
         );
-        let parts = matches!(news, News::Diverging(_));
+        let parts = matches!(news, FetchResult::Diverging(_));
         match following.answered(answer(50, news.map(|_| Vec::new())), &ours.log)[..] {
             [] if parts => {}
             [] => return (ours.epochs(), cuts),
@@ -160,9 +164,9 @@ fn log_is_truncated_at_the_end_of_an_epoch_that_it_has() {
     // The leader's epoch 2 ends at offset 3, which may be inside a batch of this log. No record
     // there is the same.
     let tip = |epoch, end| OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) };
-    assert!(following.answered(answer(5, News::Diverging(tip(2, 3))), &kept.log).is_empty());
+    assert!(following.answered(answer(5, FetchResult::Diverging(tip(2, 3))), &kept.log).is_empty());
     assert_eq!(following.ask(&kept.log).tip, tip(1, 4), "it asks about what it has");
-    let steps = following.answered(answer(5, News::Diverging(tip(1, 2))), &kept.log);
+    let steps = following.answered(answer(5, FetchResult::Diverging(tip(1, 2))), &kept.log);
     assert!(matches!(steps[..], [FollowerStep::Cut(Offset(2))]), "{steps:?}");
     assert_eq!(following.ask(&kept.log).tip, OffsetAndEpoch::of(&kept.log));
 }

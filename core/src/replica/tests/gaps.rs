@@ -4,14 +4,14 @@ use super::rules::FollowerLog;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::record::Batch;
 use crate::replica::follower::{FollowerStep, Following};
-use crate::replica::messages::{News, PartitionAnswer};
+use crate::replica::messages::{FetchResult, PartitionAnswer};
 
 /// Returns the base offsets of the batches that a follower with one record takes from this answer.
 fn taken(records: Vec<Batch>) -> Vec<i64> {
     let kept = FollowerLog::of(&[1]);
     let mut following = Following::new(BrokerId(1), LeaderEpoch(5));
     following.ask(&kept.log);
-    let news = News::Records { records, high: Offset(0), start: Offset(0) };
+    let news = FetchResult::Records { records, high: Offset(0), start: Offset(0) };
     let steps = following.answered(PartitionAnswer::new(LeaderEpoch(5), news), &kept.log);
     let batches = steps
         .iter()

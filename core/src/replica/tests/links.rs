@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{Asking, FetchLimits};
+use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
 use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Room, Share};
 use crate::replica::messages::{
-    Incarnation, News, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+    FetchResult, Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
 use crate::time::Instant;
 
@@ -26,7 +26,7 @@ const LIMITS: FetchLimits = FetchLimits {
 /// Both ends of a link. A record has 100 bytes. The numbers are log end offsets.
 struct Link {
     now: Instant,
-    asking: Asking,
+    asking: ReplicaFetcher,
     serving: Serving,
     here: BTreeMap<LogId, i64>,
     there: BTreeMap<LogId, i64>,
@@ -39,7 +39,7 @@ type NumbersAnswer = ReplicaAnswer<i64>;
 
 impl Link {
     fn new(logs: u8) -> Link {
-        let mut asking = Asking::new(LEADER, RUN, LIMITS);
+        let mut asking = ReplicaFetcher::new(LEADER, RUN, LIMITS);
         (0..logs).for_each(|n| asking.follow(log_id(n)));
         let ends: BTreeMap<LogId, i64> = (0..logs).map(|n| (log_id(n), 0)).collect();
         let serving = Serving::new(Duration::from_millis(500));
@@ -74,7 +74,8 @@ impl Link {
             let all = there[&log] - at.tip.end.0;
             let fits = (room.bytes as i64 / 100).max(i64::from(room.at_least_one));
             let taken = all.min(fits);
-            let news = News::Records { records: taken, high: Offset(high), start: Offset(0) };
+            let news =
+                FetchResult::Records { records: taken, high: Offset(high), start: Offset(0) };
             let answer = PartitionAnswer::new(at.epoch, news);
             let in_sync = in_sync.contains(&log);
             FollowerRead {
@@ -90,7 +91,7 @@ impl Link {
     fn take(&mut self, answer: NumbersAnswer) -> Vec<(LogId, i64)> {
         let taken = self.asking.take(self.now, LEADER, answer);
         let records = |(log, answer): (LogId, PartitionAnswer<i64>)| match answer.news {
-            News::Records { records, .. } => (log, records),
+            FetchResult::Records { records, .. } => (log, records),
             _ => panic!("nothing else is said here"),
         };
         let taken: Vec<_> = taken.into_iter().map(records).collect();

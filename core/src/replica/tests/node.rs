@@ -8,17 +8,17 @@ use bytes::Bytes;
 use super::controller::Image;
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::log::Log;
-use crate::log::segments::Shape;
+use crate::log::segments::RollParams;
 use crate::log::tail::TailSpace;
 use crate::record::{Batch, Records};
-use crate::replica::fetch_requests::Asking;
+use crate::replica::fetch_requests::ReplicaFetcher;
 use crate::replica::fetch_responses::Serving;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
 use crate::replica::messages::Incarnation;
 use crate::time::{Instant, Timestamp};
 
-pub(super) const SHAPE: Shape = Shape { bytes: 1 << 20, age_ms: i64::MAX };
+pub(super) const ROLL_PARAMS: RollParams = RollParams { bytes: 1 << 20, age_ms: i64::MAX };
 
 /// A write to the disk of a log.
 #[derive(Clone)]
@@ -106,7 +106,7 @@ pub(super) struct Process {
     pub(super) space: TailSpace,
     pub(super) writes: VecDeque<UnderWay>,
     pub(super) serving: Serving,
-    pub(super) asking: BTreeMap<BrokerId, Asking>,
+    pub(super) asking: BTreeMap<BrokerId, ReplicaFetcher>,
 }
 
 impl Process {
@@ -125,7 +125,7 @@ pub(super) fn log_id(number: u8) -> LogId {
 pub(super) fn recovered(log: LogId, kept: &DiskLog, space: &mut TailSpace) -> Log {
     let mut found = Log::begun_at(log, kept.start);
     for batch in &kept.batches {
-        found.follow(batch, SHAPE, Timestamp(0), space).expect("a disk has a log");
+        found.follow(batch, ROLL_PARAMS, Timestamp(0), space).expect("a disk has a log");
     }
     found.flushed_to(found.end());
     found

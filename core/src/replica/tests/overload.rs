@@ -20,11 +20,11 @@ fn lagging(isr: &[i32], stored: [i64; 2]) -> Leads {
 /// Checks a partition. Returns whether its producers are slowed down, and the seconds that a
 /// follower may lag beyond the limit.
 fn check(lags: &mut FollowerLags, leads: &Leads) -> (bool, u64) {
-    let terms = leads.terms();
+    let context = leads.context();
     lags.note(leads.now, &leads.leading, &leads.kept.log);
 
-    let allowance = lags.allowance(leads.now, &leads.leading, terms.lag_max);
-    (lags.is_overloaded(leads.now, &leads.leading, &terms), allowance.as_secs())
+    let allowance = lags.allowance(leads.now, &leads.leading, context.lag_max);
+    (lags.is_overloaded(leads.now, &leads.leading, &context), allowance.as_secs())
 }
 
 fn verdict(leads: &Leads) -> (bool, u64) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::node::{SHAPE, log_id};
+use super::node::{ROLL_PARAMS, log_id};
 use crate::config::min_isr::{MinIsr, TooFew};
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::tail::TailSpace;
@@ -14,8 +14,10 @@ use crate::record::Batch;
 use crate::record::build::BatchBuilder;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::isr::NotChanged;
-use crate::replica::leader::{LeaderTerms, Leadership, Leading, RecordRange};
-use crate::replica::messages::{Follower, Incarnation, News, OnDisk, Position, ReplicaRefusal};
+use crate::replica::leader::{LeaderContext, Leadership, Leading, RecordRange};
+use crate::replica::messages::{
+    FetchResult, Follower, Incarnation, OnDisk, Position, ReplicaRefusal,
+};
 use crate::time::{Instant, Timestamp};
 
 const LAG_MAX: Duration = Duration::from_secs(30);
@@ -43,7 +45,8 @@ impl FollowerLog {
     pub(super) fn append(&mut self, epoch: i32) {
         let mut batch =
             BatchBuilder::plain(Timestamp(0), &[(None, Some(Bytes::from_static(b"x")))]);
-        let context = AppendContext { epoch: LeaderEpoch(epoch), shape: SHAPE, at: Timestamp(0) };
+        let context =
+            AppendContext { epoch: LeaderEpoch(epoch), shape: ROLL_PARAMS, at: Timestamp(0) };
         self.log.append(&mut batch, &context, &mut self.space);
         self.batches.push(batch);
     }
@@ -90,8 +93,8 @@ impl Leads {
         Leads { now, kept, leading, alive, min_isr: 1 }
     }
 
-    pub(super) fn terms(&self) -> LeaderTerms<'_> {
-        LeaderTerms {
+    pub(super) fn context(&self) -> LeaderContext<'_> {
+        LeaderContext {
             lag_max: LAG_MAX,
             min_isr: MinIsr::new(self.min_isr),
             retry: RETRY,
@@ -105,7 +108,7 @@ impl Leads {
         epoch: i32,
         tip: (i32, i64),
         flushed: i64,
-    ) -> News<RecordRange> {
+    ) -> FetchResult<RecordRange> {
         let tip = OffsetAndEpoch { epoch: LeaderEpoch(tip.0), end: Offset(tip.1) };
         let at =
             Position { epoch: LeaderEpoch(epoch), tip, flushed: Offset(flushed), start: Offset(0) };
@@ -118,7 +121,7 @@ impl Leads {
     }
 
     pub(super) fn high_watermark(&self) -> i64 {
-        self.leading.high_watermark(self.now, &self.kept.log, &self.terms()).0
+        self.leading.high_watermark(self.now, &self.kept.log, &self.context()).0
     }
 
     pub(super) fn append(&mut self, count: usize) {
@@ -142,24 +145,24 @@ impl Leads {
     }
 
     pub(super) fn shrink(&mut self) -> Option<Vec<i32>> {
-        let terms = LeaderTerms {
+        let context = LeaderContext {
             lag_max: LAG_MAX,
             min_isr: MinIsr::new(self.min_isr),
             retry: RETRY,
             alive: &self.alive,
         };
-        let proposal = self.leading.shrink(self.now, &self.kept.log, &terms)?;
+        let proposal = self.leading.shrink(self.now, &self.kept.log, &context)?;
         Some(proposal.isr.iter().map(|(id, _)| id.0).collect())
     }
 
     pub(super) fn expand(&mut self) -> Option<Vec<i32>> {
-        let terms = LeaderTerms {
+        let context = LeaderContext {
             lag_max: LAG_MAX,
             min_isr: MinIsr::new(self.min_isr),
             retry: RETRY,
             alive: &self.alive,
         };
-        let proposal = self.leading.expand(self.now, &self.kept.log, &terms)?;
+        let proposal = self.leading.expand(self.now, &self.kept.log, &context)?;
         Some(proposal.isr.iter().map(|(id, _)| id.0).collect())
     }
 
@@ -173,31 +176,34 @@ impl Leads {
 fn fetch_answer_depends_on_where_logs_diverge() {
     let mut one = Leads::new(&[1, 1, 3, 3, 3], &[1, 2]);
     let parts = |epoch: i32, end: i64| {
-        News::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) })
+        FetchResult::Diverging(OffsetAndEpoch { epoch: LeaderEpoch(epoch), end: Offset(end) })
     };
     let from = Offset(4);
     let below = Offset(5);
-    let records =
-        News::Records { records: RecordRange { from, below }, high: Offset(0), start: Offset(0) };
+    let records = FetchResult::Records {
+        records: RecordRange { from, below },
+        high: Offset(0),
+        start: Offset(0),
+    };
     assert_eq!(one.fetch(2, 5, (3, 4), 4), records);
     assert_eq!(one.fetch(2, 5, (3, 9), 9), parts(3, 5), "it has more of an epoch");
     assert_eq!(one.fetch(2, 5, (2, 4), 4), parts(1, 2), "an epoch that is not here (KIP-279)");
     assert_eq!(one.fetch(2, 5, (4, 7), 7), parts(3, 5));
-    assert_eq!(one.fetch(2, 4, (3, 4), 4), News::Refused(ReplicaRefusal::Fenced));
-    assert_eq!(one.fetch(2, 6, (3, 4), 4), News::Refused(ReplicaRefusal::UnknownEpoch));
-    assert_eq!(one.fetch(9, 5, (3, 4), 4), News::Refused(ReplicaRefusal::NotReplica));
+    assert_eq!(one.fetch(2, 4, (3, 4), 4), FetchResult::Refused(ReplicaRefusal::Fenced));
+    assert_eq!(one.fetch(2, 6, (3, 4), 4), FetchResult::Refused(ReplicaRefusal::UnknownEpoch));
+    assert_eq!(one.fetch(9, 5, (3, 4), 4), FetchResult::Refused(ReplicaRefusal::NotReplica));
     one.kept.log.raise_high(Offset(4));
     one.kept.log.raise_start(Offset(3));
-    assert_eq!(one.fetch(2, 5, (1, 2), 2), News::Restart(Offset(3)));
+    assert_eq!(one.fetch(2, 5, (1, 2), 2), FetchResult::Restart(Offset(3)));
     assert_eq!(
         one.fetch(2, 5, (2, 3), 3),
-        News::Restart(Offset(3)),
+        FetchResult::Restart(Offset(3)),
         "nobody can tell how it came there"
     );
-    assert!(matches!(one.fetch(2, 5, (3, 3), 3), News::Records { .. }));
+    assert!(matches!(one.fetch(2, 5, (3, 3), 3), FetchResult::Records { .. }));
     assert_eq!(
         one.fetch(3, 5, (-1, 9), 9),
-        News::Restart(Offset(3)),
+        FetchResult::Restart(Offset(3)),
         "an empty log beyond the end"
     );
 }
@@ -298,13 +304,13 @@ fn unanswered_isr_proposal_is_resent_unchanged() {
     one.wait(31);
     assert_eq!(one.shrink(), Some(vec![1]));
     let again = |one: &mut Leads| {
-        let terms = LeaderTerms {
+        let context = LeaderContext {
             lag_max: LAG_MAX,
             min_isr: MinIsr::new(1),
             retry: RETRY,
             alive: &one.alive,
         };
-        one.leading.resend(one.now, &terms).map(|p| (p.partition_epoch, p.isr.len()))
+        one.leading.resend(one.now, &context).map(|p| (p.partition_epoch, p.isr.len()))
     };
     assert_eq!(again(&mut one), None);
     one.wait(1);
@@ -342,7 +348,7 @@ fn lagging_replica_leaves_isr_and_silent_complete_one_stays() {
 #[test]
 fn partition_needs_no_timer_while_isr_is_stable() {
     let mut leads = Leads::new(&[1, 1], &[1, 2]);
-    let rests = |leads: &Leads| leads.leading.rests(&leads.kept.log, &leads.terms());
+    let rests = |leads: &Leads| leads.leading.rests(&leads.kept.log, &leads.context());
     assert!(!rests(&leads), "broker 2 has not said what it has");
     leads.fetch(2, 5, (1, 2), 2);
     assert!(rests(&leads), "brokers 3 and 4 have not asked, which would be news");

@@ -3,7 +3,7 @@
 use super::node::{ReplicaRole, log_id};
 use super::world::{CONTROLLER, Flight, Talk, World};
 use crate::ids::{BrokerId, LogId, Offset};
-use crate::replica::messages::News;
+use crate::replica::messages::FetchResult;
 
 const MS: i64 = 1;
 
@@ -101,7 +101,7 @@ fn duplicate_diverging_answer_does_not_truncate() {
     world.cuts.clear();
     let diverging = |f: &Flight| {
         let Talk::Answer(answer) = &f.talk else { return false };
-        answer.partitions.iter().any(|(_, answer)| matches!(answer.news, News::Diverging(_)))
+        answer.partitions.iter().any(|(_, answer)| matches!(answer.news, FetchResult::Diverging(_)))
     };
     let stale = loop {
         if let Some(found) = intercept(&mut world, diverging).pop() {

@@ -9,11 +9,11 @@ use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::mix::mix;
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{Asking, FetchLimits};
+use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
 use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::messages::{
-    Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+    FetchResult, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
 use crate::replica::throttle::Quota;
 use crate::time::Instant;
@@ -37,7 +37,7 @@ struct World {
     serving: Serving,
     quota: Quota,
     rate: u64,
-    askings: BTreeMap<i32, Asking>,
+    askings: BTreeMap<i32, ReplicaFetcher>,
     /// The log end offsets of the leader, and below those of the followers.
     ends: BTreeMap<LogId, i64>,
     there: BTreeMap<(i32, LogId), i64>,
@@ -67,7 +67,7 @@ impl World {
             quota: Quota::default(),
             rate: 0,
             askings: (2..2 + FOLLOWERS)
-                .map(|id| (id, Asking::new(BrokerId(1), RUN, limits)))
+                .map(|id| (id, ReplicaFetcher::new(BrokerId(1), RUN, limits)))
                 .collect(),
             ends: (0..LOGS).map(|n| (log_id(n), 0)).collect(),
             there: BTreeMap::new(),
@@ -150,7 +150,8 @@ impl World {
                     quota.used(now, taken as usize * BYTES);
                     shares.push((now, id, log, taken as usize * BYTES));
                 }
-                let news = News::Records { records: taken, high: Offset(0), start: Offset(0) };
+                let news =
+                    FetchResult::Records { records: taken, high: Offset(0), start: Offset(0) };
                 let answer = PartitionAnswer::new(at.epoch, news);
                 let more = taken < all && left.is_ok();
                 FollowerRead { answer, bytes: taken as usize * BYTES, more, in_sync, quota: share }
@@ -170,7 +171,7 @@ impl World {
             Said::Answer(answer) => {
                 let asking = self.askings.get_mut(&id).expect("it asks");
                 for (log, answer) in asking.take(self.now, BrokerId(1), answer) {
-                    if let News::Records { records, .. } = answer.news {
+                    if let FetchResult::Records { records, .. } = answer.news {
                         *self.there.get_mut(&(id, log)).expect("it is followed") += records;
                     }
                 }
@@ -305,7 +306,7 @@ fn throttled_followers_take_turns() {
         let limits =
             FetchLimits { patience: MONTH * 2, backoff: MONTH, max_bytes: max_bytes as u32 };
         for (id, asking) in &mut world.askings {
-            *asking = Asking::new(BrokerId(1), RUN, limits);
+            *asking = ReplicaFetcher::new(BrokerId(1), RUN, limits);
             (0..LOGS).for_each(|n| asking.follow(log_id(n)));
             assert!((2..2 + FOLLOWERS).contains(id));
         }

@@ -8,11 +8,11 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::record::Batch;
 use crate::record::build::BatchBuilder;
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{Asking, FetchLimits};
+use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
 use crate::replica::fetch_responses::Serving;
 use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::messages::{
-    Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+    FetchResult, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
 use crate::time::{Instant, Timestamp};
 
@@ -26,7 +26,7 @@ type Answer = ReplicaAnswer<Vec<Batch>>;
 /// Both ends of a link with one partition. An answer has one record at most.
 struct Link {
     now: Instant,
-    asking: Asking,
+    asking: ReplicaFetcher,
     serving: Serving,
     leader_end: i64,
     follower_end: i64,
@@ -42,7 +42,7 @@ fn offsets(answers: &[Answer]) -> Vec<i64> {
     let news =
         answers.iter().flat_map(|answer| &answer.partitions).map(|(_, partition)| &partition.news);
     let batches = news.flat_map(|news| match news {
-        News::Records { records, .. } => &records[..],
+        FetchResult::Records { records, .. } => &records[..],
         _ => &[],
     });
 
@@ -59,7 +59,7 @@ impl Link {
             backoff: Duration::from_millis(100),
             max_bytes: size as u32,
         };
-        let mut asking = Asking::new(LEADER, RUN, limits);
+        let mut asking = ReplicaFetcher::new(LEADER, RUN, limits);
         asking.set_window(Some((window * size) as u32));
         asking.follow(log_id(0));
 
@@ -96,7 +96,7 @@ impl Link {
 
             let answer = PartitionAnswer::new(
                 EPOCH,
-                News::Records { records, high: Offset(0), start: Offset(0) },
+                FetchResult::Records { records, high: Offset(0), start: Offset(0) },
             );
             FollowerRead { answer, bytes, more: false, in_sync: true, quota: Share::None }
         })?;
@@ -119,7 +119,7 @@ impl Link {
         for (_, partition) in self.asking.take(self.now, LEADER, answer) {
             let continues = partition.about.is_some_and(|about| about.end.0 == self.follower_end);
 
-            if let (true, News::Records { records, .. }) = (continues, partition.news) {
+            if let (true, FetchResult::Records { records, .. }) = (continues, partition.news) {
                 self.follower_end += records.len() as i64;
             }
         }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::controller::{Image, ModelController};
 use super::history::{Ghost, Seen};
 use super::node::{
-    DiskLog, Node, Process, ReplicaNode, ReplicaRole, SHAPE, UnderWay, Write, log_id, recovered,
+    DiskLog, Node, Process, ROLL_PARAMS, ReplicaNode, ReplicaRole, UnderWay, Write, log_id,
+    recovered,
 };
 use crate::config::min_isr::MinIsr;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -198,7 +199,8 @@ impl World {
         }
         leading.appended(now, replica.log.end());
         let mut batch = BatchBuilder::plain(Timestamp(0), &[(None, Some(value.into()))]);
-        let context = AppendContext { epoch: leading.epoch(), shape: SHAPE, at: Timestamp(0) };
+        let context =
+            AppendContext { epoch: leading.epoch(), shape: ROLL_PARAMS, at: Timestamp(0) };
         replica.log.append(&mut batch, &context, &mut process.space);
         replica.waiting.push(replica.log.end());
         process.serving.changed(log);

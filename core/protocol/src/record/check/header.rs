@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Refused, RefusedKind, Terms, TimestampType, TopicRules};
+use super::{CheckContext, Refused, RefusedKind, TimestampType, TopicRules};
 use crate::record::batch::{Batch, BatchError, BatchHeader, Codec};
 use crate::time::Timestamp;
 
@@ -46,9 +46,13 @@ fn malformed(error: &BatchError) -> Refused {
 }
 
 /// Checks size, checksum and the fields of the header, in Kafka's order. Returns the codec.
-pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<Codec, Refused> {
+pub(super) fn check(
+    batch: &Batch,
+    rules: &TopicRules,
+    context: &CheckContext,
+) -> Result<Codec, Refused> {
     let header = batch.header();
-    let codec = codec_of(header, terms)?;
+    let codec = codec_of(header, context)?;
     if header.base_offset.0 != 0 {
         let message = format!(
             "the base offset of a record batch that is sent is 0, not {}",
@@ -64,13 +68,13 @@ pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<
     Ok(codec)
 }
 
-fn codec_of(header: &BatchHeader, terms: &Terms) -> Result<Codec, Refused> {
+fn codec_of(header: &BatchHeader, context: &CheckContext) -> Result<Codec, Refused> {
     match header.codec() {
         None => {
             let message = format!("compression type {} does not exist", header.attributes & 7);
             Err(Refused::batch(UnsupportedCompressionType, message))
         }
-        Some(Codec::Zstd) if !terms.zstd_allowed => {
+        Some(Codec::Zstd) if !context.zstd_allowed => {
             let message = "zstd needs version 7 of the produce request; upgrade the client or \
                            choose another codec";
             Err(Refused::batch(UnsupportedCompressionType, message))

@@ -21,7 +21,7 @@ use crate::time::Timestamp;
 
 /// The conditions for a batch that do not depend on its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct CheckContext {
     /// The time on the wall clock.
     pub now: Timestamp,
     /// [`Rules::max_decompressed_bytes`].
@@ -37,23 +37,23 @@ pub struct Terms {
 ///
 /// Follows Kafka's `ProduceRequest.validateRecords`, then `UnifiedLog.analyzeAndValidateRecords`,
 /// then `LogValidator`.
-pub fn check(bytes: Bytes, rules: &TopicRules, terms: &Terms) -> Result<Batch, Refused> {
+pub fn check(bytes: Bytes, rules: &TopicRules, context: &CheckContext) -> Result<Batch, Refused> {
     let batch = header::sole_batch(bytes)?;
-    let sent = header::check(&batch, rules, terms)?;
+    let sent = header::check(&batch, rules, context)?;
     let target = rules.compression.codec().unwrap_or(sent);
     if rules.trust && !rules.compacted && target == sent {
-        return trusted(batch, rules, terms.now);
+        return trusted(batch, rules, context.now);
     }
     let body = batch.body();
-    let stream = || Stream::open(&batch, &body, terms.max_decompressed_bytes);
+    let stream = || Stream::open(&batch, &body, context.max_decompressed_bytes);
     // Ignore a client's claim that the broker set the timestamps.
     let mut header = *batch.header();
     header.set_create_time();
-    let seen = records::examine(stream(), &header, rules, terms.now)?;
+    let seen = records::examine(stream(), &header, rules, context.now)?;
 
     let mut wanted = BatchHeader { max_timestamp: seen.max_timestamp, ..header };
     if rules.timestamp_type == TimestampType::LogAppendTime {
-        wanted.set_log_append_time(terms.now);
+        wanted.set_log_append_time(context.now);
     }
     if seen.consecutive && target == sent {
         return Ok(under(batch, wanted));
@@ -100,6 +100,10 @@ fn under(batch: Batch, mut wanted: BatchHeader) -> Batch {
     wanted.clear_unknown_attributes();
     batch.with_header(wanted)
 }
+
+/// The former name of [`CheckContext`].
+#[deprecated(note = "renamed to `CheckContext`")]
+pub type Terms = CheckContext;
 
 #[cfg(test)]
 mod tests;

@@ -38,7 +38,7 @@ pub(super) fn examine(
         seen.consecutive &= record.offset_delta == index;
         seen.bytes += record.size_at(index);
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
-        faults.judge(index, record.has_key, timestamp, rules, now);
+        faults.validate(index, record.has_key, timestamp, rules, now);
     }
     faults.verdict().map_or(Ok(seen), Err)
 }
@@ -62,7 +62,7 @@ struct Faults {
 
 impl Faults {
     #[inline]
-    fn judge(
+    fn validate(
         &mut self,
         index: i32,
         has_key: bool,

@@ -10,7 +10,8 @@ use crate::record::compress::decompress;
 use crate::record::iter::{Record, Records};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
-const TERMS: Terms = Terms { now: NOW, max_decompressed_bytes: 32 << 20, zstd_allowed: true };
+const CONTEXT: CheckContext =
+    CheckContext { now: NOW, max_decompressed_bytes: 32 << 20, zstd_allowed: true };
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
 fn at(ms: i64) -> Timestamp {
@@ -35,11 +36,11 @@ fn edited(batch: &Batch, edit: impl FnOnce(&mut BatchHeader)) -> Bytes {
 }
 
 fn verdict(bytes: impl Into<Bytes>) -> Result<Batch, RefusedKind> {
-    check(bytes.into(), &TopicRules::default(), &TERMS).map_err(|r| r.kind)
+    check(bytes.into(), &TopicRules::default(), &CONTEXT).map_err(|r| r.kind)
 }
 
 fn refusal(bytes: Bytes, rules: &TopicRules) -> Refused {
-    check(bytes, rules, &TERMS).expect_err("it is refused")
+    check(bytes, rules, &CONTEXT).expect_err("it is refused")
 }
 
 fn contents(batch: &Batch) -> Vec<Record> {
@@ -82,11 +83,11 @@ fn record_formats_before_v2_are_refused() {
 #[test]
 fn zstd_is_refused_in_versions_of_produce_before_7() {
     let bytes = batch(Codec::Zstd, &[at(0)]).to_bytes();
-    let terms = Terms { zstd_allowed: false, ..TERMS };
-    let refused = check(bytes, &TopicRules::default(), &terms).unwrap_err();
+    let context = CheckContext { zstd_allowed: false, ..CONTEXT };
+    let refused = check(bytes, &TopicRules::default(), &context).unwrap_err();
     assert_eq!(refused.code(), 76);
     let bytes = batch(Codec::Lz4, &[at(0)]).to_bytes();
-    assert!(check(bytes, &TopicRules::default(), &terms).is_ok());
+    assert!(check(bytes, &TopicRules::default(), &context).is_ok());
 }
 
 #[test]
@@ -195,7 +196,7 @@ fn a_producer_id_needs_a_sequence_and_an_epoch_and_a_transaction_needs_a_produce
 fn a_batch_is_measured_whole_against_max_message_bytes() {
     let b = batch(Codec::None, &[at(0)]);
     let rules = TopicRules { max_message_bytes: b.size(), ..TopicRules::default() };
-    assert!(check(b.to_bytes(), &rules, &TERMS).is_ok());
+    assert!(check(b.to_bytes(), &rules, &CONTEXT).is_ok());
     let rules = TopicRules { max_message_bytes: b.size() - 1, ..rules };
     assert_eq!(refusal(b.to_bytes(), &rules).code(), 10);
 }
@@ -274,7 +275,7 @@ fn log_append_time_is_written_into_the_batch_with_a_new_checksum() {
     for codec in CODECS {
         // The bounds do not apply to timestamps that the broker replaces.
         let b = batch(codec, &[Timestamp(5), at(10_000_000_000)]);
-        let checked = check(b.to_bytes(), &rules, &TERMS).unwrap();
+        let checked = check(b.to_bytes(), &rules, &CONTEXT).unwrap();
         let on_disk = Batch::take(&mut checked.to_bytes()).unwrap();
         assert_eq!(on_disk.check_crc(), Ok(()));
         assert!(on_disk.header().is_log_append_time());
@@ -302,7 +303,7 @@ fn timestamps_out_of_bounds_are_refused_record_by_record() {
 #[test]
 fn a_record_may_have_no_timestamp() {
     let rules = TopicRules { timestamp_before_max_ms: 1000, ..TopicRules::default() };
-    let checked = check(batch(Codec::None, &[Timestamp(-1)]).to_bytes(), &rules, &TERMS).unwrap();
+    let checked = check(batch(Codec::None, &[Timestamp(-1)]).to_bytes(), &rules, &CONTEXT).unwrap();
     assert_eq!(checked.header().max_timestamp, Timestamp(-1));
 }
 
@@ -369,7 +370,7 @@ fn a_topic_that_names_a_compression_stores_all_batches_with_it() {
             h.set_transactional();
         });
         let rules = TopicRules { compression, trust: true, ..TopicRules::default() };
-        let stored = check(sent.clone(), &rules, &TERMS).unwrap();
+        let stored = check(sent.clone(), &rules, &CONTEXT).unwrap();
         let sent = Batch::take(&mut sent.clone()).unwrap();
         assert_eq!(stored.check_crc(), Ok(()));
         let mut expected = BatchHeader { crc: stored.header().crc, ..*sent.header() };
@@ -385,13 +386,13 @@ fn a_trusted_producers_records_are_not_looked_at() {
     let nonsense = Batch::assemble(*b.header(), b"nonsense").to_bytes();
     assert_eq!(verdict(nonsense.clone()), INVALID);
     let rules = TopicRules { trust: true, ..TopicRules::default() };
-    assert!(check(nonsense, &rules, &TERMS).is_ok());
+    assert!(check(nonsense, &rules, &CONTEXT).is_ok());
     let late = edited(&b, |h| h.max_timestamp = at(4_000_000));
     assert_eq!(refusal(late, &rules).kind, RefusedKind::InvalidTimestamp);
     let stored = check(
         b.to_bytes(),
         &TopicRules { timestamp_type: TimestampType::LogAppendTime, ..rules },
-        &TERMS,
+        &CONTEXT,
     );
     assert_eq!(stored.unwrap().header().max_timestamp, NOW);
 }

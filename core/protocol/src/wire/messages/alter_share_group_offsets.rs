@@ -8,17 +8,17 @@ messages! {
     /// The new start offsets.
     struct AlterShareGroupOffsetsRequest {
         group_id: String, 0..;
-        topics: Vec<AskedTopic>, 0..;
+        topics: Vec<RequestedTopic>, 0..;
     }
 
     /// Those of a topic.
-    struct AskedTopic {
+    struct RequestedTopic {
         topic_name: String, 0..;
-        partitions: Vec<AskedPartition>, 0..;
+        partitions: Vec<RequestedPartition>, 0..;
     }
 
     /// That of a partition.
-    struct AskedPartition {
+    struct RequestedPartition {
         partition_index: i32, 0..;
         start_offset: i64, 0..;
     }
@@ -45,3 +45,11 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
+
+/// The former name of [`RequestedTopic`].
+#[deprecated(note = "renamed to `RequestedTopic`")]
+pub type AskedTopic = RequestedTopic;
+
+/// The former name of [`RequestedPartition`].
+#[deprecated(note = "renamed to `RequestedPartition`")]
+pub type AskedPartition = RequestedPartition;

@@ -8,11 +8,11 @@ messages! {
     /// The group and the topics.
     struct DeleteShareGroupOffsetsRequest {
         group_id: String, 0..;
-        topics: Vec<AskedTopic>, 0..;
+        topics: Vec<RequestedTopic>, 0..;
     }
 
     /// A topic.
-    struct AskedTopic {
+    struct RequestedTopic {
         topic_name: String, 0..;
     }
 
@@ -32,3 +32,7 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
+
+/// The former name of [`RequestedTopic`].
+#[deprecated(note = "renamed to `RequestedTopic`")]
+pub type AskedTopic = RequestedTopic;

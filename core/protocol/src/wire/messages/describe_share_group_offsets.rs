@@ -7,17 +7,17 @@ use crate::wire::table::messages;
 messages! {
     /// Asks about some groups.
     struct DescribeShareGroupOffsetsRequest {
-        groups: Vec<AskedGroup>, 0..;
+        groups: Vec<RequestedGroup>, 0..;
     }
 
     /// A group. Null asks for all its topics.
-    struct AskedGroup {
+    struct RequestedGroup {
         group_id: String, 0..;
-        topics: Option<Vec<AskedTopic>>, 0.., null 0.., default Some(Vec::new());
+        topics: Option<Vec<RequestedTopic>>, 0.., null 0.., default Some(Vec::new());
     }
 
     /// Some partitions of a topic.
-    struct AskedTopic {
+    struct RequestedTopic {
         topic_name: String, 0..;
         partitions: Vec<i32>, 0..;
     }
@@ -53,3 +53,11 @@ messages! {
         error_message: Option<String>, 0.., null 0..;
     }
 }
+
+/// The former name of [`RequestedGroup`].
+#[deprecated(note = "renamed to `RequestedGroup`")]
+pub type AskedGroup = RequestedGroup;
+
+/// The former name of [`RequestedTopic`].
+#[deprecated(note = "renamed to `RequestedTopic`")]
+pub type AskedTopic = RequestedTopic;

@@ -1,5 +1,5 @@
-//! One change of one partition: derives the leader, the ISR and the eligible leader replicas from
-//! the wanted state (Kafka: `PartitionChangeBuilder`, KIP-966).
+//! Chooses the leader, the ISR and the eligible leader replicas of a partition, from the state that
+//! is wanted (Kafka: `PartitionChangeBuilder`, KIP-966).
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub enum Election {
 
 /// The conditions of a partition change.
 #[derive(Clone, Copy)]
-pub struct ChangeTerms<'a> {
+pub struct ChangeContext<'a> {
     /// Returns whether a broker may lead: after this decision it is registered, not fenced, and not
     /// shutting down.
     pub acceptable: &'a dyn Fn(BrokerId) -> bool,
@@ -111,7 +111,7 @@ impl Target {
 pub fn change(
     state: &PartitionState,
     mut target: Target,
-    terms: &ChangeTerms<'_>,
+    context: &ChangeContext<'_>,
 ) -> Option<PartitionChange> {
     target.complete();
     let mut next = PartitionState {
@@ -121,16 +121,16 @@ pub fn change(
         replicas: target.replicas,
         ..state.clone()
     };
-    keep_eligible(state, &mut next, terms);
-    elect(state, &mut next, terms);
+    keep_eligible(state, &mut next, context);
+    elect(state, &mut next, context);
     complete_after_election(&mut next);
-    if commits(&next, terms) {
+    if commits(&next, context) {
         // From now on the high watermark moves without the replicas that are out of sync. Kafka's
         // builder keeps them in the ELR until the next change; if one of them were elected in
         // between, records committed since would be lost.
         next.elr.clear();
     }
-    remember_leader(state, &mut next, terms.lost);
+    remember_leader(state, &mut next, context.lost);
     // A removed replica must not continue as one under the same leader epoch.
     let drops = state.replicas.iter().any(|b| !next.replicas.contains(b));
     let change = state.difference(&next, drops);
@@ -155,33 +155,33 @@ fn ordered(replicas: &[BrokerId], is: impl Fn(BrokerId) -> bool) -> Vec<BrokerId
 }
 
 /// Returns whether enough replicas are in sync for the high watermark to move.
-fn commits(state: &PartitionState, terms: &ChangeTerms<'_>) -> bool {
-    terms.min_isr.check(state.isr.len(), state.replicas.len()).is_ok()
+fn commits(state: &PartitionState, context: &ChangeContext<'_>) -> bool {
+    context.min_isr.check(state.isr.len(), state.replicas.len()).is_ok()
 }
 
 /// Sets the eligible leader replicas. While the ISR is smaller than min.insync.replicas, the high
 /// watermark does not move. So a replica that leaves the ISR still has all committed records
 /// (Kafka: `maybePopulateTargetElr`).
-fn keep_eligible(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<'_>) {
-    if commits(next, terms) {
+fn keep_eligible(state: &PartitionState, next: &mut PartitionState, context: &ChangeContext<'_>) {
+    if commits(next, context) {
         return next.elr.clear();
     }
-    let lost = terms.lost.map(Lost::broker);
+    let lost = context.lost.map(Lost::broker);
     let had: BTreeSet<BrokerId> = state.elr.iter().chain(&state.isr).copied().collect();
     next.elr =
         ordered(&next.replicas, |b| had.contains(&b) && !next.isr.contains(&b) && Some(b) != lost);
 }
 
 /// Elects the leader, and changes the ISR if the election requires it.
-fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<'_>) {
-    if let Election::Chosen(leader) = terms.election {
+fn elect(state: &PartitionState, next: &mut PartitionState, context: &ChangeContext<'_>) {
+    if let Election::Chosen(leader) = context.election {
         let is_eligible = next.elr.contains(&leader);
         next.elr.retain(|b| is_eligible && *b != leader);
         next.isr = vec![leader];
         next.leader = Some(leader);
         return;
     }
-    if awaits_comparison(state, next, terms) {
+    if awaits_comparison(state, next, context) {
         next.leader = None;
         return;
     }
@@ -189,10 +189,10 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
     // In-sync replicas may lead or, if there are none, the eligible ones.
     let may = |b: BrokerId| {
         (next.isr.contains(&b) || next.isr.is_empty() && next.elr.contains(&b))
-            && (terms.acceptable)(b)
+            && (context.acceptable)(b)
     };
     let preferred =
-        next.replicas.first().copied().filter(|_| terms.election == Election::Preferred);
+        next.replicas.first().copied().filter(|_| context.election == Election::Preferred);
     let clean = preferred.into_iter().chain(state.leader).chain(next.replicas.iter().copied());
     if let Some(leader) = clean.into_iter().find(|b| may(*b)) {
         next.leader = Some(leader);
@@ -202,9 +202,9 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
         }
         return;
     }
-    let forced = last_leader(state, next, terms).or_else(|| {
-        let mut there = next.replicas.iter().copied().filter(|b| (terms.acceptable)(*b));
-        there.next().filter(|_| terms.election == Election::Unclean)
+    let forced = last_leader(state, next, context).or_else(|| {
+        let mut there = next.replicas.iter().copied().filter(|b| (context.acceptable)(*b));
+        there.next().filter(|_| context.election == Election::Unclean)
     });
     next.leader = forced;
     if let Some(leader) = forced {
@@ -218,12 +218,12 @@ fn elect(state: &PartitionState, next: &mut PartitionState, terms: &ChangeTerms<
 fn awaits_comparison(
     state: &PartitionState,
     next: &PartitionState,
-    terms: &ChangeTerms<'_>,
+    context: &ChangeContext<'_>,
 ) -> bool {
-    let has_candidate = next.elr.iter().any(|b| (terms.acceptable)(*b))
-        || last_leader(state, next, terms).is_some();
+    let has_candidate = next.elr.iter().any(|b| (context.acceptable)(*b))
+        || last_leader(state, next, context).is_some();
 
-    terms.compares_logs && next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
+    context.compares_logs && next.replicas.len() > 1 && next.isr.is_empty() && has_candidate
 }
 
 /// Returns the last known leader if it is back and no replica has all committed records any more.
@@ -232,12 +232,12 @@ fn awaits_comparison(
 fn last_leader(
     state: &PartitionState,
     next: &PartitionState,
-    terms: &ChangeTerms<'_>,
+    context: &ChangeContext<'_>,
 ) -> Option<BrokerId> {
     let [last] = state.last_known_elr[..] else { return None };
-    let gone = matches!(terms.lost, Some(Lost::All(b)) if b == last);
+    let gone = matches!(context.lost, Some(Lost::All(b)) if b == last);
     let alone = next.isr.is_empty() && next.elr.is_empty();
-    (alone && !gone && next.replicas.contains(&last) && (terms.acceptable)(last)).then_some(last)
+    (alone && !gone && next.replicas.contains(&last) && (context.acceptable)(last)).then_some(last)
 }
 
 /// Remembers the last leader while the partition has none, unless that broker has a new disk and so
@@ -253,6 +253,10 @@ fn remember_leader(state: &PartitionState, next: &mut PartitionState, lost: Opti
     let gone = |b: BrokerId| matches!(lost, Some(Lost::All(l)) if l == b) || !replicas.contains(&b);
     next.last_known_elr.retain(|b| !gone(*b));
 }
+
+/// The former name of [`ChangeContext`].
+#[deprecated(note = "renamed to `ChangeContext`")]
+pub type ChangeTerms<'a> = ChangeContext<'a>;
 
 #[cfg(test)]
 mod tests;

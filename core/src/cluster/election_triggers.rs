@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::leader_selection::{Election, Target};
 use crate::cluster::partition::PartitionState;
-use crate::cluster::partition_change::{Election, Target};
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::view::{ControllerView, Movement};
 use crate::ids::{BrokerId, LogId};

@@ -25,7 +25,7 @@ fn rules(awake: &[i32], min_isr: usize) -> Rules {
 /// Returns the state after a change.
 fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionState {
     let awake = |b: BrokerId| rules.awake.contains(&b.0);
-    let terms = ChangeTerms {
+    let context = ChangeContext {
         acceptable: &awake,
         min_isr: MinIsr::new(rules.min_isr),
         election: rules.election,
@@ -33,7 +33,7 @@ fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionStat
         compares_logs: false,
     };
     let mut next = state.clone();
-    if let Some(change) = change(state, target, &terms) {
+    if let Some(change) = change(state, target, &context) {
         next.apply(&change);
     }
     next
@@ -188,7 +188,7 @@ fn removed_replica_raises_leader_epoch() {
 #[test]
 fn unchanged_state_gives_no_change() {
     let awake = |_: BrokerId| true;
-    let terms = ChangeTerms {
+    let context = ChangeContext {
         acceptable: &awake,
         compares_logs: false,
         min_isr: MinIsr::new(1),
@@ -196,5 +196,5 @@ fn unchanged_state_gives_no_change() {
         lost: None,
     };
     let same = state(&[1, 2]);
-    assert_eq!(change(&same, Target::of(&same), &terms), None);
+    assert_eq!(change(&same, Target::of(&same), &context), None);
 }

@@ -1,4 +1,5 @@
-//! Changes of the in-sync replicas that a leader proposes to the controller.
+//! A leader shrinks the ISR when a follower lags, and expands it when one has caught up. It
+//! proposes each change to the controller.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,13 +7,18 @@ use std::time::Duration;
 use crate::ids::BrokerId;
 use crate::log::Log;
 use crate::replica::isr::{NotChanged, Proposal};
-use crate::replica::leader::{LeaderTerms, Leading};
+use crate::replica::leader::{LeaderContext, Leading};
 use crate::replica::progress::Progress;
 use crate::time::Instant;
 
 impl Leading {
-    pub(super) fn may_join(&self, id: BrokerId, progress: &Progress, terms: &LeaderTerms) -> bool {
-        self.replicas.contains(&id) && terms.alive.get(&id) == Some(&progress.incarnation())
+    pub(super) fn may_join(
+        &self,
+        id: BrokerId,
+        progress: &Progress,
+        context: &LeaderContext,
+    ) -> bool {
+        self.replicas.contains(&id) && context.alive.get(&id) == Some(&progress.incarnation())
     }
 
     /// Proposes to remove the in-sync replicas whose log or flushed offset has not kept up for
@@ -21,15 +27,15 @@ impl Leading {
     ///
     /// A replica from an earlier proposal that may still be applied is ruled out in the same way,
     /// if it no longer keeps up or is no longer alive.
-    pub fn shrink(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Option<Proposal> {
+    pub fn shrink(&mut self, now: Instant, log: &Log, context: &LeaderContext) -> Option<Proposal> {
         if !self.isr.is_free(now) {
             return None;
         }
         let comes =
-            |id: &BrokerId| self.progress.get(id).is_some_and(|p| self.may_join(*id, p, terms));
+            |id: &BrokerId| self.progress.get(id).is_some_and(|p| self.may_join(*id, p, context));
         let may_be = |id: &BrokerId| self.isr.committed.contains(id) || comes(id);
         let stays = |id: &BrokerId| {
-            *id == self.me || may_be(id) && self.keeps_up(*id, now, log, terms.lag_max)
+            *id == self.me || may_be(id) && self.keeps_up(*id, now, log, context.lag_max)
         };
         if self.isr.maximal().iter().all(stays) {
             return None;
@@ -49,12 +55,12 @@ impl Leading {
     /// Returns whether this partition needs no checks on a timer: no proposal is in flight, all
     /// in-sync replicas have all records, and no other replica can join. Otherwise time alone can
     /// change something, since followers start to lag and proposals are sent again.
-    pub fn rests(&self, log: &Log, terms: &LeaderTerms) -> bool {
+    pub fn rests(&self, log: &Log, context: &LeaderContext) -> bool {
         let has_all = |p: &Progress| p.records().at() >= log.end() && p.disk().at() >= log.end();
         let rests = |id: &BrokerId| match self.progress.get(id) {
             _ if *id == self.me => true,
             Some(progress) if self.isr.committed.contains(id) => has_all(progress),
-            Some(progress) => !self.may_join(*id, progress, terms),
+            Some(progress) => !self.may_join(*id, progress, context),
             None => !self.isr.committed.contains(id),
         };
         let replicas = self.replicas.union(&self.isr.committed);
@@ -65,7 +71,7 @@ impl Leading {
     /// to the high watermark and to the start of this epoch, has deleted all records below the low
     /// watermark, keeps up, and is alive in the run that has fetched (Kafka:
     /// `Partition.isFollowerInSync`, `isReplicaIsrEligible`).
-    pub fn expand(&mut self, now: Instant, log: &Log, terms: &LeaderTerms) -> Option<Proposal> {
+    pub fn expand(&mut self, now: Instant, log: &Log, context: &LeaderContext) -> Option<Proposal> {
         if !self.isr.is_free(now) {
             return None;
         }
@@ -74,10 +80,10 @@ impl Leading {
         let least_start = self.low.max(self.found);
         let joins = |(id, progress): &(&BrokerId, &Progress)| {
             !self.isr.committed.contains(*id)
-                && self.may_join(**id, progress, terms)
+                && self.may_join(**id, progress, context)
                 && progress.disk().at() >= least
                 && progress.start() >= least_start
-                && progress.keeps_up(now, log.end(), terms.lag_max)
+                && progress.keeps_up(now, log.end(), context.lag_max)
         };
         let joining: Vec<BrokerId> =
             self.progress.iter().filter(joins).map(|(id, _)| *id).collect();
@@ -96,8 +102,8 @@ impl Leading {
     }
 
     /// Returns the proposal in flight to send it again, if it has had no answer for too long.
-    pub fn resend(&mut self, now: Instant, terms: &LeaderTerms) -> Option<Proposal> {
-        self.isr.overdue(now, terms.retry)
+    pub fn resend(&mut self, now: Instant, context: &LeaderContext) -> Option<Proposal> {
+        self.isr.overdue(now, context.retry)
     }
 
     /// Marks the proposal in flight to be sent at once to a new active controller. Returns whether

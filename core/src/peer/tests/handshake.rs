@@ -1,4 +1,4 @@
-//! Which greetings are accepted, which are refused and with which message; and the wait before a
+//! Which hello messages are accepted, which are refused and with which message; and the wait before a
 //! broker connects again.
 
 use std::collections::BTreeSet;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::ids::BrokerId;
 use crate::peer::backoff::Backoff;
 use crate::peer::handshake::{
-    Hello, LONGEST_GREETING, Me, Reception, SPEAKS, judge, judge_welcome, newest_read,
-    recent_enough,
+    Hello, MAX_HANDSHAKE_BYTES, Me, Reception, SPEAKS, newest_read, recent_enough, validate_hello,
+    validate_welcome,
 };
 use crate::peer::message::Channel;
 use crate::peer::stream_prefix::FRONT;
@@ -26,9 +26,9 @@ fn me(id: i32, cluster: Option<&str>) -> Me {
     }
 }
 
-/// Returns how broker 2 of cluster A, which knows brokers 1 and 3, answers a greeting.
+/// Returns how broker 2 of cluster A, which knows brokers 1 and 3, answers a hello.
 fn verdict(hello: &Hello) -> Result<(), String> {
-    judge(hello, &me(2, Some("A")), &BTreeSet::from([BrokerId(1), BrokerId(3)]))
+    validate_hello(hello, &me(2, Some("A")), &BTreeSet::from([BrokerId(1), BrokerId(3)]))
         .map_err(|why| why.to_string())
 }
 
@@ -43,7 +43,8 @@ fn refused(hello: &Hello, words: &[&str]) {
 fn broker_of_same_or_no_cluster_is_accepted() {
     assert_eq!(verdict(&me(1, Some("A")).hello(BrokerId(2))), Ok(()));
     assert_eq!(verdict(&me(3, None).hello(BrokerId(2))), Ok(()));
-    let newborn = judge(&me(1, Some("A")).hello(BrokerId(2)), &me(2, None), &[BrokerId(1)].into());
+    let newborn =
+        validate_hello(&me(1, Some("A")).hello(BrokerId(2)), &me(2, None), &[BrokerId(1)].into());
     assert_eq!(newborn, Ok(()));
 }
 
@@ -85,7 +86,7 @@ fn unknown_broker_is_accepted_with_an_address() {
 
 #[test]
 fn a_greeting_of_another_version_is_told_apart_from_one_that_is_broken() {
-    // A greeting of the first version. Only its version number is read.
+    // A hello of the first version. Only its version number is read.
     let why = Hello::read(&[1, 0, 2, 7, 7]).unwrap_err().to_string();
     assert!(why.contains("version 1") && why.contains("upgrade"), "{why}");
 }
@@ -117,13 +118,15 @@ fn a_broker_that_cannot_read_the_metadata_is_refused() {
 #[test]
 fn caller_checks_the_answering_broker() {
     let dialer = me(1, Some("A"));
-    assert_eq!(judge_welcome(&me(2, Some("A")).welcome(3), &dialer, BrokerId(2)), Ok(()));
-    assert_eq!(judge_welcome(&me(2, None).welcome(3), &dialer, BrokerId(2)), Ok(()));
-    let other =
-        judge_welcome(&me(2, Some("B")).welcome(3), &dialer, BrokerId(2)).unwrap_err().to_string();
+    assert_eq!(validate_welcome(&me(2, Some("A")).welcome(3), &dialer, BrokerId(2)), Ok(()));
+    assert_eq!(validate_welcome(&me(2, None).welcome(3), &dialer, BrokerId(2)), Ok(()));
+    let other = validate_welcome(&me(2, Some("B")).welcome(3), &dialer, BrokerId(2))
+        .unwrap_err()
+        .to_string();
     assert!(other.contains("\"B\""), "{other}");
-    let wrong =
-        judge_welcome(&me(3, Some("A")).welcome(3), &dialer, BrokerId(2)).unwrap_err().to_string();
+    let wrong = validate_welcome(&me(3, Some("A")).welcome(3), &dialer, BrokerId(2))
+        .unwrap_err()
+        .to_string();
     assert!(wrong.contains("broker 3 answers where broker 2 should"), "{wrong}");
 }
 
@@ -150,7 +153,7 @@ fn greetings_survive_encoding() {
 #[test]
 fn a_refusal_is_short_enough_to_be_read_and_cannot_write_over_a_terminal() {
     let long = Reception::refused(&"\u{10ffff}".repeat(5000)).to_bytes();
-    assert!(body(&long).len() <= LONGEST_GREETING, "{}", body(&long).len());
+    assert!(body(&long).len() <= MAX_HANDSHAKE_BYTES, "{}", body(&long).len());
     let nasty = Reception::Refused("a\x1b[2Jb\n".into());
     assert_eq!(Reception::read(body(&nasty.to_bytes())), Ok(Reception::Refused("a [2Jb ".into())));
 }
