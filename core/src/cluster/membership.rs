@@ -136,11 +136,13 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum ControllerRoleError {
     #[error(
-        "Node {node} has process.roles=controller, but it holds a replica of {topic}-{index}; start it as a broker, and run `quipu cluster reassign --from {node}` first."
+        "Node {node} has process.roles=controller, but it holds a replica of {topic}-{index}; \
+         start it as a broker, and run `quipu cluster reassign --from {node}` first."
     )]
     HoldsReplica { node: BrokerId, topic: String, index: i32 },
     #[error(
-        "A node with process.roles=controller waits until all brokers run a release that supports it."
+        "A node with process.roles=controller waits until all brokers run a release that supports \
+         it."
     )]
     NotSupportedYet,
 }

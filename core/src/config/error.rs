@@ -38,7 +38,11 @@ pub enum ConfigError {
     #[error("Unknown config name: {}", quoted(.0))]
     UnknownList(String),
     /// There are too many unknown configs, or this one is too large.
-    #[error("{} cannot be stored; at most {max_count} unknown configs are, and this one with at most {max_bytes} bytes", quoted(.name))]
+    #[error(
+        "{} cannot be stored; at most {max_count} unknown configs are, and this one with at most \
+         {max_bytes} bytes",
+        quoted(.name)
+    )]
     NoRoomForUnknown {
         /// The config.
         name: String,
@@ -58,7 +62,10 @@ pub enum ConfigError {
         max_ms: i64,
     },
     /// `cordoned.log.dirs` names a directory that this broker does not have.
-    #[error("cordoned.log.dirs names '{}', which is not in log.dirs; set it to {own}, or to * alone", quoted(.named))]
+    #[error(
+        "cordoned.log.dirs names '{}', which is not in log.dirs; set it to {own}, or to * alone",
+        quoted(.named)
+    )]
     ForeignCordon {
         /// The directory in the config.
         named: String,
@@ -114,7 +121,8 @@ pub enum ValueError {
     EmptyList,
     /// The value of this config is not a list of replicas.
     #[error(
-        "{0} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+        "{0} must be the literal '*' or a list of replicas in the following format: \
+         [partitionId]:[brokerId],[partitionId]:[brokerId],..."
     )]
     NotReplicas(&'static str),
     /// The list has a word that is not allowed.
@@ -147,7 +155,8 @@ pub enum NotDynamic {
     ListenerLimit,
     /// The config belongs to a listener, and not to its keystore or truststore.
     #[error(
-        "of a listener, only the keystore and the truststore can change; its other configs are read at the start"
+        "of a listener, only the keystore and the truststore can change; its other configs are \
+         read at the start"
     )]
     OfListener,
     /// The name looks like that of a security config, and is unknown.

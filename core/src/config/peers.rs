@@ -13,17 +13,25 @@ const LISTEN: &str = "quipu.peer.listen";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum AddressError {
     #[error(
-        "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the voters: others look for broker {0} where quipu.voters (--voters) says"
+        "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the voters: \
+         others look for broker {0} where quipu.voters (--voters) says"
     )]
     AdvertisedByVoter(BrokerId),
     #[error(
-        "quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name those that elect the controller in quipu.voters (--voters)"
+        "quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name those \
+         that elect the controller in quipu.voters (--voters)"
     )]
     AdvertisedAlone,
-    #[error("broker {id} (node.id) is not among the voters ({}), so the others must be told where to reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters (--voters) must name it", .voters.join(", "))]
+    #[error(
+        "broker {id} (node.id) is not among the voters ({}), so the others must be told where to \
+         reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters \
+         (--voters) must name it",
+        .voters.join(", ")
+    )]
     NoListener { id: BrokerId, voters: Vec<String> },
     #[error(
-        "{name}: {address} is no address that other brokers can connect to: set --peer-advertise (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
+        "{name}: {address} is no address that other brokers can connect to: set --peer-advertise \
+         (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
     )]
     AnyHost { name: &'static str, address: String, id: BrokerId },
     #[error("{name}: {address} must be HOST:PORT, where other brokers reach broker {id}")]

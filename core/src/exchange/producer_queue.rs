@@ -1,5 +1,5 @@
-//! The order in which produce requests that wait for the disk are admitted: each connection gets the
-//! same share of bytes.
+//! The order in which produce requests that wait for the disk are admitted: each connection gets
+//! the same share of bytes.
 //!
 //! They are admitted one at a time. If all went on at once, many producers would fill the disk's
 //! queue far beyond its limit. In the order of arrival, a small request would wait for a large one

@@ -15,7 +15,8 @@ mod tail_memory;
 /// The error for a replicated batch that does not continue the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{log:?} ends at {end} in epoch {epoch}; a batch at {batch_offset} of epoch {batch_epoch} does not follow that"
+    "{log:?} ends at {end} in epoch {epoch}; a batch at {batch_offset} of epoch {batch_epoch} \
+     does not follow that"
 )]
 pub struct OutOfSequence {
     log: LogId,

@@ -122,11 +122,18 @@ pub struct PeerIdentity {
 pub enum HandshakeError {
     /// This release does not read the version. The text is part of the protocol: [`newest_read`]
     /// parses it, also as brokers send it that support only version 2.
-    #[error("the other broker speaks version {0} of the brokers' protocol, this one reads {oldest} to {newest}: upgrade the older one first", oldest = READS.start(), newest = READS.end())]
+    #[error(
+        "the other broker speaks version {0} of the brokers' protocol, this one reads {oldest} to \
+         {newest}: upgrade the older one first",
+        oldest = READS.start(),
+        newest = READS.end()
+    )]
     UnsupportedVersion(u16),
     /// The release of the sender could not read the metadata of this cluster.
     #[error(
-        "broker {from} speaks version {version} of the brokers' protocol, and this cluster has been upgraded to features that need version {oldest}: start broker {from} with the release that the others run"
+        "broker {from} speaks version {version} of the brokers' protocol, and this cluster has \
+         been upgraded to features that need version {oldest}: start broker {from} with the \
+         release that the others run"
     )]
     ReleaseTooOld {
         /// The sender.
@@ -138,7 +145,9 @@ pub enum HandshakeError {
     },
     /// The brokers have different cluster ids.
     #[error(
-        "broker {sender} belongs to cluster {sender_cluster:?}, broker {recipient} to cluster {recipient_cluster:?}: look at quipu.voters of both. A broker that is to join a cluster begins with an empty data directory"
+        "broker {sender} belongs to cluster {sender_cluster:?}, broker {recipient} to cluster \
+         {recipient_cluster:?}: look at quipu.voters of both. A broker that is to join a cluster \
+         begins with an empty data directory"
     )]
     OtherCluster {
         /// The broker that opened the stream.
@@ -153,7 +162,8 @@ pub enum HandshakeError {
     /// The sender wants to reach another broker. The text is part of the protocol: `id_probe` reads
     /// the id from it.
     #[error(
-        "broker {from} looks for broker {wanted} at this address, but here is broker {id}: compare the addresses in quipu.voters with each broker's node.id and quipu.peer.listen"
+        "broker {from} looks for broker {wanted} at this address, but here is broker {id}: \
+         compare the addresses in quipu.voters with each broker's node.id and quipu.peer.listen"
     )]
     WrongRecipient {
         /// The sender.
@@ -165,7 +175,8 @@ pub enum HandshakeError {
     },
     /// Another broker has answered than the one that was called.
     #[error(
-        "broker {from} answers where broker {wanted} should: compare the addresses in quipu.voters with each broker's node.id"
+        "broker {from} answers where broker {wanted} should: compare the addresses in \
+         quipu.voters with each broker's node.id"
     )]
     WrongResponder {
         /// The broker that answered.
@@ -182,7 +193,12 @@ pub enum HandshakeError {
     #[error("two brokers have node.id={0}: give one of them another")]
     DuplicateId(BrokerId),
     /// The sender is unknown, and names no valid address.
-    #[error("broker {id} knows no broker {from}, only [{}], and is not told where to answer it: look at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised and quipu.peer.listen of the other", listed(.known))]
+    #[error(
+        "broker {id} knows no broker {from}, only [{}], and is not told where to answer it: look \
+         at quipu.voters of broker {id}, and at node.id, quipu.peer.advertised and \
+         quipu.peer.listen of the other",
+        listed(.known)
+    )]
     UnknownBroker {
         /// The sender.
         from: BrokerId,

@@ -26,9 +26,9 @@
 //!   postcard identifies variants by their position and fields by their order. New variants go to
 //!   the end. `tests/golden.rs` pins the bytes of every variant.
 //! - A release reads and writes a range of versions ([`handshake::READS`]). A broker that opens a
-//!   stream sends its hello in its newest version. If the other side refuses that, its refusal names the
-//!   versions that it reads, and the first broker sends another hello in the newest version that both
-//!   read. A cluster can therefore be upgraded one broker at a time.
+//!   stream sends its hello in its newest version. If the other side refuses that, its refusal
+//!   names the versions that it reads, and the first broker sends another hello in the newest
+//!   version that both read. A cluster can therefore be upgraded one broker at a time.
 //! - A new version only adds variants, or fields after a message
 //!   ([`message::PeerMessage::protocol`] returns the first version that has a message). The machine
 //!   sends them only to brokers that read them, and a link drops messages that its other side

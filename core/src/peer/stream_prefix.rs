@@ -9,7 +9,11 @@ pub const FRONT: [u8; 6] = *b"QPEER\x01";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForeignStream {
     /// A broker with this version of the handshake.
-    #[error("it uses version {0} of the greeting, this release supports only version {own}; upgrade the older of the two", own = FRONT[5])]
+    #[error(
+        "it uses version {0} of the greeting, this release supports only version {own}; upgrade \
+         the older of the two",
+        own = FRONT[5]
+    )]
     OtherVersion(u8),
     /// A TLS client.
     #[error("this looks like TLS, but brokers talk plaintext here")]
@@ -19,7 +23,8 @@ pub enum ForeignStream {
     Http,
     /// A Kafka client.
     #[error(
-        "this looks like a Kafka client, but here only brokers of one cluster talk (quipu.peer.listen); clients connect to one of the listeners"
+        "this looks like a Kafka client, but here only brokers of one cluster talk \
+         (quipu.peer.listen); clients connect to one of the listeners"
     )]
     KafkaClient,
     /// Something else, which begins with these bytes.

@@ -128,10 +128,10 @@ impl Serving {
         self.sessions.values().filter_map(FollowerSession::deadline).min()
     }
 
-    /// Returns the answer to a follower's fetch, if there are new results or the fetch was parked for long
-    /// enough. `look` returns what a partition has for it. In-sync partitions go first, or they
-    /// would drop out of the ISR while others catch up. The caller must pass the complete answer to
-    /// [`Serving::sent`].
+    /// Returns the answer to a follower's fetch, if there are new results or the fetch was parked
+    /// for long enough. `look` returns what a partition has for it. In-sync partitions go first, or
+    /// they would drop out of the ISR while others catch up. The caller must pass the complete
+    /// answer to [`Serving::sent`].
     pub fn answer<R>(
         &mut self,
         now: Instant,

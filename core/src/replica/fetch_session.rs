@@ -18,15 +18,16 @@ pub(super) struct FollowerSession {
     /// The fetch with all positions that began the session, and the last fetch.
     pub(super) first: u64,
     pub(super) last: u64,
-    /// When the last fetch is answered even without new results, unless another answer is in flight.
+    /// When the last fetch is answered even without new results, unless another answer is in
+    /// flight.
     pub(super) parked_until: Instant,
     pub(super) window: AnswerWindow,
     pub(super) held: BTreeMap<LogId, CachedPartition>,
     /// The turn in which this follower last had a part of the quota. Turns are counted over all
     /// followers.
     pub(super) turn: u64,
-    /// In-sync partitions that may have new results. Those that were served last are at the end, so that
-    /// each has its turn.
+    /// In-sync partitions that may have new results. Those that were served last are at the end, so
+    /// that each has its turn.
     tail: VecDeque<LogId>,
     /// The same for partitions in which the follower is not in sync.
     behind: VecDeque<LogId>,
@@ -198,8 +199,8 @@ impl FollowerSession {
         let room = Room { sent_below: held.ahead.map(|ahead| ahead.end.end), ..room };
         let mut found = look(log, &held.position, self.incarnation, room);
 
-        // Only records continue the answers in flight. Every other result is about the position that
-        // the follower has sent.
+        // Only records continue the answers in flight. Every other result is about the position
+        // that the follower has sent.
         found.answer.about = self.window.is_offered().then(|| match found.answer.news {
             FetchResult::Records { .. } => held.expected_end(),
             _ => held.position.tip,
@@ -307,8 +308,8 @@ impl FollowerSession {
         self.window.is_open(now) && (ready || self.is_overdue(now))
     }
 
-    /// Returns whether the follower must get an answer even without new results, to know that its leader
-    /// is alive.
+    /// Returns whether the follower must get an answer even without new results, to know that its
+    /// leader is alive.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
         self.window.is_empty() && self.parked_until <= now
     }

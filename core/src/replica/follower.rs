@@ -100,8 +100,8 @@ impl Following {
     }
 
     /// Returns what to do after an awaited answer
-    /// ([`crate::replica::fetch_requests::ReplicaFetcher::take`]). An answer for another epoch, or about
-    /// another end of this log, is ignored: a stale "diverging" must not truncate anything.
+    /// ([`crate::replica::fetch_requests::ReplicaFetcher::take`]). An answer for another epoch, or
+    /// about another end of this log, is ignored: a stale "diverging" must not truncate anything.
     pub fn answered(
         &mut self,
         answer: PartitionAnswer<Vec<Batch>>,

@@ -105,8 +105,8 @@ impl Leading {
     /// diverging fetch is no progress (KAFKA-13141).
     ///
     /// Call this for every position when a fetch arrives, and again whenever the partition is
-    /// checked for new results; the outcome is the same. The caller has already checked that the follower
-    /// is in the run that the metadata names
+    /// checked for new results; the outcome is the same. The caller has already checked that the
+    /// follower is in the run that the metadata names
     /// ([`crate::replica::fetch_responses::Serving::receive`]).
     pub fn fetched(
         &mut self,

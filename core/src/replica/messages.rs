@@ -105,8 +105,8 @@ pub struct PartitionAnswer<R> {
     pub epoch: LeaderEpoch,
     /// The result.
     pub news: FetchResult<R>,
-    /// In a window, the end of the follower's log that the result is about. Earlier answers may have
-    /// moved it beyond the position in the fetch. It follows the message in its frame, since
+    /// In a window, the end of the follower's log that the result is about. Earlier answers may
+    /// have moved it beyond the position in the fetch. It follows the message in its frame, since
     /// version 7.
     #[serde(skip)]
     pub about: Option<OffsetAndEpoch>,

@@ -109,8 +109,8 @@ impl AnswerWindow {
         self.room().is_some() && self.paused_until.is_none_or(|until| until <= now)
     }
 
-    /// Returns the end of the pause after the last answer, unless the leader has looked for new results
-    /// since.
+    /// Returns the end of the pause after the last answer, unless the leader has looked for new
+    /// results since.
     pub(super) fn paused_until(&self) -> Option<Instant> {
         self.paused_until
     }

@@ -17,7 +17,11 @@ const MAX_BYTES: usize = 500;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuotaError {
     /// The value is out of range, or has a fraction that it must not have.
-    #[error("{} must be a {}number greater than 0, up to {max}", .quota.name(), if *.is_whole { "whole " } else { "" })]
+    #[error(
+        "{} must be a {}number greater than 0, up to {max}",
+        .quota.name(),
+        if *.is_whole { "whole " } else { "" }
+    )]
     InvalidRate {
         /// The type of the quota.
         quota: QuotaType,

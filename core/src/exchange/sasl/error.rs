@@ -15,7 +15,11 @@ pub(super) enum LoginError {
     UserOrPassword(String),
     #[error("the password of '{}' is wrong", quoted(.0))]
     WrongPassword(String),
-    #[error("the user '{}' has no password for {}; see `quipu user set`", quoted(.user), .scram.name())]
+    #[error(
+        "the user '{}' has no password for {}; see `quipu user set`",
+        quoted(.user),
+        .scram.name()
+    )]
     NoCredential { user: String, scram: Scram },
     #[error("the delegation token '{}' is unknown or has expired", quoted(.0))]
     UnknownToken(String),

@@ -75,7 +75,8 @@ impl ClassicGroup {
         Ok(subscribed.map_or(InUse::All, InUse::Topics))
     }
 
-    /// Returns when the retention time of offsets begins (`ClassicGroup.offsetExpirationCondition`).
+    /// Returns when the retention time of offsets begins
+    /// (`ClassicGroup.offsetExpirationCondition`).
     pub(crate) fn retention_since(&self) -> Since<'_> {
         if self.roster.protocol_type.is_none() {
             return Since::Commit(BTreeSet::new());

@@ -18,7 +18,8 @@ use crate::ids::TopicId;
 const EPOCH_KEY: i16 = 3;
 const MEMBER_METADATA_KEY: i16 = 5;
 const CURRENT_ASSIGNMENT_KEY: i16 = 8;
-/// The key of a [`Kind`], and the tag of a [`Process`] in member metadata. Both values are postcard.
+/// The key of a [`Kind`], and the tag of a [`Process`] in member metadata. Both values are
+/// postcard.
 const KIND_KEY: i16 = 1_000;
 const PROCESS_TAG: u32 = 1_000;
 

@@ -1,5 +1,5 @@
-//! Which hello messages are accepted, which are refused and with which message; and the wait before a
-//! broker connects again.
+//! Which hello messages are accepted, which are refused and with which message; and the wait before
+//! a broker connects again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
