@@ -32,12 +32,14 @@ impl Aborted {
                 self.open.insert(id);
             }
         }
+
         if header.is_control() {
             if marker.is_some_and(is_abort) {
                 self.open.remove(&header.producer_id);
             }
             return true;
         }
+
         header.is_transactional() && self.open.contains(&header.producer_id)
     }
 }
@@ -62,6 +64,7 @@ mod tests {
         if control {
             builder = builder.control();
         }
+
         builder.push(Timestamp(1), Some(&[0, 0, 0, 0]), None);
         let mut batch = builder.build();
         batch.stamp(Offset(at), LeaderEpoch(0));

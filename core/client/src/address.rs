@@ -67,6 +67,7 @@ impl std::str::FromStr for Address {
         if text.parse::<u16>().is_ok() {
             return Err(AddressError::NoHost(text.to_owned()));
         }
+
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.starts_with('[') => (host, port),
             _ => (text, "9092"),
@@ -75,6 +76,7 @@ impl std::str::FromStr for Address {
         if host.is_empty() || host.contains(['[', ']', ' ', '/']) {
             return Err(bad());
         }
+
         let port = port.parse().map_err(|_| bad())?;
         Ok(Address { host: host.to_string(), port })
     }

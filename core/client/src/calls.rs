@@ -82,6 +82,7 @@ impl Calls {
         else {
             return;
         };
+
         let mut call = self.open.remove(at);
         call.pending_request = None;
         match done.result {
@@ -130,10 +131,12 @@ impl Call {
             finish(net, self.tag, Err(self.too_late()));
             return false;
         }
+
         net.wake_at(self.deadline);
         if self.pending_request.is_some() || !net.due(self.not_before) {
             return true;
         }
+
         match self.way(net, cluster, coordinators) {
             Way::To(peer) => self.send_request(net, peer),
             Way::Wait => {}
@@ -142,6 +145,7 @@ impl Call {
                 return false;
             }
         }
+
         true
     }
 
@@ -219,6 +223,7 @@ impl Call {
         let changes = !only_reads(self.request.key());
         let failure =
             self.last.take().unwrap_or_else(|| Failure::local("no broker answered in time"));
+
         if self.pending_request.is_some() && changes {
             CallError::Unknown(failure)
         } else {

@@ -123,6 +123,7 @@ impl Cluster {
         let waited =
             self.wanted.get(topic).map_or(0, |w| net.now.mono.since(w.since).as_millis() as i64);
         let patient = waited < net.settings.unknown_topic_timeout_ms;
+
         match self.topics.get(topic) {
             Some(t) if !t.leaders.is_empty() => {
                 Known::Partitions(t.leaders.keys().next_back().map_or(0, |last| last + 1))
@@ -157,9 +158,11 @@ impl Cluster {
         if broker.0 < 0 || epoch < 0 {
             return;
         }
+
         if let Some(addr) = addr {
             net.add_address(broker, addr);
         }
+
         let position =
             self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
         if let Some(known) = position
@@ -175,12 +178,14 @@ impl Cluster {
         if self.pending_request.is_some() {
             return;
         }
+
         let leaderless = self.wanted.keys().any(|t| self.lacks_leader(t));
         let fresh_until = self.fetched.map(|at| at.after_ms(net.settings.metadata_max_age_ms));
         let old = !self.wanted.is_empty() && fresh_until.is_some_and(|at| net.due(at));
         if !(self.stale || leaderless || old) {
             return;
         }
+
         if net.due(self.not_before) {
             let topics = self
                 .wanted
@@ -191,6 +196,7 @@ impl Cluster {
                 allow_auto_topic_creation: net.settings.auto_create_topics,
                 ..Default::default()
             };
+
             let peer = net.any();
             self.stale = false;
             self.pending_request = Some(net.send_on_main(peer, Owner::Cluster, request.into()));
@@ -209,6 +215,7 @@ impl Cluster {
         if self.pending_request != Some(done.request_id) {
             return;
         }
+
         self.pending_request = None;
         match done.result {
             Ok(Response::Metadata(r)) if r.error_code.is_none() => {
@@ -220,12 +227,14 @@ impl Cluster {
                 .failed(Failure::local("a broker sent the wrong response to a metadata request")),
             Err(lost) => self.failed(Failure::local(lost.text())),
         }
+
         // Each request waits longer than the one before. A period without requests resets the
         // back-off.
         let wait = net.backoff().wait_ms(self.attempts);
         let peace = self.fetched.is_some_and(|at| {
             net.now.mono.since(at).as_millis() as i64 > 10 * net.settings.retry_backoff_max_ms
         });
+
         self.attempts = if peace { 0 } else { self.attempts.saturating_add(1) };
         self.fetched = Some(net.now.mono);
         self.not_before = net.now.mono.after_ms(wait);
@@ -244,16 +253,19 @@ impl Cluster {
             .into_iter()
             .filter_map(|b| Some((BrokerId(b.node_id), address(b.host, b.port)?)))
             .collect();
+
         self.controller = (r.controller_id >= 0).then_some(BrokerId(r.controller_id));
         if !brokers.is_empty() {
             net.set_addresses(brokers);
         }
+
         for topic in r.topics {
             if let Some(name) = topic.name.clone().filter(|n| self.wanted.contains_key(n.as_str()))
             {
                 self.learn_topic(net, name.into(), topic);
             }
         }
+
         self.attempts =
             if self.wanted.keys().any(|t| self.lacks_leader(t)) { self.attempts } else { 0 };
     }
@@ -265,6 +277,7 @@ impl Cluster {
                 want.since = net.now.mono;
             }
         }
+
         let old = self.topics.remove(&name).filter(|t| t.id == found.topic_id);
         // While a topic is being created or its leaders are elected, responses may carry an error
         // for a moment. The previous metadata stays in use.
@@ -275,10 +288,12 @@ impl Cluster {
             self.topics.insert(name, Topic { error: found.error_code, ..topic });
             return;
         }
+
         let leaders = found.partitions.iter().filter(|p| p.partition_index >= 0).map(|p| {
             let broker =
                 (p.leader_id >= 0).then_some(BrokerId(p.leader_id)).filter(|b| net.knows(*b));
             let new = Leader { broker, epoch: p.leader_epoch };
+
             // Brokers may send outdated metadata. Within the same topic, a leader epoch never goes
             // back.
             let known = old.as_ref().and_then(|t| t.leaders.get(&p.partition_index));
@@ -287,6 +302,7 @@ impl Cluster {
                 known.filter(|k| k.epoch > new.epoch && new.epoch >= 0).copied().unwrap_or(new),
             )
         });
+
         let topic =
             Topic { id: found.topic_id, error: found.error_code, leaders: leaders.collect() };
         self.topics.insert(name, topic);

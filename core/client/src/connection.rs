@@ -66,6 +66,7 @@ impl Link {
         if self.waiting.iter().all(|(_, _, until)| *until > now) {
             return Vec::new();
         }
+
         let waiting = std::mem::take(&mut self.waiting);
         let (over, rest): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|(_, _, until)| *until <= now);
@@ -100,6 +101,7 @@ impl Link {
                 "the broker sent a frame that is too short for a response".into(),
             );
         };
+
         let correlation = i32::from_be_bytes(*head);
         match self.in_flight.front() {
             Some(sent) if sent.correlation == correlation => match self.in_flight.pop_front() {

@@ -123,6 +123,7 @@ impl Net {
                 });
             }
         }
+
         id
     }
 
@@ -145,6 +146,7 @@ impl Net {
             }
             self.close(conn, "the broker has moved to another address");
         }
+
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let link = Link {
@@ -157,6 +159,7 @@ impl Net {
             next_correlation: 0,
             used: self.now.mono,
         };
+
         self.links.insert(conn, link);
         self.routes.insert((peer, line), conn);
         self.out.push(ClientEffect::Connect { conn, addr });
@@ -193,6 +196,7 @@ impl Net {
         if let Some(link) = ready {
             return link.peer;
         }
+
         let bootstraps = self.settings.bootstrap.len();
         let nth = self.turn % (bootstraps + self.addresses.len());
         match self.addresses.keys().nth(nth.wrapping_sub(bootstraps)) {
@@ -219,6 +223,7 @@ impl Net {
                 });
             }
         };
+
         let correlation = link.take_correlation();
         let chunks = match frame::encode(
             &outbound.request,
@@ -239,12 +244,14 @@ impl Net {
                 });
             }
         };
+
         link.used = self.now.mono;
         self.out.push(ClientEffect::Send { conn, chunks });
         if silent {
             let nothing = Response::Produce(Default::default());
             return self.done.push_back(Done { request_id: id, owner, result: Ok(nothing) });
         }
+
         let deadline = self.now.mono.after_ms(outbound.timeout_ms);
         link.in_flight.push_back(Sent {
             request_id: id,
@@ -268,6 +275,7 @@ impl Net {
         let id = RequestId(self.next_request_id);
         let correlation = link.take_correlation();
         self.next_request_id += 1;
+
         let request = negotiation();
         match frame::encode(&request, version, correlation, &self.settings.client_id) {
             Ok(chunks) => {
@@ -281,6 +289,7 @@ impl Net {
                     correlation,
                     deadline,
                 };
+
                 link.in_flight.push_back(sent);
                 self.out.push(ClientEffect::Send { conn, chunks });
             }
@@ -293,6 +302,7 @@ impl Net {
         // A response on a closed connection is too late: its request has already failed.
         let Some(link) = self.links.get_mut(&conn) else { return };
         link.used = self.now.mono;
+
         match link.hear(&frame) {
             Heard::Answer(sent) if sent.owner == Owner::Link => {
                 self.heard_versions(conn, &sent, frame)
@@ -309,6 +319,7 @@ impl Net {
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
         self.done.push_back(Done { request_id: sent.request_id, owner: sent.owner, result });
+
         if broken {
             self.astray(conn, "the broker sent a response that cannot be read");
         }
@@ -367,15 +378,18 @@ impl Net {
         if self.routes.get(&(link.peer, link.line)) == Some(&conn) {
             self.routes.remove(&(link.peer, link.line));
         }
+
         let addr = link.addr.clone();
         // A broker may accept connections and close them at each request, as while its disk is
         // stalled.
         if !link.is_ready() || !link.in_flight.is_empty() {
             self.turn = self.turn.wrapping_add(1);
         }
+
         if !link.is_ready() {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
+
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {
             let lost = Lost::Unknown(format!("{addr}: {why}"));
             self.done.push_back(Done {
@@ -384,6 +398,7 @@ impl Net {
                 result: Err(lost),
             });
         }
+
         for (id, outbound, _) in link.waiting {
             let lost = Lost::NotSent(format!("{addr}: {why}"));
             self.done.push_back(Done { request_id: id, owner: outbound.owner, result: Err(lost) });
@@ -409,6 +424,7 @@ impl Net {
                 });
             }
         }
+
         let idle = |l: &Link| {
             l.is_ready() && l.in_flight.is_empty() && l.used.after_ms(self.settings.idle_ms) <= now
         };
@@ -419,6 +435,7 @@ impl Net {
             .filter(|(_, l)| late(l) || idle(l))
             .map(|(c, l)| (*c, l.is_ready()))
             .collect();
+
         for (conn, ready) in over {
             let why = if ready {
                 "no answer within the request timeout"

@@ -60,10 +60,12 @@ impl Coordinators {
                 coordinator_keys: vec![key.clone()],
                 ..Default::default()
             };
+
             let peer = net.any();
             search.pending_request =
                 Some(net.send_on_main(peer, Owner::Coordinators, request.into()));
         }
+
         search.found
     }
 
@@ -85,12 +87,14 @@ impl Coordinators {
         else {
             return;
         };
+
         search.pending_request = None;
         let found = match done.result {
             Ok(Response::FindCoordinator(r)) => read(r, what),
             Ok(_) => Err(Failure::local("a broker sent the wrong response to FindCoordinator")),
             Err(lost) => Err(Failure::local(lost.text())),
         };
+
         match found {
             Ok((id, addr)) => {
                 net.add_address(id, addr);
@@ -116,6 +120,7 @@ fn read(r: FindCoordinatorResponse, what: &Coordinated) -> Result<(BrokerId, Add
     if found.error_code.is_err() {
         return Err(Failure::broker(found.error_code, format_args!("coordinator of {kind} {key}")));
     }
+
     match u16::try_from(found.port) {
         Ok(port) if found.node_id >= 0 => {
             Ok((BrokerId(found.node_id), Address { host: found.host, port }))

@@ -53,6 +53,7 @@ impl Client {
             ClientInput::Command(command) => self.command(command),
             ClientInput::Wake => {}
         }
+
         self.net.expire();
         self.settle();
         out.append(&mut self.net.out);
@@ -137,6 +138,7 @@ impl Client {
         let net = &mut self.net;
         let cluster = &mut self.cluster;
         let coordinators = &mut self.coordinators;
+
         match done.owner {
             Owner::Link => {}
             Owner::Cluster => cluster.answered(net, done),
@@ -158,6 +160,7 @@ impl Client {
         let cluster = &mut self.cluster;
         let coordinators = &mut self.coordinators;
         net.forget_wake();
+
         if let Some(member) = &mut self.member {
             let consumer = &mut self.consumer;
             member.pump(&mut World { net, cluster, coordinators, consumer });
@@ -165,6 +168,7 @@ impl Client {
                 self.member = None;
             }
         }
+
         self.producer.pump(net, cluster);
         self.consumer.pump(net, cluster);
         self.calls.pump(net, cluster, coordinators);

@@ -67,11 +67,13 @@ pub fn murmur2(bytes: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut h: u32 = 0x9747_b28c ^ bytes.len() as u32;
     let mut words = bytes.chunks_exact(4);
+
     for word in &mut words {
         let mut k = u32::from_le_bytes([word[0], word[1], word[2], word[3]]).wrapping_mul(M);
         k ^= k >> 24;
         h = h.wrapping_mul(M) ^ k.wrapping_mul(M);
     }
+
     let rest = words.remainder();
     if !rest.is_empty() {
         for (i, byte) in rest.iter().enumerate() {
@@ -79,6 +81,7 @@ pub fn murmur2(bytes: &[u8]) -> u32 {
         }
         h = h.wrapping_mul(M);
     }
+
     h ^= h >> 13;
     h = h.wrapping_mul(M);
     h ^ (h >> 15)
@@ -107,12 +110,14 @@ mod tests {
         let mut placement = Placement::new(Partitioner::KeyHash, 3);
         let first = placement.choose("t", None, 100);
         assert!((0..20).all(|_| placement.choose("t", None, 100) == first));
+
         let later: Vec<i32> = (0..20)
             .map(|_| {
                 placement.batch_closed("t");
                 placement.choose("t", None, 100)
             })
             .collect();
+
         assert!(later.iter().any(|p| *p != first));
     }
 

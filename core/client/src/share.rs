@@ -103,16 +103,19 @@ impl ShareConsumer {
         let Some(leaders) = &self.leaders else {
             return Some((Target::Any, metadata_of(self.beat.subscribed_topic_names.as_deref())));
         };
+
         let led = self.assigned.iter().filter_map(|log| Some((leaders.get(log)?.0, *log)));
         let owed = self
             .sessions
             .iter()
             .filter(|(_, session)| !session.unsent.is_empty())
             .map(|(id, _)| *id);
+
         let all: BTreeSet<BrokerId> = led.clone().map(|(id, _)| id).chain(owed).collect();
         let next = *all.iter().find(|id| Some(**id) > self.asked.0).or(all.first())?;
         let mut request =
             self.fetch(next, led.filter(|(id, _)| *id == next).map(|(_, log)| log).collect());
+
         if !request.is_renew_ack {
             // A leader without records must not hold up those that have some.
             request.max_wait_ms =
@@ -122,6 +125,7 @@ impl ShareConsumer {
             request.min_bytes = 1;
             request.max_bytes = 1 << 20;
         }
+
         Some((Target::Broker(next), request.into()))
     }
 
@@ -136,6 +140,7 @@ impl ShareConsumer {
             self.sessions.remove(&leader);
             return Some((Target::Broker(leader), request.into()));
         }
+
         let was_member = std::mem::replace(&mut self.beat.member_epoch, -1) > 0;
         was_member.then(|| (Target::Group(self.beat.group_id.clone()), self.beat.clone().into()))
     }
@@ -144,10 +149,12 @@ impl ShareConsumer {
         let session = self.sessions.entry(leader).or_default();
         let mut unsent = std::mem::take(&mut session.unsent);
         self.asked = (Some(leader), Some(!unsent.is_empty()));
+
         let is_renew_ack = unsent.values().flatten().any(|(_, how)| *how == Acknowledgement::Renew);
         let known: BTreeSet<LogId> =
             session.partitions.iter().chain(unsent.keys()).copied().collect();
         unsent.extend(wanted.difference(&known).map(|log| (*log, BTreeMap::new())));
+
         let forgotten = known
             .difference(&wanted)
             .map(|log| ForgottenTopic { topic_id: log.topic, partitions: vec![log.partition] });
@@ -157,6 +164,7 @@ impl ShareConsumer {
             topic_id: same[0].0.topic,
             partitions: same.iter().map(|(log, each)| batched(*log, each)).collect(),
         });
+
         session.partitions = wanted;
         ShareFetchRequest {
             group_id: Some(self.beat.group_id.clone()),
@@ -212,6 +220,7 @@ impl ShareConsumer {
                 self.handle_failure(failed)?;
             }
         }
+
         Ok(Vec::new())
     }
 
@@ -223,6 +232,7 @@ impl ShareConsumer {
             Err(CallError::Failed(Failure { code, text })) => (code, Some(text)),
             Ok(_) | Err(CallError::Unknown(_)) => return Ok(()),
         };
+
         match code {
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => {
                 self.beat.member_epoch = 0
@@ -235,6 +245,7 @@ impl ShareConsumer {
                 });
             }
         }
+
         Ok(())
     }
 
@@ -247,6 +258,7 @@ impl ShareConsumer {
             });
             self.assigned = each.collect();
         }
+
         self.leaders.take_if(|known| !self.assigned.iter().all(|log| known.contains_key(log)));
     }
 
@@ -258,6 +270,7 @@ impl ShareConsumer {
         self.sessions
             .entry(leader)
             .and_modify(|session| session.epoch = session.epoch.checked_add(1).unwrap_or(1));
+
         let mut all = Vec::new();
         let mut has_moved = false;
         for topic in r.responses {
@@ -270,6 +283,7 @@ impl ShareConsumer {
                 )?);
             }
         }
+
         self.leaders.take_if(|_| has_moved);
         self.idle = if all.is_empty() { self.idle + 1 } else { 0 };
         Ok(all)
@@ -340,6 +354,7 @@ fn leaders(r: &MetadataResponse) -> BTreeMap<LogId, (BrokerId, TopicPartition)> 
             );
         }
     }
+
     all
 }
 

@@ -94,6 +94,7 @@ impl Bench {
                 "a wake that changes nothing would be repeated for ever"
             );
         }
+
         self.now.mono = end;
         self.step(ClientInput::Wake);
     }
@@ -154,6 +155,7 @@ impl Bench {
                     port,
                     ..Default::default()
                 };
+
                 Some(
                     FindCoordinatorResponse { coordinators: vec![found], ..Default::default() }
                         .into(),
@@ -175,6 +177,7 @@ impl Bench {
                 leader_epoch: *leader_epoch,
                 ..Default::default()
             };
+
         let topic = |name: String| {
             let known = self.leaders.get(&name);
             let missing = quipu_protocol::wire::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -188,6 +191,7 @@ impl Bench {
                 ..Default::default()
             }
         };
+
         MetadataResponse {
             brokers: (1..=self.brokers).map(broker).collect(),
             controller_id: 1,
@@ -256,5 +260,6 @@ pub(crate) fn versions(changed: &[(ApiKey, i16, i16)]) -> Response {
         ));
         ApiVersion { api_key: key.number(), min_version: low, max_version: high }
     });
+
     ApiVersionsResponse { api_keys: api_keys.collect(), ..Default::default() }.into()
 }

@@ -34,12 +34,14 @@ impl Versions {
         let Some((low, high)) = self.ranges.get(&key).copied() else {
             return Err(VersionError::NotOffered(key));
         };
+
         let chosen = high.min(*ours.end()).min(cap);
         if chosen < low.max(*ours.start()) {
             let first = *ours.start();
             let last = *ours.end().min(&cap);
             return Err(VersionError::NoneInCommon { key, low, high, first, last });
         }
+
         Ok(chosen)
     }
 }

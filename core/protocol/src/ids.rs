@@ -188,6 +188,7 @@ mod tests {
         {
             assert_eq!(TopicId::parse(&id.to_string()), Some(id));
         }
+
         assert_eq!(TopicId::METADATA.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
         assert_eq!(TopicId::parse("AAAAAAAAAAAAAAAAAAAAA/"), None);
         assert_eq!(

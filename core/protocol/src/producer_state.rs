@@ -107,6 +107,7 @@ impl ProducerTable {
         if batch.producer_epoch < last.epoch {
             return Admission::Fenced { current: last.epoch };
         }
+
         if batch.producer_epoch > last.epoch {
             let starts = batch.base_sequence == 0;
             return if starts { Admission::Next } else { Admission::OutOfOrder { expected: 0 } };
@@ -114,6 +115,7 @@ impl ProducerTable {
         if let Some(past) = self.duplicate_of(batch) {
             return Admission::Duplicate(past);
         }
+
         let expected = next_sequence(last.last_sequence);
         if batch.base_sequence == expected {
             Admission::Next
@@ -129,6 +131,7 @@ impl ProducerTable {
         if self.newest_batch(batch.producer_id).is_some_and(|newest| newest.epoch >= marked) {
             return None;
         }
+
         Some(match batch.base_sequence {
             _ if batch.producer_epoch < marked => Admission::Fenced { current: marked },
             0 => Admission::Next,
@@ -173,6 +176,7 @@ impl ProducerTable {
         if !batch.has_producer() || batch.is_control() {
             return;
         }
+
         let past = PastBatch {
             epoch: batch.producer_epoch,
             first_sequence: batch.base_sequence,
@@ -181,13 +185,16 @@ impl ProducerTable {
             last_offset: batch.last_offset(),
             timestamp: batch.max_timestamp,
         };
+
         let producer = self
             .producers
             .entry(batch.producer_id)
             .or_insert_with(|| Producer { batches: VecDeque::new(), touched: at });
+
         if let Some(last) = producer.batches.back() {
             assert!(last.last_offset < past.base_offset, "producer batches in offset order");
         }
+
         producer.batches.push_back(past);
         producer.touched = producer.touched.max(at);
         if batch.is_transactional() && batch.count > 0 {
@@ -290,6 +297,7 @@ impl ProducerTable {
             |batch: &&PastBatch| marker.is_none_or(|marker| marker.offset < batch.base_offset);
         let timestamp =
             batch.filter(after).map(|batch| batch.timestamp).or(marker.map(|marker| marker.at));
+
         Newest {
             epoch: written.map_or(marked, |batch| batch.epoch),
             last_sequence: written.map(|batch| batch.last_sequence),
@@ -364,6 +372,7 @@ mod tests {
         let Admission::Duplicate(past) = t.check(&batch(0, 0, 2, 0)) else {
             panic!("not seen as a duplicate")
         };
+
         assert_eq!((past.base_offset, past.last_offset), (Offset(0), Offset(1)));
         let more = table(&[
             (0, 0, 2, 0),
@@ -373,6 +382,7 @@ mod tests {
             (0, 5, 1, 5),
             (0, 6, 1, 6),
         ]);
+
         assert_eq!(more.check(&batch(0, 0, 2, 0)), Admission::OutOfOrder { expected: 7 });
     }
 
@@ -409,12 +419,14 @@ mod tests {
         for i in 0..6 {
             t.append(&batch(0, i, 1, i64::from(i)), Timestamp(1));
         }
+
         t.settle(ProducerId(7), Offset(6));
         let durable = t.clone();
         for i in 6..20 {
             t.append(&batch(0, i, 1, i64::from(i)), Timestamp(1));
             t.settle(ProducerId(7), Offset(6));
         }
+
         t.truncate(Offset(6));
         assert_eq!(t, durable);
     }

@@ -47,6 +47,7 @@ pub fn alter_partition(
     let place = find(view, asked.log)?;
     let state = place.2;
     check_epochs(state, asked)?;
+
     let isr: Vec<BrokerId> = asked.isr.iter().map(|m| m.broker).collect();
     let same = isr.len() == state.isr.len() && state.isr.iter().all(|b| isr.contains(b));
     if same && asked.partition_epoch == state.partition_epoch {
@@ -55,13 +56,16 @@ pub fn alter_partition(
         let mut next = state.clone();
         let change = PartitionChange::default();
         next.apply(&change);
+
         let record = MetadataRecord::PartitionChanged {
             topic: asked.log.topic,
             partition: asked.log.partition,
             change,
         };
+
         return Ok((Some(record), next));
     }
+
     if same {
         return Ok((None, state.clone()));
     }
@@ -70,10 +74,12 @@ pub fn alter_partition(
             format!("The partition has changed since; its epoch is {}.", state.partition_epoch);
         return Err((ErrorCode::INVALID_UPDATE_VERSION, why));
     }
+
     check_isr(view, state, asked)?;
     let target = Target { isr, ..Target::of(state) };
     let record = view.change(place, target, None, Movement::default());
     let mut next = state.clone();
+
     if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
         next.apply(change);
     }
@@ -87,11 +93,13 @@ fn find<'a>(view: &ControllerView<'a>, log: LogId) -> Result<PartitionPlace<'a>,
             format!("There is no topic with id {}.", log.topic),
         ));
     };
+
     let state = usize::try_from(log.partition).ok().and_then(|index| topic.partitions.get(index));
     let unknown = || {
         let why = format!("Topic '{}' has no partition {}.", topic.name, log.partition);
         (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
     };
+
     Ok((topic, log.partition, state.ok_or_else(unknown)?))
 }
 
@@ -107,6 +115,7 @@ fn check_epochs(state: &PartitionState, asked: &AlterPartition) -> Result<(), Ap
         let why = format!("The partition is in leader epoch {}.", state.leader_epoch);
         return Err((ErrorCode::FENCED_LEADER_EPOCH, why));
     }
+
     if state.leader != Some(asked.leader.broker) {
         let why = format!("Broker {} does not lead the partition.", asked.leader.broker);
         return Err((ErrorCode::INVALID_REQUEST, why));
@@ -123,6 +132,7 @@ fn check_isr(
     if !asked.isr.iter().any(|m| m.broker == asked.leader.broker) {
         return refused("The requested ISR does not contain the leader.".into());
     }
+
     for (i, member) in asked.isr.iter().enumerate() {
         if !state.replicas.contains(&member.broker) {
             return refused(format!("Broker {} is not a replica of the partition.", member.broker));
@@ -131,6 +141,7 @@ fn check_isr(
             return refused(format!("The ISR names broker {} twice.", member.broker));
         }
     }
+
     for member in &asked.isr {
         let registration = view.image.brokers().get(&member.broker);
         let flaw = match registration {
@@ -144,8 +155,10 @@ fn check_isr(
             }
             Some(_) => continue,
         };
+
         return Err((ErrorCode::INELIGIBLE_REPLICA, format!("Broker {} {flaw}.", member.broker)));
     }
+
     Ok(())
 }
 

@@ -81,6 +81,7 @@ impl Clocks {
     ) {
         let reports: Option<Vec<ClockReading>> =
             live.map(|id| self.reports.get(&id).copied()).collect();
+
         // What each clock shows now, if it runs correctly. A report that was delayed makes its
         // clock look slightly behind.
         let zero = ClockReading { wall: Timestamp(0), at: now };
@@ -89,6 +90,7 @@ impl Clocks {
         if shown.len() < brokers.min(2) {
             return;
         }
+
         shown.sort_unstable();
         let Some(median) = shown.get(shown.len().saturating_sub(1) / 2).copied() else { return };
         let agrees = |ms: &&i64| ms.saturating_sub(median).saturating_abs() <= most_ms;
@@ -136,6 +138,7 @@ mod tests {
                 Instant(at_ms as u64 * 1000),
             );
         }
+
         clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
         live().map(|id| clocks.validate(id, 60_000).expect("it has reported")).collect()
     }
@@ -165,10 +168,12 @@ mod tests {
         let mut clocks = Clocks::default();
         clocks.reported(BrokerId(1), Timestamp(1_000_000), Instant(0));
         clocks.reported(BrokerId(2), Timestamp(1_300_000), Instant(300_000_000));
+
         let live = [BrokerId(1), BrokerId(2)].into_iter();
         clocks.compare(live.clone().take(1), 3, Instant(300_000_000), 1_000);
         assert_eq!(clocks.validate(BrokerId(1), 1_000), None, "one of three");
         clocks.compare(live, 3, Instant(300_000_000), 1_000);
+
         let verdict = clocks.validate(BrokerId(1), 1_000);
         assert_eq!(verdict, Some(ClockVerdict::Right { ahead_ms: 0 }));
         assert_eq!(clocks.validate(BrokerId(3), 1_000), None);

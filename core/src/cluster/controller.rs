@@ -126,6 +126,7 @@ impl Controller {
             }
             _ => None,
         });
+
         self.deleted = deleted.collect();
         decided.records.iter().for_each(|f| self.committed.apply(f));
         self.position = (decided.end, decided.epoch);
@@ -214,11 +215,13 @@ mod tests {
             Offset(1),
             LeaderEpoch(0),
         );
+
         c.decided(
             vec![MetadataRecord::ProducerIdsAllocated { next: 20 }],
             Offset(2),
             LeaderEpoch(0),
         );
+
         assert_eq!((c.image().next_producer_id(), c.draft().next_producer_id()), (0, 20));
         assert!(c.commit(Offset(1)).is_some() && c.commit(Offset(1)).is_none());
         assert_eq!(c.image().next_producer_id(), 10);

@@ -105,6 +105,7 @@ mod tests {
         let configs = Configs::new();
         let topic =
             NewTopic { name: "new".into(), partitions, replication_factor, assignments, configs };
+
         create(&stage.image, topic, TopicId([9; 16]))
     }
 

@@ -55,11 +55,13 @@ impl Additions {
                 format!("Topic '{}' collides with another one of this request.", topic.name),
             ));
         }
+
         let partitions = if topic.assignments.is_empty() {
             topic.partitions
         } else {
             topic.assignments.len() as i32
         };
+
         self.has_room(partitions)?;
         let record = topics::create(image, topic, id)?;
         self.check_memory(image, partitions)?;
@@ -105,6 +107,7 @@ impl Additions {
         if self.partitions + usize::try_from(more).unwrap_or(0) <= MAX_PARTITIONS {
             return Ok(());
         }
+
         let why = format!(
             "Excessively large number of partitions per request: more than {MAX_PARTITIONS}. Ask \
              for the rest in further requests."
@@ -152,6 +155,7 @@ mod tests {
             assignments: Vec::new(),
             configs: Configs::new(),
         };
+
         to.create(&alone(), topic, TopicId([7; 16]))
             .map_or_else(|(code, _)| code, |_| ErrorCode::NONE)
     }
@@ -181,6 +185,7 @@ mod tests {
         let mut made = Additions::default();
         add(&mut made, "t", 5);
         made.into_records().iter().for_each(|record| image.apply(record));
+
         let topic = image.topic("t").unwrap();
         let mut grown = Additions::default();
         let mut ask = |count| {
@@ -188,6 +193,7 @@ mod tests {
                 .grow(&image, topic, count, None)
                 .map_or_else(|(code, _)| code, |_| ErrorCode::NONE)
         };
+
         assert_eq!(ask(10_006), ErrorCode::POLICY_VIOLATION);
         assert_eq!(ask(10_000), ErrorCode::NONE);
         assert_eq!(ask(11), ErrorCode::POLICY_VIOLATION);

@@ -24,17 +24,20 @@ pub fn elect(
         let why = format!("There is no partition {partition} of topic '{}'.", quoted(topic));
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
+
     let state = place.2;
     let needless = match election {
         Election::Preferred => state.has_preferred_leader(),
         Election::Online | Election::Unclean | Election::Chosen(_) => state.leader.is_some(),
     };
+
     if needless {
         return Err((
             ErrorCode::ELECTION_NOT_NEEDED,
             "Leader election not needed for topic partition.".into(),
         ));
     }
+
     let record = view.change(place, Target::of(state), Some(election), Movement::default());
     record.ok_or_else(|| match election {
         Election::Preferred => (
@@ -136,6 +139,7 @@ pub fn rebalance(
             |broker| wanting.as_ref().is_none_or(|list| list.contains(&broker)) && fit(broker);
         is_misled(state) && preferred(state).is_some_and(wants)
     });
+
     let moved = chosen.filter_map(|place| {
         let record = view.change(
             place,
@@ -143,10 +147,12 @@ pub fn rebalance(
             Some(Election::Preferred),
             Movement::default(),
         )?;
+
         // If the preferred leader may not lead yet, another election is of no use.
         let MetadataRecord::PartitionChanged { change, .. } = &record else { return None };
         (change.leader == Some(preferred(place.2))).then_some(record)
     });
+
     moved.take(limit).collect()
 }
 
@@ -166,6 +172,7 @@ fn imbalanced(view: &ControllerView<'_>, percent: u32) -> Vec<BrokerId> {
             *misled += u64::from(is_misled(state));
         }
     }
+
     let over = |(all, misled): (u64, u64)| misled * 100 > all * u64::from(percent);
     counts.into_iter().filter(|(_, count)| over(*count)).map(|(broker, _)| broker).collect()
 }

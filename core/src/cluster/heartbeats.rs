@@ -59,6 +59,7 @@ pub fn heartbeat(
     if beat.wants_fence {
         return Ok((BrokerControlState::Fenced, fence(view, beat.broker, beat.incarnation)));
     }
+
     if registration.stopping {
         liveness.stopping(beat.broker, end);
         if !leads(view, beat.broker) && liveness.all_know_of_stop(view.image, beat.broker) {
@@ -66,20 +67,24 @@ pub fn heartbeat(
         }
         return Ok((BrokerControlState::Stopping, Vec::new()));
     }
+
     if beat.wants_stop {
         // A broker that died a moment ago must not take over partitions. One that applies a new
         // decision is alive.
         let is_new = liveness.asks_to_stop(beat.broker, end);
+
         if view.leaves_only_silent(&[beat.broker], &liveness.silent_since_stop(beat.broker)) {
             return Ok((
                 BrokerControlState::Stopping,
                 if is_new { nothing_new(view) } else { Vec::new() },
             ));
         }
+
         let records = stop(view, beat.broker, beat.incarnation);
         liveness.stopping(beat.broker, end + records.len() as i64);
         return Ok((BrokerControlState::Stopping, records));
     }
+
     Ok((BrokerControlState::Active, Vec::new()))
 }
 
@@ -136,11 +141,13 @@ pub fn fence_together(
     let leaving: Vec<(BrokerId, u64)> = brokers.iter().filter(takes_part).copied().collect();
     let ids: Vec<BrokerId> = leaving.iter().map(|(broker, _)| *broker).collect();
     let mut records = if ids.is_empty() { Vec::new() } else { view.leave_together(&ids, None) };
+
     records.extend(
         leaving
             .into_iter()
             .map(|(broker, incarnation)| MetadataRecord::BrokerFenced { broker, incarnation }),
     );
+
     records
 }
 

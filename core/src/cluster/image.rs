@@ -147,6 +147,7 @@ impl MetadataImage {
                     fenced: true,
                     stopping: false,
                 };
+
                 self.brokers.insert(*broker, registration);
                 self.marks.remove(broker);
             }
@@ -232,11 +233,13 @@ impl MetadataImage {
         let unclean = state.is_unclean(change);
         let before = state.clone();
         state.apply(change);
+
         let after = state.clone();
         if unclean {
             self.unclean.insert(log, after.leader_epoch);
             self.compaction_watermarks.entry(log).and_modify(|below| *below = Offset(0));
         }
+
         if self.level >= FeatureLevel::RUNS {
             self.keep_holder(log, &before, &after);
         }
@@ -254,6 +257,7 @@ impl MetadataImage {
             },
             owner => self.broker_configs.entry(owner).or_default(),
         };
+
         match value {
             Some(value) => configs.insert(name.to_owned(), value.to_owned()),
             None => configs.remove(name),
@@ -445,11 +449,13 @@ mod tests {
             },
             MetadataRecord::ProducerIdsAllocated { next: 1000 },
         ];
+
         let fold = |mut image: MetadataImage, records: &[MetadataRecord]| {
             records.iter().for_each(|f| image.apply(f));
             image
         };
         let whole = fold(MetadataImage::default(), &records);
+
         for cut in 0..=records.len() {
             let snapshot = fold(MetadataImage::default(), &records[..cut]).encode();
             assert_eq!(fold(MetadataImage::decode(&snapshot).unwrap(), &records[cut..]), whole);
@@ -470,6 +476,7 @@ mod tests {
             peer: PeerAddress { host: "b".into(), port: 1 },
             rack: None,
         };
+
         let mut image = MetadataImage::default();
         image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::RUNS });
         image.apply(&registered(5));

@@ -29,6 +29,7 @@ impl MetadataImage {
             self.holders.remove(&log);
             return;
         }
+
         let last = before.leader.or(before.isr.first().copied()).or(before.elr.first().copied());
         let holder = last.and_then(|broker| {
             let registration = self.brokers.get(&broker)?;
@@ -38,6 +39,7 @@ impl MetadataImage {
                 mark: self.newest_mark(broker)?,
             })
         });
+
         if let Some(holder) = holder {
             self.holders.insert(log, holder);
         }
@@ -64,11 +66,13 @@ impl MetadataImage {
                 && (holder.broker, holder.directory) == (broker, directory)
                 && runs.contains(&holder.mark)
         });
+
         let eligible = |(log, _): (&LogId, &Holder)| MetadataRecord::PartitionChanged {
             topic: log.topic,
             partition: log.partition,
             change: PartitionChange { elr: Some(vec![broker]), ..PartitionChange::default() },
         };
+
         back.map(eligible).collect()
     }
 }

@@ -95,11 +95,13 @@ impl Target {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
+
         let stays = |b: &&BrokerId| !self.removing.contains(*b);
         let replicas: Vec<BrokerId> = self.replicas.iter().filter(stays).copied().collect();
         if replicas.is_empty() || !replicas.iter().all(|b| self.isr.contains(b)) {
             return;
         }
+
         self.isr.retain(|b| replicas.contains(b));
         self.replicas = replicas;
         self.adding.clear();
@@ -121,15 +123,18 @@ pub fn change(
         replicas: target.replicas,
         ..state.clone()
     };
+
     keep_eligible(state, &mut next, context);
     elect(state, &mut next, context);
     complete_after_election(&mut next);
+
     if commits(&next, context) {
         // From now on the high watermark moves without the replicas that are out of sync. Kafka's
         // builder keeps them in the ELR until the next change; if one of them were elected in
         // between, records committed since would be lost.
         next.elr.clear();
     }
+
     remember_leader(state, &mut next, context.lost);
     // A removed replica must not continue as one under the same leader epoch.
     let drops = state.replicas.iter().any(|b| !next.replicas.contains(b));
@@ -246,9 +251,11 @@ fn remember_leader(state: &PartitionState, next: &mut PartitionState, lost: Opti
     if next.leader.is_some() {
         return next.last_known_elr.clear();
     }
+
     if let Some(leader) = state.leader {
         next.last_known_elr = vec![leader];
     }
+
     let replicas = &next.replicas;
     let gone = |b: BrokerId| matches!(lost, Some(Lost::All(l)) if l == b) || !replicas.contains(&b);
     next.last_known_elr.retain(|b| !gone(*b));

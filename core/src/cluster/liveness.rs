@@ -66,6 +66,7 @@ impl Liveness {
             restarted: BTreeSet::new(),
             waits_until: None,
         };
+
         for (id, registration) in unfenced {
             liveness.set(*id, Contact::new(registration.incarnation, Offset(0), now));
         }
@@ -93,11 +94,13 @@ impl Liveness {
         if before.is_some_and(|contact| contact.incarnation != incarnation) {
             self.restarted.insert(broker);
         }
+
         let same = before.filter(|contact| contact.incarnation == incarnation);
         let mut contact = same.unwrap_or(Contact::new(incarnation, applied, now));
         contact.at = now;
         contact.applied = contact.applied.max(applied);
         contact.heard = true;
+
         if std::mem::take(&mut contact.lost) {
             contact.wrongly_lost += 1;
         }
@@ -198,6 +201,7 @@ impl Liveness {
                 .get(id)
                 .is_some_and(|r| contacts.get(id).is_some_and(|c| c.incarnation == r.incarnation))
         };
+
         self.restarted.retain(|id| !is_known(id));
         let overdue = self.expiries.range(..=(now, BrokerId(i32::MAX))).map(|(_, id)| *id);
         let candidates: BTreeSet<BrokerId> =
@@ -205,6 +209,7 @@ impl Liveness {
         let run =
             |id: BrokerId| Some((id, image.brokers().get(&id).filter(|r| !r.fenced)?.incarnation));
         let unfenced = candidates.into_iter().filter_map(run);
+
         unfenced.filter(|(id, incarnation)| !self.lives(*id, *incarnation, now)).collect()
     }
 
@@ -265,6 +270,7 @@ mod tests {
                 incarnation: *incarnation,
             });
         }
+
         image
     }
 
@@ -353,6 +359,7 @@ mod tests {
             [BrokerId(1), BrokerId(2)],
             "it may have said so before"
         );
+
         liveness.touch(BrokerId(1), 10, Offset(6), at(102));
         assert_eq!(liveness.silent_since_stop(BrokerId(2)), [BrokerId(2)]);
     }
@@ -416,11 +423,13 @@ mod tests {
         let mut now = at(0);
         let mut liveness = Liveness::new(BrokerId(21), &image, 9000, now);
         let mut seen = 0;
+
         for step in 0..5000u64 {
             let draw = mix(step);
             let broker = BrokerId((draw % 20) as i32 + 1);
             let run = image.brokers()[&broker].incarnation;
             now = now.after_ms((draw >> 8) as i64 % 900);
+
             match (draw >> 32) % 12 {
                 0 => liveness.lost(broker),
                 1 => liveness.silent_since(broker, now - std::time::Duration::from_secs(3)),
@@ -435,6 +444,7 @@ mod tests {
                     image.apply(&MetadataRecord::BrokerUnfenced { broker, incarnation: run });
                 }
             }
+
             let (expired, next) = scan(&liveness, &image, now);
             seen += expired.len();
             assert_eq!(
@@ -443,6 +453,7 @@ mod tests {
                 "{step}"
             );
         }
+
         assert!(seen > 100, "too few brokers expired to prove anything: {seen}");
     }
 }

@@ -61,6 +61,7 @@ pub fn register(
             liveness.touch(request.broker, request.incarnation, Offset(0), now);
             return Ok(Vec::new());
         }
+
         let other_disk = before.directory.is_some_and(|d| d != request.directory);
         if other_disk && liveness.lives(request.broker, before.incarnation, now) {
             let why = format!(
@@ -71,6 +72,7 @@ pub fn register(
             return Err((ErrorCode::DUPLICATE_BROKER_REGISTRATION, why));
         }
     }
+
     let mut records = view.leave(request.broker, lost(before, request));
     records.push(MetadataRecord::BrokerRegistered {
         broker: request.broker,
@@ -81,6 +83,7 @@ pub fn register(
         peer: request.peer.clone(),
         rack: request.rack.clone(),
     });
+
     liveness.touch(request.broker, request.incarnation, Offset(0), now);
     Ok(records)
 }
@@ -114,6 +117,7 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
         );
         return Err((ErrorCode::INCONSISTENT_CLUSTER_ID, why));
     }
+
     let names: BTreeSet<&str> = request.endpoints.iter().map(|e| e.listener.as_str()).collect();
     if names.is_empty() {
         check_controller(view, request.broker)
@@ -122,6 +126,7 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
         let why = "Each listener of a broker needs its own name.";
         return Err((ErrorCode::INVALID_REGISTRATION, why.into()));
     }
+
     let mut others = view.image.brokers().iter().filter(|(id, _)| **id != request.broker);
     match others.find(|(_, r)| r.directory == Some(request.directory)) {
         Some((other, _)) => Err((
@@ -158,11 +163,13 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Con
     {
         return Err(ControllerRoleError::HoldsReplica { node, topic: topic.name.clone(), index });
     }
+
     if view.image.level() < FeatureLevel::ROLES
         && !nodes.values().all(Registration::is_controller_only)
     {
         return Err(ControllerRoleError::NotSupportedYet);
     }
+
     Ok(())
 }
 
@@ -182,6 +189,7 @@ pub fn unregister(
         let why = format!("Broker ID {broker} is not currently registered.");
         return Err((ErrorCode::BROKER_ID_NOT_REGISTERED, why));
     };
+
     if let Some((topic, partition)) = only_here(view, broker) {
         let why = match registration.fenced {
             false => format!(
@@ -195,8 +203,10 @@ pub fn unregister(
                  reassign --from {broker}`, then `quipu cluster elect --unclean -t {topic}`."
             ),
         };
+
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
+
     let mut records = view.leave(broker, Some(Lost::All(broker)));
     records
         .push(MetadataRecord::BrokerUnregistered { broker, incarnation: registration.incarnation });
@@ -212,6 +222,7 @@ fn only_here<'a>(view: &ControllerView<'a>, broker: BrokerId) -> Option<(&'a str
             && !others(&state.isr)
             && !others(&state.elr)
     });
+
     found.map(|(topic, partition, _)| (topic.name.as_str(), partition))
 }
 

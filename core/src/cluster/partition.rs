@@ -85,12 +85,14 @@ impl PartitionState {
                 to.clone_from(new);
             }
         };
+
         put(&mut self.isr, &change.isr);
         put(&mut self.elr, &change.elr);
         put(&mut self.last_known_elr, &change.last_known_elr);
         put(&mut self.replicas, &change.replicas);
         put(&mut self.adding, &change.adding);
         put(&mut self.removing, &change.removing);
+
         if let Some(leader) = change.leader {
             self.leader = leader;
             self.leader_epoch.0 += 1;
@@ -190,6 +192,7 @@ mod tests {
         to.replicas = ids(&[2, 4, 1, 3]);
         to.adding = ids(&[4]);
         to.removing = ids(&[1, 3]);
+
         let mut changed = from.clone();
         changed.apply(&from.difference(&to, false));
         to.leader_epoch = LeaderEpoch(1);
@@ -208,12 +211,14 @@ mod tests {
             isr: Some(ids(isr)),
             ..PartitionChange::default()
         };
+
         let mut state = PartitionState::new(&ids(&[1, 2, 3]), |_| true);
         state.isr = ids(&[1]);
         state.elr = ids(&[2]);
         state.leader = None;
         assert!(state.is_unclean(&led(3, &[3])));
         assert!(!state.is_unclean(&led(1, &[1])) && !state.is_unclean(&led(2, &[2])));
+
         let nobody = PartitionChange { leader: Some(None), ..PartitionChange::default() };
         assert!(!state.is_unclean(&nobody));
         let moved = PartitionChange { replicas: Some(ids(&[4])), ..led(4, &[4]) };

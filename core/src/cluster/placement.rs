@@ -29,6 +29,7 @@ pub fn place(
             "All brokers are currently fenced, or have all their log directories cordoned.".into(),
         );
     }
+
     if factor > all {
         return refused(format!(
             "Unable to replicate the partition {factor} time(s): The target replication factor of \
@@ -36,6 +37,7 @@ pub fn place(
              brokers have all their log directories cordoned."
         ));
     }
+
     Ok(range.map(|partition| one(&racks, partition, factor, seed)).collect())
 }
 
@@ -68,10 +70,12 @@ fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<Broker
     let turn = partition % unfenced;
     let mut draw = SeededRandom { seed: mix(seed ^ mix(round as u64)), count: 0 };
     let mut racks = racks.to_vec();
+
     if round > 0 {
         draw.shuffle(&mut racks[..awake]);
         racks.iter_mut().for_each(|rack| draw.shuffle(&mut rack.unfenced));
     }
+
     let start = draw.below(awake);
     let offsets: Vec<usize> =
         racks.iter().map(|rack| draw.below(rack.unfenced.len().max(1))).collect();
@@ -82,11 +86,13 @@ fn one(racks: &[Rack], partition: usize, factor: usize, seed: u64) -> Vec<Broker
         .map(|(distance, rack)| queue(&racks[rack], offsets[rack] + turn / awake + distance))
         .collect();
     let mut replicas = Vec::with_capacity(factor);
+
     while replicas.len() < factor {
         let next = queues.iter_mut().filter_map(VecDeque::pop_front);
         let room = factor - replicas.len();
         replicas.extend(next.take(room));
     }
+
     replicas
 }
 

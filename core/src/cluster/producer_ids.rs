@@ -65,6 +65,7 @@ mod tests {
         let config = BrokerConfig::default();
         image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
         image.apply(&MetadataRecord::ProducerIdsAllocated { next: 700 });
+
         let record =
             grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0)
                 .unwrap();
@@ -74,11 +75,13 @@ mod tests {
             first,
             end: first + BLOCK,
         };
+
         assert_eq!(record, granted(700));
         image.apply(&record);
         let view = ControllerView { image: &image, config: &config };
         assert_eq!(grant_from(&view, BrokerId(1), 5, 1000), Ok(granted(1700)));
         assert_eq!(grant_from(&view, BrokerId(1), 5, 9000), Ok(granted(9000)));
+
         let code = |broker, run| grant_from(&view, BrokerId(broker), run, 0).unwrap_err().0;
         assert_eq!(
             (code(1, 4), code(2, 5)),

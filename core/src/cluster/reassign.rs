@@ -44,6 +44,7 @@ pub fn reassign(
         );
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
+
     let (_, _, state) = place;
     let target = match &asked.replicas {
         None => call_off(state)?,
@@ -59,6 +60,7 @@ pub fn reassign(
         let why = "None of the replicas that would remain is in sync and running.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
+
     if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
         let mut next = state.clone();
         next.apply(change);
@@ -69,6 +71,7 @@ pub fn reassign(
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
     }
+
     Ok(record)
 }
 

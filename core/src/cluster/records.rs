@@ -272,6 +272,7 @@ mod tests {
             ),
             ("0105d00f", MetadataRecord::ProducerIdsAllocated { next: 1000 }),
         ];
+
         for (hex, record) in golden {
             let bytes: Vec<u8> = (0..hex.len())
                 .step_by(2)
@@ -306,6 +307,7 @@ mod tests {
             MetadataRecord::VoterRemoved { broker },
             MetadataRecord::VoterAllowed { broker },
         ];
+
         for (at, record) in records.iter().enumerate() {
             let bytes = record.encode();
             assert_eq!(usize::from(bytes[1]), at + 7, "{record:?}");

@@ -53,6 +53,7 @@ impl MetadataImage {
             return postcard::to_extend(&parts, vec![COMPACTED])
                 .expect("an image has a postcard form");
         }
+
         if self.security != SecurityState::default() || !self.group_configs.is_empty() {
             return postcard::to_extend(
                 &(self, &self.security, &self.group_configs),
@@ -60,10 +61,12 @@ impl MetadataImage {
             )
             .expect("an image has a postcard form");
         }
+
         let first_level = self.level == FeatureLevel::FIRST;
         let format = if first_level { FIRST_LEVEL } else { FORMAT };
         let mut bytes =
             postcard::to_extend(self, vec![format]).expect("an image has a postcard form");
+
         if first_level {
             assert!(bytes.ends_with(NO_RUNS), "feature level 1 records no runs");
             bytes.truncate(bytes.len() - NO_RUNS.len());
@@ -96,6 +99,7 @@ impl MetadataImage {
             Some((&ALONE, body)) => postcard::from_bytes(body).map(Alone::into_image),
             other => return Err(SnapshotError::UnknownFormat(other.map(|(format, _)| *format))),
         };
+
         read.map_err(SnapshotError::Malformed)
     }
 }
@@ -206,6 +210,7 @@ mod tests {
         let first = image.encode();
         image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel(2) });
         image.apply(&MetadataRecord::VoterRemoved { broker: BrokerId(3) });
+
         let second = image.encode();
         assert_eq!((first[0], second[0]), (FIRST_LEVEL, FORMAT));
         assert_eq!(MetadataImage::decode(&second), Ok(image));
@@ -222,6 +227,7 @@ mod tests {
                 QuotaType::Request,
                 rate,
             )));
+
             assert_eq!(
                 (image.encode()[0], MetadataImage::decode(&image.encode())),
                 (format, Ok(image.clone()))

@@ -26,6 +26,7 @@ pub fn refuse(name: &str) -> Option<String> {
     if name == "." || name == ".." {
         return Some("Topic name is invalid: '.' or '..' is not allowed".into());
     }
+
     if name.len() > MAX_NAME {
         return Some(format!(
             "Topic name is invalid: the length of '{}' is longer than the max allowed length \
@@ -33,6 +34,7 @@ pub fn refuse(name: &str) -> Option<String> {
             quoted(name)
         ));
     }
+
     if name.bytes().any(|b| !(b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))) {
         return Some(format!(
             "Topic name is invalid: '{}' contains one or more characters other than ASCII \
@@ -40,6 +42,7 @@ pub fn refuse(name: &str) -> Option<String> {
             quoted(name)
         ));
     }
+
     (name == CLUSTER_METADATA)
         .then(|| format!("Topic name is invalid: '{name}' is reserved for the metadata log"))
 }
@@ -61,6 +64,7 @@ mod tests {
         {
             assert!(refuse(bad).is_some(), "{bad:?}");
         }
+
         for good in ["a", "a.b_c-D9", "__consumer_offsets", &"x".repeat(249)] {
             assert_eq!(refuse(good), None, "{good:?}");
         }

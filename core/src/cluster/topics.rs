@@ -37,22 +37,26 @@ pub(super) fn create(
     if let Some(why) = topic_names::refuse(&topic.name) {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
+
     if image.topic(&topic.name).is_some() {
         return Err((
             ErrorCode::TOPIC_ALREADY_EXISTS,
             format!("Topic '{}' already exists.", topic.name),
         ));
     }
+
     if let Some(other) = image.colliding(&topic.name) {
         let why = format!("Topic '{}' collides with existing topics: {other}", topic.name);
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
+
     let replicas = if topic.assignments.is_empty() {
         let factor = replication_factor(topic.replication_factor)?;
         place(&image.uncordoned_brokers(), 0..partition_count(topic.partitions)?, factor, seed(id))?
     } else {
         given(&topic, image)?
     };
+
     Ok(MetadataRecord::TopicCreated { id, name: topic.name, replicas, configs: topic.configs })
 }
 
@@ -70,12 +74,14 @@ pub(super) fn grow(
     if wants == has {
         return refused(format!("Topic already has {has} partition(s)."));
     }
+
     if wants < has {
         return refused(format!(
             "The topic {} currently has {has} partition(s); {count} would not be an increase.",
             topic.name
         ));
     }
+
     // The replication factor of the first partition, without the replicas that a reassignment
     // removes.
     let first = &topic.partitions[0];
@@ -84,6 +90,7 @@ pub(super) fn grow(
         None => place(&image.uncordoned_brokers(), has..wants, factor, seed(topic.id))?,
         Some(given) => given_partitions(image, given, wants - has, factor)?,
     };
+
     Ok(MetadataRecord::PartitionsAdded { id: topic.id, replicas })
 }
 
@@ -101,6 +108,7 @@ fn given_partitions(
             given.len()
         ));
     }
+
     let replicas = given.iter().map(|r| new_assignment(r, image)).collect::<Result<Vec<_>, _>>()?;
     match replicas.iter().find(|r| r.len() != factor) {
         Some(other) => refused(format!(
@@ -138,17 +146,20 @@ fn given(topic: &NewTopic, image: &MetadataImage) -> Result<Vec<Vec<BrokerId>>, 
                    replicationFactor was not set to -1.";
         return Err((ErrorCode::INVALID_REQUEST, why.into()));
     }
+
     let mut sorted = topic.assignments.clone();
     sorted.sort_by_key(|(partition, _)| *partition);
     if sorted.iter().enumerate().any(|(i, (partition, _))| *partition != i as i32) {
         let why = "Partitions should be a consecutive 0-based integer sequence.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
+
     let factor = sorted[0].1.len();
     if sorted.iter().any(|(_, replicas)| replicas.len() != factor) {
         let why = "All partitions should have the same number of replicas.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
+
     sorted.iter().map(|(_, replicas)| new_assignment(replicas, image)).collect()
 }
 
@@ -159,6 +170,7 @@ fn new_assignment(replicas: &[i32], image: &MetadataImage) -> Result<Vec<BrokerI
     if replicas.iter().any(|id| image.is_active(*id)) {
         return Ok(replicas);
     }
+
     let why = "All brokers specified in the manual partition assignment are fenced or in \
                controlled shutdown.";
     Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()))
@@ -174,6 +186,7 @@ pub(super) fn one_assignment(
     if replicas.is_empty() {
         return refused("The manual partition assignment includes an empty replica list.".into());
     }
+
     for (i, id) in replicas.iter().enumerate() {
         if brokers.get(&BrokerId(*id)).is_none_or(Registration::is_controller_only) {
             return refused(format!(
@@ -181,12 +194,14 @@ pub(super) fn one_assignment(
                  registered."
             ));
         }
+
         if replicas[..i].contains(id) {
             return refused(format!(
                 "The manual partition assignment includes the broker {id} more than once."
             ));
         }
     }
+
     Ok(replicas.iter().map(|id| BrokerId(*id)).collect())
 }
 
@@ -227,6 +242,7 @@ mod tests {
         assert_eq!(ask(wanted("c", 0, 1)), ErrorCode::INVALID_PARTITIONS);
         assert_eq!(ask(wanted("c", 1, 2)), ErrorCode::INVALID_REPLICATION_FACTOR);
         assert_eq!(ask(wanted("c", 1, 0)), ErrorCode::INVALID_REPLICATION_FACTOR);
+
         let hole =
             NewTopic { assignments: vec![(0, vec![1]), (2, vec![1])], ..wanted("c", -1, -1) };
         assert_eq!(ask(hole), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
@@ -241,6 +257,7 @@ mod tests {
         let ask = |count, given: Option<Vec<Vec<i32>>>| {
             code(grow(&image, image.topic("t").unwrap(), count, given.as_deref()))
         };
+
         assert_eq!(ask(3, None), ErrorCode::INVALID_PARTITIONS);
         assert_eq!(ask(-1, None), ErrorCode::INVALID_PARTITIONS);
         assert_eq!(ask(5, Some(vec![vec![1]])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
@@ -256,6 +273,7 @@ mod tests {
         else {
             panic!("refused")
         };
+
         assert!(replicas.len() == 3 && replicas.iter().all(|r| r.len() == 2), "{replicas:?}");
         let ask = |given: &[Vec<i32>]| code(grow(&image, topic, 2, Some(given)));
         assert_eq!(ask(&[vec![3]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
@@ -271,11 +289,13 @@ mod tests {
             assignments: vec![(0, brokers.to_vec())],
             ..wanted("t", -1, -1)
         };
+
         assert_eq!(
             code(create(&image, given(&[1]), TopicId([1; 16]))),
             ErrorCode::INVALID_REPLICA_ASSIGNMENT
         );
         image.apply(&create(&image, given(&[1, 2]), TopicId([1; 16])).unwrap());
+
         let state = &image.topic("t").unwrap().partitions[0];
         assert_eq!((&state.isr, state.leader), (&vec![BrokerId(2)], Some(BrokerId(2))));
         assert_eq!(state.replicas, [BrokerId(1), BrokerId(2)]);

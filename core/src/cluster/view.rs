@@ -59,6 +59,7 @@ impl<'a> ControllerView<'a> {
             lost: movement.lost,
             compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
+
         let change = leader_selection::change(state, target, &context)?;
         Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
     }
@@ -103,6 +104,7 @@ impl<'a> ControllerView<'a> {
             };
             brokers.iter().any(one)
         };
+
         let touched = self.image.partitions().filter(|(.., state)| touched(state));
         let without = |state: &PartitionState| {
             brokers.iter().fold(Target::of(state), |target, broker| target.without(*broker))

@@ -82,6 +82,7 @@ pub fn alter_broker(
         check_unknown(name).map_err(Unalterable::Request)?;
         return set_unknown(dynamic, name, op, value).map_err(Unalterable::Config);
     }
+
     let def = alterable(name).map_err(Unalterable::Request)?;
     let refused = if op == AlterOp::Set { Unalterable::Request } else { Unalterable::Config };
     set(broker, dynamic, def, op, value).map_err(refused)
@@ -123,6 +124,7 @@ fn set(
         AlterOp::Subtract => subtracted(&current(), value),
         AlterOp::Set | AlterOp::Delete => value.to_string(),
     };
+
     validate(def, &new)?;
     values.insert(def.name.to_string(), new);
     Ok(())
@@ -242,6 +244,7 @@ mod tests {
                 Some("9"),
             ))
         };
+
         for (name, why) in [
             ("node.id", "read at the start"),
             ("ssl.protocol", "no effect"),
@@ -253,6 +256,7 @@ mod tests {
             let told = set(name);
             assert!(told.0 == "request" && told.1.contains(why), "{told:?}");
         }
+
         assert_eq!(set("log.cleanup.policy").0, "request", "a value that is none");
     }
 
@@ -264,9 +268,11 @@ mod tests {
             alter_broker(&broker, &mut dynamic, &format!("my.{i}"), AlterOp::Set, Some("1"))
                 .unwrap();
         }
+
         alter_broker(&broker, &mut dynamic, "my.0", AlterOp::Set, Some("2")).unwrap();
         let more = alter_broker(&broker, &mut dynamic, "my.more", AlterOp::Set, Some("1"));
         assert!(refused(more).1.contains("at most 100 unknown configs"));
+
         let long = "x".repeat(5000);
         let more =
             alter_broker(&broker, &mut TopicOverrides::new(), "my", AlterOp::Set, Some(&long));

@@ -224,6 +224,7 @@ impl BrokerConfig {
                 g.min_session_timeout_ms, g.max_session_timeout_ms
             ));
         }
+
         if self
             .settings
             .text("max.connections.per.ip.overrides")
@@ -234,12 +235,14 @@ impl BrokerConfig {
                 "max.connections.per.ip.overrides must be a list of address:limit".to_string(),
             );
         }
+
         wrong.extend(self.cluster.check());
         wrong.extend(peers::check(Peers {
             settings: &self.settings,
             node: self.node_id,
             voters: &self.voters,
         }));
+
         wrong.extend(self.topics.check().err().map(|error| error.to_string()));
         wrong
     }

@@ -56,6 +56,7 @@ mod tests {
             0,
             "there is no limit by default"
         );
+
         settings.set("log.cleaner.io.max.bytes.per.second", "1000000").expect("valid");
         assert_eq!(CleanerConfig::new(&settings).pause_ms(500_000), 500);
     }

@@ -95,12 +95,14 @@ impl ClusterConfig {
                 self.session_ms, self.heartbeat_ms
             ));
         }
+
         if self.fetch_patience <= self.fetch_wait {
             wrong.push(
                 "replica.socket.timeout.ms must be greater than replica.fetch.wait.max.ms"
                     .to_string(),
             );
         }
+
         wrong
     }
 }
@@ -117,6 +119,7 @@ mod tests {
             settings.set(name, value).unwrap();
             ClusterConfig::new(&settings).check()
         };
+
         assert!(of("broker.session.timeout.ms", "9000").is_empty());
         assert!(of("broker.session.timeout.ms", "300")[0].contains("at least twice"));
         assert!(

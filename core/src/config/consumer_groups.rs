@@ -69,6 +69,7 @@ impl ConsumerConfig {
                 .trim_end_matches("Assignor")
                 .to_lowercase()
         };
+
         let assignors = s.text("group.consumer.assignors");
         let policy = s.text("group.consumer.migration.policy").to_lowercase();
         ConsumerConfig {

@@ -53,10 +53,12 @@ fn topic_entry(
     let mut synonyms: Vec<_> =
         own.map(|value| (def.name, Some(value.clone()), Source::Topic)).into_iter().collect();
     synonyms.extend(def.synonyms.iter().flat_map(|synonym| layers(settings, synonym.name)));
+
     // Without a synonym, only the config itself can provide a value.
     if let Some((name, value)) = default_of(def).filter(|_| !def.synonyms.is_empty()) {
         synonyms.push((name, Some(value), Source::Default));
     }
+
     let value = own.cloned().or_else(|| settings.effective(def));
     entry(def, value, synonyms, false)
 }
@@ -67,11 +69,13 @@ fn broker_entry(settings: &Settings, def: &'static ConfigDef) -> ConfigEntry {
     if let Some((name, value)) = default_of(def) {
         synonyms.push((name, Some(value), Source::Default));
     }
+
     let value = match def.name {
         // Both names are for the same value.
         "broker.id" | "node.id" => Some(node_id(settings).to_string()),
         _ => settings.effective(def),
     };
+
     entry(def, value, synonyms, !is_alterable(def) || is_coarse(def.name))
 }
 
@@ -92,6 +96,7 @@ fn entry(
     if sensitive {
         synonyms.iter_mut().for_each(|(_, value, _)| *value = None);
     }
+
     let value = value.filter(|_| !sensitive);
     ConfigEntry {
         name: def.name,
@@ -141,6 +146,7 @@ mod tests {
         let overrides = TopicOverrides::from([("retention.ms".to_string(), "5".to_string())]);
         let entries = describe_topic(&broker(), &overrides);
         assert_eq!(entries.len(), TOPIC_CONFIGS.iter().filter(|def| !def.hidden).count());
+
         let own = find(&entries, "retention.ms");
         assert_eq!((own.value.as_deref(), own.source), (Some("5"), Source::Topic));
         let chain: Vec<_> =
@@ -153,6 +159,7 @@ mod tests {
                 ("log.retention.hours", "168", Source::Default)
             ]
         );
+
         let inherited = describe_topic(&broker(), &TopicOverrides::new());
         let inherited = find(&inherited, "retention.ms");
         assert_eq!(
@@ -177,6 +184,7 @@ mod tests {
         assert!(find(&entries, "node.id").read_only);
         assert!(!find(&entries, "num.partitions").read_only);
         assert!(find(&entries, "log.retention.hours").read_only, "as in Kafka");
+
         let hours = find(&entries, "log.retention.ms");
         assert_eq!(
             (hours.value.as_deref(), hours.source),

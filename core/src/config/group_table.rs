@@ -70,6 +70,7 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
             ),
         )
     };
+
     let up_to = |name, most| (name, numbers(of_broker(name, "."), 0..=most));
     let others = [
         ("consumer.assignment.interval.ms", numbers(1_000, 0..=15_000)),
@@ -84,6 +85,7 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
         up_to("streams.num.standby.replicas", s.number("group.streams.max.standby.replicas")),
         up_to("streams.initial.rebalance.delay.ms", i32::MAX),
     ];
+
     BOUNDED.map(bounded).into_iter().chain(others).collect()
 }
 
@@ -134,6 +136,7 @@ fn duration_ms(text: &str) -> Option<i64> {
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
     let mut parts = [date, time];
     let mut seconds = 0.0;
+
     for (at, letter, unit) in [(0, 'D', 86_400.0), (1, 'H', 3_600.0), (1, 'M', 60.0), (1, 'S', 1.0)]
     {
         if let Some((number, rest)) = parts[at].split_once(letter) {
@@ -141,6 +144,7 @@ fn duration_ms(text: &str) -> Option<i64> {
             parts[at] = rest;
         }
     }
+
     (parts == ["", ""]).then_some((seconds * 1_000.0) as i64)
 }
 

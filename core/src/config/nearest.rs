@@ -8,6 +8,7 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
     if wrong.is_empty() || wrong.len() > 128 {
         return None;
     }
+
     let (distance, name) =
         names.into_iter().map(|name| (distance(wrong, name), name)).min_by_key(|(d, _)| *d)?;
     (distance <= wrong.chars().count().div_ceil(3)).then_some(name)
@@ -56,6 +57,7 @@ fn distance(a: &str, b: &str) -> usize {
             row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
         }
     }
+
     row[b.len()]
 }
 

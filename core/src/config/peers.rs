@@ -98,6 +98,7 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
             "quipu.voters (--voters) must be a list of id@host:port, each id once".to_string(),
         ];
     }
+
     wrong.extend(check_own(peers).err().map(|error| error.to_string()));
     let mut addresses = BTreeMap::new();
     for (id, address) in peers.voters {
@@ -107,6 +108,7 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
             ));
         }
     }
+
     wrong
 }
 
@@ -116,6 +118,7 @@ fn check_own(peers: Peers<'_>) -> Result<(), AddressError> {
     let id = peers.node;
     let is_alone = peers.voters.is_empty();
     let is_voter = peers.voters.contains_key(&id);
+
     match given(peers.settings, ADVERTISED) {
         Some(_) if is_voter => Err(AddressError::AdvertisedByVoter(id)),
         Some(_) if is_alone => Err(AddressError::AdvertisedAlone),
@@ -131,6 +134,7 @@ fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), Addr
         let voters = peers.voters.keys().map(ToString::to_string).collect();
         return Err(AddressError::NoListener { id, voters });
     };
+
     let (name, reached) = match advertised {
         Some(address) => ("quipu.peer.advertised (--peer-advertise)", address),
         None => ("quipu.peer.listen (--peer-listen)", listen),
@@ -141,6 +145,7 @@ fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), Addr
     if !is_address(reached) {
         return Err(AddressError::Malformed { name, address: reached.to_owned(), id });
     }
+
     match peers.voters.iter().find(|(_, address)| *address == reached) {
         Some((other, _)) => {
             Err(AddressError::OfVoter { name, address: reached.to_owned(), voter: *other })
@@ -170,6 +175,7 @@ mod tests {
         for good in ["", "2@a:9192", "1@a:9192,2@b:9192,3@[::1]:9192", " 1@a:9192, 2@a:9193 "] {
             assert_eq!(errors("2", good), "", "{good}");
         }
+
         for no_list in
             ["2", "2@a", "2@:9192", "2@a:0", "2@a:99999", "-2@a:9192", "x@a:9192", "2@a:1,2@b:1"]
         {
@@ -178,6 +184,7 @@ mod tests {
                 "{no_list}"
             );
         }
+
         let same = errors("2", "1@a:9192,2@b:9192,3@b:9192");
         assert!(same.contains("brokers 2 and 3 the same address, b:9192"), "{same}");
     }
@@ -190,16 +197,20 @@ mod tests {
         let why = errors("4", THREE);
         assert!(why.contains("broker 4 (node.id) is not among the voters (1, 2, 3)"), "{why}");
         assert!(why.contains("--peer-listen") && why.contains("must name it"), "{why}");
+
         let listens = four(&[("quipu.peer.listen", "d:9192")]);
         assert_eq!((listens.check().join("; "), listens.is_voter()), (String::new(), false));
         assert_eq!(listens.peer_address.as_deref(), Some("d:9192"));
+
         for any in ["0.0.0.0:9192", ":9192", "[::]:9192"] {
             let why = four(&[("quipu.peer.listen", any)]).check().join("; ");
             assert!(why.contains("--peer-advertise"), "{why}");
         }
+
         let both = [("quipu.peer.listen", "0.0.0.0:9192"), ("quipu.peer.advertised", "d:9292")];
         assert_eq!(four(&both).check(), Vec::<String>::new());
         assert_eq!(four(&both).peer_address.as_deref(), Some("d:9292"));
+
         let why = four(&[("quipu.peer.listen", "d:0")]).check().join("; ");
         assert!(why.contains("must be HOST:PORT"), "{why}");
         let why = four(&[("quipu.peer.listen", "b:9192")]).check().join("; ");
@@ -213,9 +224,11 @@ mod tests {
         let voter = config(&voter);
         assert_eq!((voter.check(), voter.is_voter()), (vec![], true));
         assert_eq!(voter.peer_address.as_deref(), Some("b:9192"));
+
         let twice =
             [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "x:9192")];
         assert!(config(&twice).check().join("; ").contains("not among the voters"));
+
         let alone = config(&[("quipu.peer.advertised", "x:9192")]);
         assert!(alone.check().join("; ").contains("joins others") && alone.peer_address.is_none());
         assert!(alone.is_alone() && !config(&[("quipu.voters", "1@a:9192")]).is_alone());

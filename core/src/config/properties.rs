@@ -38,6 +38,7 @@ fn accepts(def: &ConfigDef, number: i64) -> bool {
         Kind::Int => i32::try_from(number).is_ok(),
         _ => true,
     };
+
     fits && match def.valid {
         Valid::AtLeast(low) => number >= low,
         Valid::Between(low, high) => low <= number && number <= high,

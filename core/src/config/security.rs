@@ -61,6 +61,7 @@ impl SecurityConfig {
                 ["num", "size.seconds"].map(|name| s.number::<i64>(&format!("{of}.window.{name}")));
             Duration::from_secs((factors[0] * factors[1]).clamp(1, 86_400).unsigned_abs())
         };
+
         let super_users = given("super.users").unwrap_or_default().split(';');
         SecurityConfig {
             has_authorizer: given("authorizer.class.name").is_some(),

@@ -93,6 +93,7 @@ impl Settings {
             (&self.cluster, Source::DynamicDefaultBroker),
             (&self.fixed, Source::StaticBroker),
         ];
+
         let name = name.to_string();
         layers
             .into_iter()
@@ -113,11 +114,13 @@ impl Settings {
         if let Some(value) = self.get(def.name) {
             return Some(value.to_string());
         }
+
         for synonym in def.synonyms {
             if let Some(value) = self.get(synonym.name) {
                 return Some(scaled(value, synonym.scale));
             }
         }
+
         def.default.map(str::to_string).or_else(|| self.default_of_synonyms(def))
     }
 
@@ -184,17 +187,20 @@ fn accepted(
             unknown.push(quoted(name));
             continue;
         }
+
         match alterable(name).and_then(|def| validate(def, value).map(|()| def)) {
             Ok(def) => drop(out.insert(def.name, value.trim().to_string())),
             Err(why) => wrong.push(why.to_string()),
         }
     }
+
     if !unknown.is_empty() {
         wrong.push(format!(
             "broker configs without effect, since this version does not know them: {}",
             unknown.join(", ")
         ));
     }
+
     out
 }
 
@@ -208,6 +214,7 @@ pub(super) fn alterable(name: &str) -> Result<&'static ConfigDef, ConfigError> {
         ConfigEffect::Ignored if is_read_by_listeners(name) => NotDynamic::ReadAtStart,
         ConfigEffect::Ignored => NotDynamic::NoEffect,
     };
+
     Err(ConfigError::NotDynamic { name: name.to_owned(), cause })
 }
 
@@ -284,6 +291,7 @@ mod tests {
             ("node.id".into(), "9".into()),
         ]);
         let wrong = settings.set_dynamic(&all, &BTreeMap::new());
+
         assert_eq!(settings.get("num.partitions"), Some("4"));
         assert_eq!(wrong.len(), 1);
         let wrong = settings.set_dynamic(&all, &mine);

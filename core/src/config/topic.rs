@@ -121,6 +121,7 @@ impl TopicConfig {
                 config.set(def.name, value.trim());
             }
         }
+
         config.settle_levels();
         config
     }
@@ -129,6 +130,7 @@ impl TopicConfig {
         // `internal.segment.bytes` has priority over `segment.bytes`, as in Kafka, although it
         // comes first in the order of names.
         let mut internal = None;
+
         for (name, value) in overrides {
             if topic_def(name).is_some_and(|def| validate(def, value).is_ok()) {
                 self.set(name, value.trim());
@@ -139,6 +141,7 @@ impl TopicConfig {
                 };
             }
         }
+
         self.segment_bytes = internal.unwrap_or(self.segment_bytes);
         self.settle_levels();
     }
@@ -177,6 +180,7 @@ impl TopicConfig {
         let level = || {
             i32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"))
         };
+
         match name {
             "cleanup.policy" => {
                 self.compacts = words(value).any(|word| word == "compact");
@@ -284,6 +288,7 @@ mod tests {
             None
         );
         assert_eq!(resolve(&[("log.retention.hours", "-1")], &[]).retention_ms, None);
+
         let logged = resolve(&[("log.message.timestamp.type", "LogAppendTime")], &[]);
         assert_eq!(logged.timestamp_type, TimestampType::LogAppendTime);
         assert_eq!(resolve(&[("message.max.bytes", "9")], &[]).max_message_bytes, 9);
@@ -304,6 +309,7 @@ mod tests {
                 ("segment.bytes", "2000000"),
             ],
         );
+
         assert!(config.compacts && config.deletes && config.unclean_leader_election);
         assert_eq!(config.compression, CompressionType::Zstd { level: -7 });
         assert_eq!(config.retention_bytes, Some(77));
@@ -365,6 +371,7 @@ mod tests {
                 .to_string()
                 .contains("min.compaction.lag.ms (10)")
         );
+
         assert_eq!(
             validate_overrides(&broker, &overrides(&[("max.compaction.lag.ms", "5")])),
             Ok(())

@@ -33,6 +33,7 @@ fn check(def: &ConfigDef, text: &str) -> Result<(), ValueError> {
     {
         return Err(ValueError::Unsupported(why));
     }
+
     match def.kind {
         Kind::Boolean => boolean(text).map(|_| ()).ok_or(ValueError::NotBoolean),
         Kind::Short => whole(text, i64::from(i16::MIN), i64::from(i16::MAX), "SHORT", def.valid),
@@ -56,12 +57,14 @@ fn whole(
         .ok()
         .filter(|n| (low..=high).contains(n))
         .ok_or(ValueError::NotANumber { kind, valid })?;
+
     let inside = match valid {
         Valid::AtLeast(least) => number >= least,
         Valid::Between(from, to) => (from..=to).contains(&number),
         Valid::MinusOneOr(from, to) => number == -1 || (from..=to).contains(&number),
         _ => true,
     };
+
     if inside { Ok(()) } else { Err(ValueError::OutOfRange(valid)) }
 }
 
@@ -105,6 +108,7 @@ fn list_of(text: &str, allowed: &'static [&'static str]) -> Result<(), ValueErro
         }
         seen.push(word);
     }
+
     Ok(())
 }
 
@@ -131,6 +135,7 @@ mod tests {
             "Invalid value 1.5 for configuration min.cleanable.dirty.ratio: Value must be between \
              0 and 1"
         );
+
         assert!(check("compression.gzip.level", "0").ends_with("must be -1 or between 1 and 9"));
         assert_eq!(check("compression.gzip.level", "-1"), "");
     }

@@ -176,6 +176,7 @@ impl<'a> Reader<'a> {
         if len < 0 {
             return Ok(None);
         }
+
         let bytes = self.take(usize::try_from(len).map_err(|_| Unreadable::Malformed)?)?;
         let text = std::str::from_utf8(bytes).map_err(|_| Unreadable::Malformed)?;
         Ok(Some(text.to_owned()))
@@ -217,11 +218,13 @@ impl<'a> Reader<'a> {
         if !self.flexible {
             return Ok(());
         }
+
         for _ in 0..self.varint()? {
             let tag = self.varint()?;
             let size = self.varint()?;
             take(tag, &mut Reader { rest: self.take(size as usize)?, flexible: true })?;
         }
+
         Ok(())
     }
 
@@ -238,11 +241,13 @@ impl<'a> Reader<'a> {
             if shift == 28 && bits > 0xf {
                 return Err(Unreadable::Malformed);
             }
+
             value |= bits << shift;
             if byte & 0x80 == 0 {
                 return Ok(value);
             }
         }
+
         Err(Unreadable::Malformed)
     }
 }

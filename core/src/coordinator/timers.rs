@@ -33,6 +33,7 @@ impl<A: Clone + Ord> Alarms<A> {
             if times.listed <= due {
                 return;
             }
+
             let listed = std::mem::replace(&mut times.listed, due);
             let moved = self.order.take(&(listed, alarm));
             let (_, alarm) = moved.expect("every alarm that is set is listed");
@@ -72,9 +73,11 @@ impl<A: Clone + Ord> Alarms<A> {
                 self.set.remove(&alarm);
                 return Some(alarm);
             }
+
             times.listed = times.due;
             self.order.insert((times.due, alarm));
         }
+
         None
     }
 }
@@ -127,6 +130,7 @@ mod tests {
         for group in ["a", "b", "c"] {
             alarms.set(group, Instant(1));
         }
+
         let mut budget = 2;
         let first: Vec<_> = std::iter::from_fn(|| alarms.pop(Instant(5), &mut budget)).collect();
         assert_eq!((first.len(), alarms.next()), (2, Some(Instant(1))));

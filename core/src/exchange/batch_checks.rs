@@ -34,6 +34,7 @@ impl Unchecked {
             frame_bytes,
             topics: Vec::with_capacity(produce.topic_data.len()),
         };
+
         let topics = produce.topic_data.into_iter();
         let zstd_allowed = version_flags.produce_zstd;
         let by_id = version_flags.produce_topic_ids;
@@ -50,8 +51,10 @@ impl Unchecked {
                 id: self.by_id.then_some(topic.topic_id),
                 partitions,
             });
+
             self.partitions = topic.partition_data.into_iter();
         }
+
         let records = self.partitions.as_slice().first()?.records.as_ref();
         let topic_rules = rules_of(rules, self.checked.topics.last()?);
         let demand =
@@ -66,11 +69,13 @@ impl Unchecked {
         else {
             return;
         };
+
         let context = CheckContext {
             now,
             max_decompressed_bytes: rules.max_decompressed_bytes,
             zstd_allowed: self.zstd_allowed,
         };
+
         let records = partition.records.unwrap_or_default();
         topic
             .partitions

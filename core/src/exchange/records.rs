@@ -118,12 +118,15 @@ mod tests {
             };
             let mut answer =
                 Response::from(FetchResponse { responses: vec![topic], ..Default::default() });
+
             fill(&mut answer, |range| first(range, error));
             assert!(!is_on_disk(&answer));
             let Response::Fetch(fetch) = answer else { panic!("another answer") };
+
             let marks =
                 |p: &PartitionData| (p.high_watermark, p.last_stable_offset, p.log_start_offset);
             let [good, bad] = &fetch.responses[0].partitions[..] else { panic!("two partitions") };
+
             assert_eq!((good.error_code, marks(good)), (ErrorCode::NONE, (9, 9, 1)));
             assert_eq!(good.records.as_ref().map(Records::held_bytes), Some(7));
             assert_eq!((bad.error_code, marks(bad)), (code, (-1, -1, -1)));

@@ -51,6 +51,7 @@ impl Replies {
             self.settled += request.bytes;
             return self.first;
         }
+
         self.bytes += request.bytes;
         self.fetches += usize::from(request.fetch);
         self.slots.push_back(Slot { request, answer: None });
@@ -65,12 +66,14 @@ impl Replies {
         if self.closed {
             return false;
         }
+
         let place = seq.checked_sub(self.first).and_then(|place| usize::try_from(place).ok());
         let slot = place.and_then(|place| self.slots.get_mut(place));
         let slot = slot.expect("only requests in progress are answered");
         assert!(slot.answer.is_none(), "request {seq} was answered twice");
         assert!(!slot.request.silent, "request {seq} wants no answer");
         slot.answer = Some(answer);
+
         // The requests before it may get no response.
         self.slots.iter().take((seq - self.first) as usize).all(|slot| slot.request.silent)
     }

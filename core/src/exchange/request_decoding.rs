@@ -85,6 +85,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
                 bytes,
                 ..RequestInfo::default()
             };
+
             let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded {
                 ask,
@@ -95,6 +96,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         }
         Err(unreadable) => return Err(unreadable),
     };
+
     let ask = RequestInfo {
         version: header.version,
         correlation: header.correlation_id,
@@ -103,6 +105,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         silent: matches!(&request, wire::Request::Produce(produce) if produce.acks == 0),
         arrived: None,
     };
+
     let version_flags = VersionFlags::of(header.api_key, header.version);
     let asked = match request {
         wire::Request::Produce(produce) => {
@@ -110,6 +113,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         }
         other => RequestKind::Api(other),
     };
+
     Ok(Decoded { ask, client_id: header.client_id.unwrap_or_default(), version_flags, asked })
 }
 
@@ -155,6 +159,7 @@ impl Decoded {
                     &request,
                     &rules.itself,
                 ));
+
                 let software =
                     format!("{} {}", request.client_software_name, request.client_software_version);
                 return Entry::Answer { ask, response, software: Some(software) };
@@ -162,6 +167,7 @@ impl Decoded {
             RequestKind::Api(other) => Request::Api(other),
             RequestKind::Produce(unchecked) => Request::Produce(unchecked.finish()),
         };
+
         Entry::Ask { ask, client_id, version_flags, request }
     }
 }
@@ -191,16 +197,19 @@ mod tests {
             topic_id: ID,
             partition_data: vec![partition],
         };
+
         let request = ProduceRequest { acks: 1, topic_data: vec![topic], ..Default::default() };
         let header =
             RequestHeader { api_key: ApiKey::Produce, version, correlation_id: 1, client_id: None };
         let mut out = Out::new();
         wire::encode_request(&mut out, &header, &request.into()).unwrap();
+
         let frame = out.take_joined().slice(4..);
         let parsed = read(&frame, frame.len(), rules, Timestamp(1_000)).unwrap();
         let Entry::Ask { request: Request::Produce(mut produce), .. } = parsed else {
             panic!("{parsed:?}")
         };
+
         let (_, validated) = produce.topics.remove(0).partitions.remove(0);
         validated.map(drop).map_err(|refused| refused.code())
     }
@@ -224,6 +233,7 @@ mod tests {
         let mut by_id = Rules::default();
         by_name.topics.insert("t".to_owned(), compacted.clone());
         by_id.by_id.insert(ID, compacted);
+
         let refused = Err(ErrorCode::INVALID_RECORD.0);
         for (version, named, identified) in [(12, refused, Ok(())), (13, Ok(()), refused)] {
             assert_eq!(validated_by(&by_name, version, Codec::None), named, "version {version}");

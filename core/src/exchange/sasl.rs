@@ -95,6 +95,7 @@ impl Session {
     pub fn receive(&mut self, context: &Context<'_>, frame: &Bytes) -> FrameAction {
         let key = frame.first_chunk().and_then(|key| ApiKey::from_number(i16::from_be_bytes(*key)));
         let is_sasl = matches!(key, Some(ApiKey::SaslHandshake | ApiKey::SaslAuthenticate));
+
         // The session has failed unless a step sets another state.
         let why = match std::mem::replace(&mut self.state, State::Failed) {
             State::Authenticated { until }
@@ -122,6 +123,7 @@ impl Session {
                  security.protocol"
             }
         };
+
         FrameAction::Fail(why.into(), None)
     }
 
@@ -168,18 +170,21 @@ impl Session {
                 quoted(name),
                 mechanisms.join(" or ")
             );
+
             let response = SaslHandshakeResponse {
                 error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
                 mechanisms,
             };
             return FrameAction::Fail(why, Some((ask, response.into())));
         };
+
         self.state = State::Chosen(Chosen {
             mechanism,
             lifetime_ms,
             is_bare: ask.version == 0 && self.login.is_none(),
             open: None,
         });
+
         FrameAction::Reply(
             ask,
             SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms }.into(),
@@ -201,6 +206,7 @@ impl Session {
             auth_bytes: reply.into(),
             ..Default::default()
         };
+
         self.state = match progress {
             Progress::Challenged(open) => State::Chosen(Chosen { open: Some(open), ..chosen }),
             Progress::Done(new) => {
@@ -209,12 +215,14 @@ impl Session {
                 if (&first.user, first.has_token) != (&new.user, new.has_token) {
                     return Err(LoginError::ChangedUser(new.user));
                 }
+
                 let lasts_ms =
                     left_ms.into_iter().chain([chosen.lifetime_ms]).filter(|ms| *ms > 0).min();
                 response.session_lifetime_ms = lasts_ms.unwrap_or(0);
                 State::Authenticated { until: lasts_ms.map(|ms| context.now.mono.after_ms(ms)) }
             }
         };
+
         Ok(response)
     }
 }
@@ -230,6 +238,7 @@ fn denied(mechanism: Mechanism) -> Response {
             scram.name()
         ),
     };
+
     SaslAuthenticateResponse {
         error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
         error_message: Some(why),

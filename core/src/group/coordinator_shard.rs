@@ -40,6 +40,7 @@ impl Shard {
             }
             known.classic.start_over();
         }
+
         self.tidy(group);
     }
 
@@ -62,6 +63,7 @@ impl Replicated for Shard {
             self.tidy(&group);
             return Ok(());
         }
+
         match records::read_key(&record.key)? {
             Key::Offset { group, topic, partition } => match &record.value {
                 Some(value) => {
@@ -87,6 +89,7 @@ impl Replicated for Shard {
                 None => self.forget_group(&group),
             },
         }
+
         Ok(())
     }
 
@@ -114,6 +117,7 @@ pub(crate) fn look_for_expired(
         group.expire(context);
         last = Some(id);
     }
+
     let more =
         last.filter(|id| groups.range::<str, _>((Excluded(&***id), Unbounded)).next().is_some());
     let next = if more.is_some() {
@@ -121,6 +125,7 @@ pub(crate) fn look_for_expired(
     } else {
         context.now.mono.after_ms(context.config.offsets_retention_check_interval_ms.max(1))
     };
+
     context.alarms.set(Alarm::Expiry, next);
     more.cloned()
 }

@@ -42,6 +42,7 @@ fn described_member(group: &ClassicGroup, id: &str, member: &Member) -> Describe
     if group.state != State::Stable {
         return described;
     }
+
     DescribedGroupMember {
         member_metadata: member.metadata(group.protocol.as_deref()).cloned().unwrap_or_default(),
         member_assignment: group.assignment(id),
@@ -91,6 +92,7 @@ pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedG
     if !passes(&request.states_filter, state) || !passes(&request.types_filter, kind) {
         return None;
     }
+
     Some(ListedGroup {
         group_id: group.id.to_string(),
         protocol_type: protocol_type.to_owned(),
@@ -105,6 +107,7 @@ pub(crate) fn delete(context: &mut ShardContext<'_>, group: Option<&Group>) -> E
     if !group.is_empty() {
         return ErrorCode::NON_EMPTY_GROUP;
     }
+
     offsets::remove_all(context, &group.id);
     // This is needed even if the group was never stored, to drop the member ids that were given
     // out.

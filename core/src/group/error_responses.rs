@@ -39,6 +39,7 @@ pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Resp
         Response::StreamsGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         _ => panic!("{key} is no heartbeat"),
     }
+
     response
 }
 
@@ -58,6 +59,7 @@ fn refused_offsets(
                 })
                 .collect(),
         });
+
     m::txn_offset_commit::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
@@ -125,5 +127,6 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
         }),
         _ => return None,
     }
+
     Some(answer)
 }

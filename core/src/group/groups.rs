@@ -103,9 +103,11 @@ impl Groups {
         let mut out = Decision::default();
         let mut budget = ALARMS_PER_WAKE;
         let count = self.shards.count();
+
         for at in 0..count {
             self.wake_shard((self.first + at) % count, now, &mut budget, &mut out);
         }
+
         self.first = (self.first + 1) % count;
         self.shards.decided(out)
     }
@@ -122,9 +124,11 @@ impl Groups {
                 | Alarm::Session { group, .. }
                 | Alarm::Revocation { group, .. } => Some(group.clone()),
             };
+
             let before = out.records.len();
             let (groups, cursor, mut context) = self.split(shard, now, out);
             on_alarm(groups, cursor, alarm, &mut context);
+
             if let Some(group) = group.filter(|_| out.records.len() == before) {
                 self.shards.state_mut(shard).tidy(&group);
             }
@@ -140,6 +144,7 @@ impl Groups {
             else {
                 panic!("{to:?} waited for a member that is not there");
             };
+
             for parked in [&mut member.joining, &mut member.syncing].into_iter().flatten() {
                 parked.to = parked.to.filter(|own| *own != to);
             }
@@ -156,6 +161,7 @@ impl Groups {
                 (topic != self.0).then_some(i32::MAX)
             }
         }
+
         let mut out = Decision::default();
         let led: Vec<i32> = self.shards.led().collect();
         for shard in led {
@@ -164,6 +170,7 @@ impl Groups {
                 offsets::forget_missing(&mut context, group, &AllBut(topic));
             }
         }
+
         self.shards.decided(out)
     }
 
@@ -212,11 +219,13 @@ impl Coordinator for Groups {
         self.shards.loaded(shard);
         let mut out = Decision::default();
         let (groups, mut context) = self.context(shard, now, &mut out);
+
         for group in groups.values_mut() {
             group.take_over(&mut context);
             if !group.is_empty() {
                 group.history.note(now, "the coordinator has moved here, or has restarted".into());
             }
+
             offsets::forget_missing(&mut context, &group.id, topics);
             if group.classic.roster.members.len() > context.config.max_size {
                 group.classic.prepare_rebalance(
@@ -226,6 +235,7 @@ impl Coordinator for Groups {
                 );
             }
         }
+
         look_for_expired(&BTreeMap::new(), None, &mut context);
         self.shards.decided(out)
     }
@@ -234,6 +244,7 @@ impl Coordinator for Groups {
         let waiting = self.parks.leave_shard(shard);
         let mut groups = self.shards.resign(shard).groups;
         let mut answers = Vec::new();
+
         for (to, waiter) in waiting {
             let member = groups
                 .get_mut(&waiter.group)
@@ -241,14 +252,17 @@ impl Coordinator for Groups {
             let Some(member) = member else {
                 panic!("{to:?} waits for a member that is not there")
             };
+
             let joins = member.joining.take_if(|parked| parked.to == Some(to)).is_some();
             let response = if joins {
                 join_refused(&waiter.member, ErrorCode::NOT_COORDINATOR).into()
             } else {
                 sync_refused(ErrorCode::NOT_COORDINATOR).into()
             };
+
             answers.push(Answer { to, response, after: Vec::new() });
         }
+
         answers
     }
 }

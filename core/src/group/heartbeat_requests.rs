@@ -83,6 +83,7 @@ impl Groups {
             }
             _ => panic!("{key} is no heartbeat"),
         };
+
         self.shards.state_mut(shard).tidy(&id);
         answer.unwrap_or_else(|(code, why)| heartbeat_refused(key, code, &why))
     }
@@ -101,6 +102,7 @@ impl Groups {
             group.filter(|group| group.protocol() == protocol).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
         };
         let plain = |group: &ConsumerGroup| group.describe(&self.config, topics);
+
         match (request, &mut response) {
             (Request::ConsumerGroupDescribe(r), Response::ConsumerGroupDescribe(out)) => {
                 out.groups.extend(each!(
@@ -127,6 +129,7 @@ impl Groups {
             }
             (other, _) => panic!("{} describes no groups", other.key()),
         }
+
         Answer { to, response, after }
     }
 }

@@ -35,6 +35,7 @@ impl MemberIds {
         let c = &hex[12..16];
         let d = &hex[16..20];
         let e = &hex[20..];
+
         format!("{}-{a}-{b}-{c}-{d}-{e}", cut(prefix))
     }
 }

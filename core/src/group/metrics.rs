@@ -33,6 +33,7 @@ impl Groups {
             std::mem::replace(cursor, GroupCursor { shard: i32::MAX, ..GroupCursor::default() });
         let mut page = Vec::new();
         let mut room = most.max(1);
+
         for shard in self.shards.led().filter(|shard| *shard >= from.shard) {
             let state = self.shards.state(shard);
             let first = if shard == from.shard { from.group.as_str() } else { "" };
@@ -48,6 +49,7 @@ impl Groups {
                 });
                 let taken: Vec<_> = offsets.by_ref().take(room).collect();
                 let next = offsets.next().or((room == 0).then(Default::default));
+
                 room = room.saturating_sub(taken.len().max(1));
                 page.push(GroupOffsets {
                     id: id.to_string(),
@@ -60,6 +62,7 @@ impl Groups {
                 }
             }
         }
+
         page
     }
 }

@@ -28,6 +28,7 @@ impl Group {
                 Since::Moment,
             );
         }
+
         self.classic.retention_since()
     }
 
@@ -37,6 +38,7 @@ impl Group {
         if !context.config.clock_is_trusted || self.consumer.kind == Kind::Share {
             return;
         }
+
         let left = offsets::expire(context, &self.id, &self.retention_since());
         let idle = self.is_empty() && self.classic.roster.pending.is_empty();
         if !left && idle && !self.is_nothing() {
@@ -51,6 +53,7 @@ impl Group {
         } else {
             group_removed(&self.id)
         });
+
         if self.consumer.kind != Kind::Consumer {
             context.record(GroupRecord::Kind(Kind::Consumer).encode(&self.id));
         }

@@ -68,6 +68,7 @@ impl Groups {
                 }
             },
         }
+
         self.shards.decided(out)
     }
 
@@ -79,12 +80,14 @@ impl Groups {
         if group_id.is_empty() {
             return Err(ErrorCode::INVALID_GROUP_ID);
         }
+
         if let Request::JoinGroup(r) = request {
             let allowed = self.config.min_session_timeout_ms..=self.config.max_session_timeout_ms;
             if !allowed.contains(&r.session_timeout_ms) {
                 return Err(ErrorCode::INVALID_SESSION_TIMEOUT);
             }
         }
+
         self.shards.check(group_id)
     }
 
@@ -104,6 +107,7 @@ impl Groups {
                             .unwrap_or(ErrorCode::NONE),
                         false => g.classic.heartbeat(&mut context, &r),
                     });
+
                 context.answer(
                     origin.to,
                     m::heartbeat::HeartbeatResponse { error_code, ..Default::default() },
@@ -119,6 +123,7 @@ impl Groups {
                     Ok(in_use) => offsets::delete(&mut context, r, &in_use, origin.topics).into(),
                     Err(error) => refusal(&Request::OffsetDelete(r), error),
                 };
+
                 context.answer(origin.to, answer);
             }
             other => {
@@ -130,6 +135,7 @@ impl Groups {
                     origin.topics,
                     out,
                 );
+
                 out.replies.push(Answer { to: origin.to, response, after: vec![shard] });
             }
         }
@@ -148,6 +154,7 @@ impl Groups {
         if let Err(error) = may_create(groups.contains_key(&id), full, &request.member_id) {
             return context.answer(origin.to, join_refused(&request.member_id, error));
         }
+
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
         let join = Join::new(origin.to, origin.from, origin.version_flags, request);
         if group.consumer.is_active()
@@ -159,6 +166,7 @@ impl Groups {
                 answer.unwrap_or_else(|error| join_refused(&join.member_id, error)),
             );
         }
+
         group.classic.join(&mut context, &mut group.history, join);
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&id);
@@ -206,10 +214,12 @@ impl Groups {
             Some(group) => group.classic.leave(&mut context, &mut group.history, request.members),
             None => request.members.into_iter().map(unknown_leaver).collect(),
         };
+
         context.answer(
             origin.to,
             m::leave_group::LeaveGroupResponse { members, ..Default::default() },
         );
+
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&request.group_id);
         }
@@ -267,9 +277,11 @@ impl Groups {
             }
             None => Err(ErrorCode::ILLEGAL_GENERATION),
         });
+
         if let (Ok(()), Some(group)) = (verdict, group) {
             group.classic.commit_is_heartbeat(&mut context, &request.member_id);
         }
+
         let answer = offsets::commit(&mut context, request, verdict, origin.topics);
         (answer, if standing.is_ok() { vec![shard] } else { Vec::new() })
     }
@@ -302,6 +314,7 @@ impl Groups {
                 };
                 shard.groups.get(of_group.group_id.as_str()).map_or(Ok(()), check).map(|()| shard)
             });
+
             let (topics, error_code) = match found {
                 Ok(shard) => {
                     let mut topics = offsets::fetched(shard.offsets.of(&of_group.group_id), asked);
@@ -312,6 +325,7 @@ impl Groups {
                             shard.offsets.pending(),
                         );
                     }
+
                     (topics, ErrorCode::NONE)
                 }
                 Err(error) => (
@@ -319,12 +333,14 @@ impl Groups {
                     error,
                 ),
             };
+
             m::offset_fetch::OffsetFetchResponseGroup {
                 group_id: of_group.group_id,
                 topics,
                 error_code,
             }
         });
+
         let groups = groups.collect();
         let answer = m::offset_fetch::OffsetFetchResponse { groups, ..Default::default() };
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
@@ -345,6 +361,7 @@ impl Groups {
                 .get(id)
                 .filter(|g| g.consumer.kind == Kind::Consumer))
         };
+
         let groups = request.groups.into_iter().map(|group_id| match look_up(&group_id) {
             Ok(Some(group)) if group.consumer.is_active() => {
                 let name = |id| {
@@ -354,6 +371,7 @@ impl Groups {
                         .filter(|name| origin.topics.is_visible(name))
                         .map(Into::into)
                 };
+
                 m::describe_groups::DescribedGroup {
                     group_id,
                     ..group.consumer.describe_as_classic(&self.config, &name)
@@ -368,6 +386,7 @@ impl Groups {
                 m::describe_groups::DescribedGroup { error_code, group_id, ..Default::default() }
             }
         });
+
         let groups = groups.map(|group| describe::with_operations(group, asked)).collect();
         let answer = m::describe_groups::DescribeGroupsResponse { groups, ..Default::default() };
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
@@ -390,6 +409,7 @@ impl Groups {
             answer.groups = groups.filter_map(|g| describe::list(g, request)).collect();
             after = self.shards.led().collect();
         }
+
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
@@ -410,8 +430,10 @@ impl Groups {
                 }
                 Err(error) => error,
             };
+
             results.push(m::delete_groups::DeletableGroupResult { group_id, error_code });
         }
+
         after.sort_unstable();
         after.dedup();
         let answer = m::delete_groups::DeleteGroupsResponse { results, ..Default::default() };

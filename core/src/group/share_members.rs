@@ -35,6 +35,7 @@ fn as_consumer(
         rack_id,
         subscribed_topic_names,
     } = request;
+
     if member_id.is_empty()
         || group_id.len() > MAX_SHARE_ID_BYTES
         || member_epoch == 0 && subscribed_topic_names.is_none()
@@ -45,6 +46,7 @@ fn as_consumer(
         );
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
+
     let rebalance_timeout_ms = if subscribed_topic_names.is_some() { 0 } else { -1 };
     let topic_partitions = Some(Vec::new());
     Ok(ConsumerGroupHeartbeatRequest {
@@ -76,6 +78,7 @@ impl Group {
             assignment,
             ..
         } = self.consumer_heartbeat(context, sender, as_consumer(request)?, topics)?;
+
         Ok(ShareGroupHeartbeatResponse {
             member_id,
             member_epoch,
@@ -99,6 +102,7 @@ pub(super) fn described(group: consumer::DescribedGroup) -> DescribedGroup {
         subscribed_topic_names: m.subscribed_topic_names,
         assignment: m.assignment,
     });
+
     DescribedGroup {
         group_state,
         group_epoch,
@@ -136,12 +140,14 @@ impl Groups {
         if self.has(id) {
             return self.check_empty_share_group(id).map(|()| out);
         }
+
         let (groups, mut context) = self.context(shard, now, &mut out);
         if !(1..=MAX_SHARE_ID_BYTES).contains(&id.len()) {
             return Err(ErrorCode::INVALID_GROUP_ID);
         } else if groups.len() >= context.config.max_groups_per_shard {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
+
         Group::new(id.into()).become_kind(&mut context, Kind::Share, Vec::new());
         Ok(self.shards.decided(out))
     }

@@ -69,6 +69,7 @@ fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
         of.iter()
             .map(|(partition, committed)| (topic.clone(), *partition, Offset(committed.offset)))
     });
+
     GroupView {
         id: group.id.to_string(),
         state: if group.consumer.is_active() {
@@ -104,6 +105,7 @@ fn consumers(group: &ConsumerGroup) -> impl Iterator<Item = MemberView> {
             Some(format!("standby {}", topology.parts.get(at)?.id))
         }
     };
+
     group.members.iter().map(move |(id, member)| MemberView {
         id: id.clone(),
         instance: member.metadata.instance.clone(),

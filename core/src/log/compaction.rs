@@ -44,6 +44,7 @@ impl Log {
         let mut dirty = 0;
         let mut below = from;
         let mut oldest = None;
+
         for (span, end) in self.segments.closed().take_while(|(_, end)| *end <= settled) {
             if end <= from {
                 clean += span.bytes;
@@ -53,15 +54,18 @@ impl Log {
             {
                 break;
             }
+
             oldest = oldest.or(Some(span.first_timestamp));
             dirty = dirty + span.bytes;
             below = end;
         }
+
         let dirty_ratio = dirty as f64 / (clean + dirty).max(1) as f64;
         let is_overdue = oldest.is_some_and(|oldest| {
             oldest.0 >= 0 && now.0.saturating_sub(oldest.0) > rules.max_lag_ms
         });
         let is_due = dirty > 0 && (is_overdue || dirty_ratio > rules.min_dirty_ratio);
+
         is_due.then_some(Cleanable { from, below, dirty_ratio })
     }
 
@@ -128,13 +132,16 @@ mod tests {
             if at % 2 == 0 {
                 log.roll_next();
             }
+
             let mut builder = BatchBuilder::new();
             builder.push(Timestamp(at), Some(b"k"), Some(b"v"));
             let shape = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
             let context =
                 AppendContext { epoch: crate::ids::LeaderEpoch(0), shape, at: Timestamp(at) };
+
             log.append(&mut builder.build(), &context, space);
         }
+
         log
     }
 
@@ -148,6 +155,7 @@ mod tests {
         assert_eq!(part(&log, RULES, 9), None);
         log.flushed_to(Offset(7));
         assert_eq!(part(&log, RULES, 9), None, "nothing is committed");
+
         for (high, below) in [(3, 2), (4, 4), (7, 6), (8, 6)] {
             log.raise_high(Offset(high));
             assert_eq!(part(&log, RULES, 9), Some((0, below)), "committed to {high}");
@@ -167,6 +175,7 @@ mod tests {
             Some((4, 6)),
             "it is overdue"
         );
+
         assert_eq!(part(&log, CompactionRules { max_lag_ms: 5, ..RULES }, 9), None);
         let young = CompactionRules { min_dirty_ratio: 0.3, min_lag_ms: 5, ..RULES };
         assert_eq!((part(&log, young, 9), part(&log, young, 10)), (None, Some((4, 6))));
@@ -180,6 +189,7 @@ mod tests {
             first_timestamp: Timestamp(1),
             max_timestamp: Timestamp(3),
         };
+
         let replaces = vec![(Offset(0), 1), (Offset(2), 1)];
         let new = CleanedSegment { span, birth: 3, replaces, end: Offset(4), has_aborted: false };
         for start in 0..5 {
@@ -188,6 +198,7 @@ mod tests {
             log.flushed_to(Offset(8));
             log.raise_high(Offset(8));
             log.raise_start(Offset(start));
+
             let before = log.segments().bytes();
             let each = log.segments().bytes()
                 / if start < 2 {
@@ -197,6 +208,7 @@ mod tests {
                 } else {
                     2
                 };
+
             log.replaced(&new, &mut space);
             let gone = if start < 2 {
                 2 * each
@@ -205,6 +217,7 @@ mod tests {
             } else {
                 0
             };
+
             let added = if start < 4 { 7 } else { 0 };
             assert_eq!(log.segments().bytes(), before - gone + added, "start {start}");
         }
@@ -218,6 +231,7 @@ mod tests {
             first_timestamp: Timestamp(1),
             max_timestamp: Timestamp(3),
         };
+
         let new = CleanedSegment {
             span,
             birth: 3,
@@ -225,9 +239,11 @@ mod tests {
             end: Offset(4),
             has_aborted: false,
         };
+
         let mut space = TailSpace::new(0);
         let mut log = log_in(&mut space, 8);
         log.flushed_to(Offset(8));
+
         let range = |from| LogRange {
             log: LogId::METADATA,
             from: Offset(from),
@@ -235,6 +251,7 @@ mod tests {
             max_bytes: 1 << 20,
             at_least_one: true,
         };
+
         assert!(matches!(log.read(range(1)), Slice::Held(_)));
         log.replaced(&new, &mut space);
         assert_eq!(log.read(range(1)), Slice::OnDisk(LogRange { below: Offset(4), ..range(1) }));

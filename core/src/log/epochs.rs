@@ -79,6 +79,7 @@ impl Epochs {
         if asked == current {
             return Some((current, end));
         }
+
         let after = self.starts.iter().position(|e| e.epoch > asked);
         match after {
             // An epoch without records begins at the log end offset, so the epoch before it ends
@@ -137,6 +138,7 @@ mod tests {
             Some((1, 10)),
             "an epoch that wrote nothing ends where the one before it did"
         );
+
         assert_eq!(ask(0), Some((0, 0)));
         assert_eq!(ask(9), None, "an epoch that has not come yet is undefined");
         assert_eq!(ask(-1), None, "and so is none at all");
@@ -153,6 +155,7 @@ mod tests {
             Some((LeaderEpoch(3), end)),
             "4 wrote nothing either"
         );
+
         assert_eq!(e.end_of(LeaderEpoch(6), current, end), None, "6 has not begun");
         let empty = Epochs::default();
         assert_eq!(

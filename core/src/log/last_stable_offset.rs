@@ -52,11 +52,13 @@ impl Log {
         if !header.is_transactional() {
             return;
         }
+
         let open = self
             .producers
             .transactions()
             .open_of(header.producer_id)
             .map(|began| began.first_offset);
+
         if let Some(marker) = Marker::read(batch) {
             self.producers.end_transaction(&marker, header.base_offset, at);
             self.transactions.markers.extend(open.map(|first| (header.base_offset, first)));

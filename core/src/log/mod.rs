@@ -153,6 +153,7 @@ impl Log {
             compacted_to: found.compacted_to,
             kept_compacted_to: found.compacted_to,
         };
+
         log.assert_marks();
         log
     }
@@ -173,6 +174,7 @@ impl Log {
             "an empty batch reached the log {:?}",
             self.id
         );
+
         self.take_in(batch, context, space)
     }
 
@@ -200,6 +202,7 @@ impl Log {
                 batch_epoch: header.leader_epoch,
             });
         }
+
         Ok(self.take_in(
             batch,
             &AppendContext { epoch: header.leader_epoch, shape: roll_params, at },
@@ -217,12 +220,14 @@ impl Log {
         let header = *batch.header();
         let roll =
             self.segments.append(base, &header, batch.size() as u64, context.shape, context.at);
+
         // After all records were deleted, the active segment remained. If this append has rolled a
         // new segment, the old one can be removed.
         self.segments.trim(self.start);
         self.epochs.assign(context.epoch, base);
         self.producers.append(&header, context.at);
         self.note_transaction(batch, context.at);
+
         // Batches above the high watermark may be truncated, whether flushed or not.
         self.producers.settle(header.producer_id, self.high.min(self.flushed));
         self.tail.push(self.id, batch, space);
@@ -238,6 +243,7 @@ impl Log {
             // The restart of the log is now on disk.
             self.kept_start = self.start;
         }
+
         self.flushed = self.flushed.max(to);
         self.segments.flushed(to);
         self.assert_marks();
@@ -263,6 +269,7 @@ impl Log {
             self.id,
             self.high
         );
+
         self.end = to;
         self.flushed = self.flushed.min(to);
         self.limit_compacted(to);
@@ -289,6 +296,7 @@ impl Log {
         let truncations = self.truncations + 1;
         let kept_start = self.kept_start.min(at);
         *self = Log { truncations, kept_start, ..Log::begun_at(self.id, at) };
+
         if let Some(epoch) = epoch {
             self.epochs.assign(epoch, at);
         }
@@ -307,6 +315,7 @@ impl Log {
         if to <= self.start {
             return false;
         }
+
         self.start = to;
         self.epochs.trim(to);
         self.segments.trim(to);
@@ -332,9 +341,11 @@ impl Log {
         if range.from >= range.below {
             return Slice::Empty;
         }
+
         if range.from < self.tail.start() {
             return Slice::OnDisk(LogRange { below: range.below.min(self.tail.start()), ..range });
         }
+
         match self.tail.read(&range) {
             chunks if chunks.is_empty() => Slice::Empty,
             chunks => Slice::Held(chunks),
@@ -360,6 +371,7 @@ impl Log {
         if from >= self.tail.start() {
             return ForReplica::Held(self.tail.batches(&range));
         }
+
         // Unflushed batches that have left the tail can be read once they are flushed.
         let below = self.flushed.min(self.tail.start());
         if from >= below {
@@ -466,6 +478,7 @@ impl Log {
         let high = self.high;
         let flushed = self.flushed;
         let end = self.end;
+
         assert!(
             start <= stable && stable <= high && high <= end && flushed <= end,
             "{:?}: start {start}, stable {stable}, high {high}, flushed {flushed}, end {end}",

@@ -90,13 +90,16 @@ impl World {
             builder =
                 builder.producer(ProducerId(producer), 0, last_sequence.map_or(0, |last| last + 1));
         }
+
         (0..records).for_each(|_| builder.push(Timestamp(5), None, Some(b"v")));
         let mut batch: Batch = builder.build();
         let shape = RollParams { bytes: 300, age_ms: i64::MAX };
         let context = AppendContext { epoch: LeaderEpoch(self.epoch), shape, at: Timestamp(5) };
+
         if batch.header().has_producer() {
             assert_eq!(self.log.producers().check(batch.header()), Admission::Next);
         }
+
         self.log.append(&mut batch, &context, &mut self.space);
         self.written.push(*batch.header());
     }
@@ -110,10 +113,12 @@ impl World {
             batch = builder.build();
             batch.stamp(base, LeaderEpoch(self.epoch));
         }
+
         let newest = self.log.epochs().last().map(|last| last.epoch.0);
         let shape = RollParams { bytes: 300, age_ms: i64::MAX };
         let copied = self.log.follow(&batch, shape, Timestamp(5), &mut self.space);
         assert_eq!(copied.is_ok(), gap == 0 || newest.is_none_or(|newest| newest == self.epoch));
+
         if copied.is_ok() {
             self.written.push(*batch.header());
         }
@@ -143,6 +148,7 @@ impl World {
             })
             .filter(|(offset, _)| *offset >= start)
             .collect();
+
         for (offset, epoch) in &epochs {
             assert_eq!(
                 self.log.epochs().of(*offset),
@@ -150,6 +156,7 @@ impl World {
                 "the epoch of the record at {offset}"
             );
         }
+
         let current = LeaderEpoch(self.epoch + 1);
         for asked in (0..=self.epoch).map(LeaderEpoch) {
             let (epoch, ends) =
@@ -157,17 +164,20 @@ impl World {
             let next =
                 epochs.iter().find(|(_, epoch)| *epoch > asked).map_or(end, |(offset, _)| *offset);
             let last = epochs.iter().rev().find(|(_, epoch)| *epoch <= asked);
+
             assert_eq!(ends, next, "where epoch {asked} ends");
             assert!(
                 last.is_none_or(|(_, last)| *last == epoch),
                 "{asked} is answered with {epoch}, not {last:?}"
             );
         }
+
         assert_eq!(
             newest(self.log.producers()),
             newest(&rebuilt(&self.written)),
             "start {start}, end {end}"
         );
+
         self.check_duplicates();
     }
 
@@ -181,6 +191,7 @@ impl World {
                 let Admission::Duplicate(past) = verdict else {
                     panic!("{batch:?} is new: {verdict:?}")
                 };
+
                 assert_eq!(
                     (past.base_offset, past.last_offset),
                     (batch.base_offset, batch.last_offset())
@@ -228,6 +239,7 @@ fn reconcile(leader: &[i32], follower: &mut Vec<i32>, current: LeaderEpoch) -> u
             assert_eq!(log_end.1, end, "an older epoch agrees, and what follows was cut before");
             return asked;
         }
+
         match here.parting(agreed, current, end) {
             Ok(to) => {
                 assert!(to < end, "nothing is cut, and the same will be asked for ever");
@@ -236,6 +248,7 @@ fn reconcile(leader: &[i32], follower: &mut Vec<i32>, current: LeaderEpoch) -> u
             Err(before) => older = Some(before),
         }
     }
+
     panic!("they never come to an agreement");
 }
 

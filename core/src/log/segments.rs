@@ -89,6 +89,7 @@ impl Segments {
             let written_at = written.get(&span.base).copied().unwrap_or(NONE);
             Segment { span: *span, begun_at: written_at, written_at, markers: 0 }
         };
+
         Segments {
             segments: spans.iter().map(segment).collect(),
             must_roll: false,
@@ -112,19 +113,24 @@ impl Segments {
         let must_roll = self.must_roll;
         self.unflushed.push_back(Before { batch: batch.base_offset, end, active, must_roll });
         self.must_roll = false;
+
         if roll {
             self.segments.push(Segment::at(end));
         }
+
         let active = self.active_mut();
         if active.begun_at == NONE {
             active.begun_at = now;
         }
+
         active.written_at = now;
         active.markers += u32::from(is_marker(batch));
         let span = &mut active.span;
+
         if span.bytes == 0 {
             span.first_timestamp = batch.max_timestamp;
         }
+
         span.bytes += size;
         span.max_timestamp = span.max_timestamp.max(batch.max_timestamp);
         roll
@@ -141,11 +147,13 @@ impl Segments {
         if span.bytes == 0 {
             return false;
         }
+
         let (first, newest) = match (span.first_timestamp.0, batch.max_timestamp) {
             (..0, _) => (*begun_at, now),
             (0.., Timestamp(..0)) => (span.first_timestamp, now),
             (0.., newest) => (span.first_timestamp, newest),
         };
+
         let aged = first != NONE && newest.0.saturating_sub(first.0) > roll_params.age_ms;
         let too_far = batch.last_offset() - span.base > i64::from(i32::MAX);
         let large = span.bytes + size > roll_params.bytes;
@@ -170,9 +178,11 @@ impl Segments {
         let first = self.unflushed.partition_point(|before| before.batch < end);
         let cut = self.unflushed.drain(first..).next().filter(|cut| cut.end <= end);
         let newest = cut.map_or(end, |cut| cut.active.span.base);
+
         while self.segments.len() > 1 && self.active().span.base > newest {
             self.segments.pop();
         }
+
         let active = self.active_mut();
         match cut {
             Some(cut) if active.span.base == cut.active.span.base => *active = cut.active,
@@ -181,6 +191,7 @@ impl Segments {
             None if active.span.base == end => *active = Segment::at(end),
             None => {}
         }
+
         self.must_roll |= cut.is_some_and(|cut| cut.must_roll);
     }
 
@@ -207,9 +218,11 @@ impl Segments {
             if span.bytes == 0 || !(old || large) {
                 break;
             }
+
             size -= span.bytes;
             start = Some(self.segments.get(i + 1).map_or(end, |next| next.span.base));
         }
+
         start
     }
 
@@ -224,6 +237,7 @@ impl Segments {
         let from = self.segments.partition_point(|s| s.span.base < new.span.base);
         let to = self.segments.partition_point(|s| s.span.base < new.end);
         let Some(last) = self.segments[from..to].last() else { return };
+
         // Without timestamps, retention goes by the time of the last write, which was not that of
         // the compaction.
         let written_at = last.written_at.max(last.span.max_timestamp);
@@ -270,6 +284,7 @@ mod tests {
             first_timestamp: Timestamp(*at),
             max_timestamp: Timestamp(*at),
         };
+
         Segments::recovered(
             &sizes_and_times.iter().enumerate().map(span).collect::<Vec<_>>(),
             &BTreeMap::new(),
@@ -322,10 +337,12 @@ mod tests {
             let mut s = Segments::empty();
             s.roll_next();
             let mut states = vec![s.clone()];
+
             for at in 0..5 {
                 s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0));
                 states.push(s.clone());
             }
+
             s.flushed(Offset(flushed));
             s.truncate(Offset(cut));
             let wanted = &states[cut as usize];
@@ -334,6 +351,7 @@ mod tests {
                 (&wanted.segments, wanted.must_roll),
                 "{flushed} {cut}"
             );
+
             let again = (cut..5).map(|at| {
                 s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0))
             });
@@ -368,6 +386,7 @@ mod tests {
                 first_timestamp: Timestamp(at),
                 max_timestamp: Timestamp(at),
             });
+
         let found: Vec<SegmentSpan> = found.collect();
         let mut s = Segments::recovered(&found, &BTreeMap::new());
         let found = s.clone();
@@ -378,6 +397,7 @@ mod tests {
             RollParams { bytes: 250, age_ms: i64::MAX },
             Timestamp(0),
         );
+
         s.truncate(Offset(10));
         assert_eq!(s, found, "the batch found no room");
         s.truncate(Offset(10));
@@ -393,10 +413,12 @@ mod tests {
         let rolls = rolls.map(|(at, now)| {
             s.append(Offset(at), &header(at, -1), 100, roll_params, Timestamp(now))
         });
+
         assert_eq!(rolls, [false, false, true, false]);
         assert_eq!(s.expired(keep, Timestamp(16_000), Offset(4)), None);
         assert_eq!(s.expired(keep, Timestamp(16_001), Offset(4)), Some(Offset(2)));
         assert_eq!(s.expired(keep, Timestamp(16_501), Offset(4)), Some(Offset(4)));
+
         // One timestamp in a segment is enough: the time of the write then no longer counts, as in
         // Kafka.
         s.append(Offset(4), &header(4, 7), 100, roll_params, Timestamp(11_600));
@@ -410,6 +432,7 @@ mod tests {
         let written =
             BTreeMap::from([(Offset(0), Timestamp(1_000)), (Offset(10), Timestamp(2_000))]);
         let mut s = Segments::recovered(&spans, &written);
+
         assert_eq!(
             s.expired(keep(Some(500), None), Timestamp(1_501), Offset(20)),
             Some(Offset(10))
@@ -420,6 +443,7 @@ mod tests {
             "not known"
         );
         let roll_params = RollParams { bytes: u64::MAX, age_ms: 1_000 };
+
         assert!(s.append(Offset(20), &header(20, -1), 100, roll_params, Timestamp(3_001)));
     }
 
@@ -440,6 +464,7 @@ mod tests {
                 )
             })
             .collect();
+
         assert_eq!(rolled, [1 << 16, 2 << 16]);
     }
 

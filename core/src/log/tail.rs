@@ -141,6 +141,7 @@ impl Tail {
         } else {
             (Bytes::from([&prefix[..], &rest[..]].concat()), None)
         };
+
         let pinned = if shared.is_some() { rest.len() } else { 0 };
         let (at, frame) = space.keep(log, header.base_offset, head.len(), pinned);
         let base = header.base_offset;
@@ -170,6 +171,7 @@ impl Tail {
         let most = range.max_bytes;
         let mut forced = range.at_least_one;
         let mut size = 0;
+
         self.batches.range(first..).take_while(move |kept| {
             size += kept.size();
             let whatever_its_size = std::mem::take(&mut forced);
@@ -268,6 +270,7 @@ mod tests {
         let mut space = TailSpace::new(1 << 20);
         let mut tail = Tail::new(Offset(0));
         (0..3).for_each(|at| tail.push(LOG, &batch(at, b"small"), &mut space));
+
         let one = space.used() / 3;
         tail.trim(Offset(2), &mut space);
         assert_eq!((tail.start(), space.used()), (Offset(2), one));
@@ -286,6 +289,7 @@ mod tests {
             }
             assert!(space.used() <= 50_000);
         }
+
         assert!(tail.start() > Offset(85));
         assert_eq!(joined(tail.read(&range(99, 100, 1))), batch(99, &[99; 5_000]).to_bytes());
     }
@@ -301,6 +305,7 @@ mod tests {
                 tail.evict(base, &mut space);
             }
         }
+
         assert_eq!(tail.start(), Offset(14), "six frames of 8 MiB fit into 50 MiB");
     }
 

@@ -44,10 +44,12 @@ impl Pins {
         if self.arriving.is_none() {
             self.next += 1;
         }
+
         let size = self.arriving.unwrap_or(0);
         let frame = self.frames.entry(id).or_insert(Frame { bytes: 0, slices: 0, batches: 0 });
         frame.batches += 1;
         frame.slices += slice;
+
         let bytes = size.max(frame.slices);
         self.bytes += bytes - frame.bytes;
         frame.bytes = bytes;
@@ -82,6 +84,7 @@ mod tests {
         let b = pins.pin(200);
         assert_eq!((a, pins.bytes()), (b, 1_000));
         pins.arrive(Some(50));
+
         let c = pins.pin(70);
         pins.unpin(a);
         assert_eq!(pins.bytes(), 1_070, "what was compressed anew can be larger than its frame");

@@ -109,6 +109,7 @@ pub fn encode(message: &PeerMessage) -> Result<Vec<Bytes>, FrameError> {
     if header > LARGEST_HEADER || rest > LARGEST_FRAME as u64 {
         return Err(FrameError::MessageTooLarge { bytes: rest, header });
     }
+
     head[..PREFIX_BYTES].copy_from_slice(&(rest as u32).to_be_bytes());
     head[PREFIX_BYTES..PREFIX_BYTES + HEADER_LENGTH]
         .copy_from_slice(&(header as u32).to_be_bytes());
@@ -155,6 +156,7 @@ fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
         }
         _ => rest,
     };
+
     unread.is_empty().then_some(())
 }
 
@@ -167,15 +169,18 @@ fn pieces<'a>(mut head: Vec<u8>, batches: impl Iterator<Item = &'a Batch>) -> Ve
         head.extend_from_slice(&batch.prefix());
         bodies.push(batch.rest());
     }
+
     let head = Bytes::from(head);
     let mut out = Vec::with_capacity(2 * bodies.len() + 1);
     let mut from = 0;
+
     for body in bodies {
         end += BATCH_PREFIX;
         out.push(head.slice(from..end));
         out.push(body);
         from = end;
     }
+
     if from == 0 {
         out.push(head);
     }
@@ -207,15 +212,18 @@ pub fn decode(mut frame: Bytes) -> Result<PeerMessage, FrameError> {
     if !rest.is_empty() && read_window(&mut message, rest).is_none() {
         return Err(FrameError::BytesAfterMessage(rest.len()));
     }
+
     let mut lists = message.lists_mut();
     if lists.len() != sizes.len() {
         return Err(FrameError::ListCount { expected: lists.len(), found: sizes.len() });
     }
+
     for (list, size) in lists.iter_mut().zip(sizes) {
         let size = usize::try_from(size).ok().filter(|size| *size <= frame.len());
         let size = size.ok_or(FrameError::MissingRecords)?;
         **list = batches(frame.split_to(size))?;
     }
+
     if !frame.is_empty() {
         return Err(FrameError::BytesAfterRecords(frame.len()));
     }
@@ -226,6 +234,7 @@ fn take_header(frame: &mut Bytes) -> Result<Bytes, FrameError> {
     if frame.len() < HEADER_LENGTH {
         return Err(FrameError::NoHeader(frame.len()));
     }
+
     let claimed = frame.get_u32() as usize;
     if claimed > frame.len().min(LARGEST_HEADER) {
         return Err(FrameError::HeaderTooLarge { claimed, available: frame.len() });
@@ -241,6 +250,7 @@ fn batches(mut bytes: Bytes) -> Result<Vec<Batch>, FrameError> {
         check_offsets(batch.header())?;
         out.push(batch);
     }
+
     Ok(out)
 }
 

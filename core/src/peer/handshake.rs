@@ -275,6 +275,7 @@ pub fn validate_hello(
     if !READS.contains(&hello.protocol) {
         return Err(HandshakeError::UnsupportedVersion(hello.protocol));
     }
+
     one_cluster(
         Membership { broker: from, cluster: &hello.cluster },
         Membership { broker: id, cluster: &me.cluster },
@@ -285,9 +286,11 @@ pub fn validate_hello(
     if from == id && hello.incarnation == me.incarnation {
         return Err(HandshakeError::SelfConnection(id));
     }
+
     if from == id {
         return Err(HandshakeError::DuplicateId(id));
     }
+
     match &hello.address {
         _ if expected.contains(&from) => Ok(()),
         Some(address) if is_address(address) => Ok(()),
@@ -342,6 +345,7 @@ pub fn validate_welcome(welcome: &Welcome, me: &Me, to: BrokerId) -> Result<(), 
     if welcome.from != to {
         return Err(HandshakeError::WrongResponder { from: welcome.from, wanted: to });
     }
+
     Ok(())
 }
 

@@ -326,6 +326,7 @@ impl PeerMessage {
                         | FetchResult::Restart(_)
                         | FetchResult::Refused(_) => None,
                     });
+
                 lists.collect()
             }
             PeerMessage::ToController(_)
@@ -369,6 +370,7 @@ impl PeerMessage {
                         | FetchResult::Restart(_)
                         | FetchResult::Refused(_) => None,
                     });
+
                 lists.collect()
             }
             PeerMessage::ToController(_)

@@ -34,6 +34,7 @@ impl Quorum {
         if election == before {
             return;
         }
+
         self.election = election;
         self.outgoing.keep(election, out);
         if !same || election.leader != before.leader {

@@ -34,6 +34,7 @@ impl Quorum {
         let waits = following.under_way.is_some_and(|(_, again)| now < again);
         let has_flushed_more = following.agrees && flushed > following.reported_flushed;
         let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
+
         if !waits && !stores {
             let wanted =
                 following.gathering.as_ref().map(|snapshot| snapshot.wants(self.config.me));
@@ -41,6 +42,7 @@ impl Quorum {
                 wanted.map_or_else(|| QuorumRequest::Fetch(self.fetch(log)), QuorumRequest::Piece);
             let correlation = self.ask(leader, request, out);
             let again = now + self.config.times.request;
+
             self.following(|f| {
                 f.under_way = Some((correlation, again));
                 f.reported_flushed = flushed;
@@ -166,10 +168,12 @@ impl Quorum {
             }
             end = batch.header().next_offset();
         }
+
         if !batches.is_empty() {
             out.push(Output::Take(batches));
             self.log_changes = true;
         }
+
         let high = high.min(end);
         if high > log.high_watermark() {
             out.push(Output::Commit(high));
@@ -194,6 +198,7 @@ impl Quorum {
             let high = log.high_watermark();
             return out.push(Output::Fatal(Conflict::CommittedDiffers { epoch, from: to, high }));
         }
+
         out.push(Output::Cut(to));
         self.log_changes = true;
     }
@@ -261,6 +266,7 @@ impl Quorum {
             Some(_) if matches!(self.role, QuorumRole::Following(_)) => {}
             _ => self.follow(now, from, out),
         }
+
         self.reply(from, correlation, QuorumAnswer::Heard, out);
     }
 
@@ -276,6 +282,7 @@ impl Quorum {
         if from == self.config.me.id || self.election.leader.is_some_and(|leader| leader != from) {
             return;
         }
+
         self.step_down(now, out);
         if let Some(place) = successors.iter().position(|id| *id == self.config.me.id) {
             let wait = self.config.times.election * u32::try_from(place).unwrap_or(u32::MAX);

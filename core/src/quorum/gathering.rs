@@ -57,6 +57,7 @@ impl Gathering {
         if piece.of != self.of || piece.from != self.bytes.len() as u64 || piece.bytes.is_empty() {
             return Err(wrong(PieceError::Unexpected));
         }
+
         self.bytes.extend_from_slice(&piece.bytes);
         if (self.bytes.len() as u64) < piece.whole {
             return Ok(false);
@@ -64,6 +65,7 @@ impl Gathering {
         if self.bytes.len() as u64 > piece.whole || crc32c(&self.bytes) != piece.crc {
             return Err(wrong(PieceError::Damaged));
         }
+
         Ok(true)
     }
 }

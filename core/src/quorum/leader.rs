@@ -38,9 +38,11 @@ impl Quorum {
         let far = |id: &BrokerId| leading.progress.get(id).map_or(Offset(0), |p| p.flushed);
         let mut successors = self.voters.others(me);
         successors.sort_by_key(|id| std::cmp::Reverse(far(id)));
+
         // Observers are told as well, so that they look for the next leader at once.
         let observers = leading.progress.keys().filter(|id| !successors.contains(id)).copied();
         let recipients: Vec<BrokerId> = successors.iter().copied().chain(observers).collect();
+
         for id in recipients {
             self.ask(id, QuorumRequest::End { successors: successors.clone() }, out);
         }
@@ -84,9 +86,11 @@ impl Quorum {
             leading.listens(from, fetch.by.directory, now);
             return self.reply(from, correlation, QuorumAnswer::Snapshot(of), out);
         }
+
         if let Some(agreed) = diverging_epoch(fetch.tip, epoch, log) {
             return self.reply(from, correlation, QuorumAnswer::Diverging(agreed), out);
         }
+
         let before = leading.progress.get(&from).filter(|p| p.directory == fetch.by.directory);
         let caught_up = caught_up(before, fetch.tip.end, log.end(), now);
         let progress = NodeProgress {
@@ -99,6 +103,7 @@ impl Quorum {
             sent_high_watermark: before.and_then(|p| p.known_high_watermark(correlation)),
             parked: Some(ParkedFetch { correlation, until: parks }),
         };
+
         leading.progress.insert(from, progress);
         let voters = self.voters.ids();
         let me = self.config.me.id;
@@ -125,6 +130,7 @@ impl Quorum {
         let kept = self.is_kept();
         let voters = &self.voters;
         let QuorumRole::Leading(leading) = &mut self.role else { return };
+
         let flushed = |id: BrokerId| {
             let progress = leading.progress.get(&id);
             let holds = |p: &&NodeProgress| voters.holds(Voter { id, directory: p.directory });
@@ -134,6 +140,7 @@ impl Quorum {
                 progress.filter(holds).map_or(Offset(0), |p| p.flushed)
             }
         };
+
         let majority = voters.majority(flushed).min(log.end());
         // Records of earlier epochs are committed together with the first record of this one, not
         // before.
@@ -141,14 +148,17 @@ impl Quorum {
             leading.high = majority;
             out.push(Output::Commit(majority));
         }
+
         if !kept {
             return;
         }
+
         let high = leading.high.max(log.high_watermark());
         for (id, progress) in &mut leading.progress {
             let Some(parked) = progress.parked else { continue };
             let has_update = log.has_for_replica(progress.end)
                 || progress.sent_high_watermark.is_none_or(|sent| sent < high);
+
             if has_update || parked.until <= now {
                 progress.parked = None;
                 progress.sent_high_watermark = Some(high);
@@ -158,6 +168,7 @@ impl Quorum {
                 out.push(Output::Serve(ServingRecords { to, correlation, epoch, from, high }));
             }
         }
+
         self.tell_who_leads(now, out);
     }
 
@@ -167,6 +178,7 @@ impl Quorum {
         if now < leading.next_begin {
             return;
         }
+
         leading.next_begin = now + self.config.times.request;
         let unheard: Vec<BrokerId> = leading.unheard(&self.voters, me).collect();
         for id in unheard {

@@ -53,6 +53,7 @@ impl NodeProgress {
         let end = Offset(0);
         let flushed = Offset(0);
         let fetched = now;
+
         // Its next fetch does not prove that it had all records that exist now.
         let leader_end = Offset(i64::MAX);
         NodeProgress {
@@ -136,6 +137,7 @@ impl LeaderState {
             self.progress.get(id).filter(votes).map_or(self.since, |p| p.fetched.max(self.since))
         };
         let mut last: Vec<Instant> = voters.others(me.id).iter().map(heard).collect();
+
         last.sort_unstable_by(|a, b| b.cmp(a));
         let own = usize::from(voters.holds(me));
         let others =

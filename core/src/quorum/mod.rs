@@ -108,9 +108,11 @@ impl Quorum {
             voters,
             election: found,
         };
+
         if found.leader == Some(quorum.config.me.id) {
             quorum.election.leader = None;
         }
+
         quorum.role = match quorum.election.leader {
             Some(leader) => {
                 QuorumRole::Following(FollowerState::new(leader, now + quorum.config.times.fetch))
@@ -120,6 +122,7 @@ impl Quorum {
             }
             None => quorum.unattached(now),
         };
+
         quorum
     }
 
@@ -149,6 +152,7 @@ impl Quorum {
             QuorumRole::Leading(_) => self.check_majority(now, out),
             _ => {}
         }
+
         self.go_on(now, log, out);
     }
 
@@ -174,6 +178,7 @@ impl Quorum {
         if message.epoch > self.election.epoch {
             self.adopt(now, message.epoch, out);
         }
+
         let stale = message.epoch < self.election.epoch;
         match message.body {
             Body::Question(_) if stale => {
@@ -187,6 +192,7 @@ impl Quorum {
             Body::Flushed(_) if stale => {}
             Body::Flushed(to) => self.acknowledged(from, to),
         }
+
         self.go_on(now, log, out);
     }
 
@@ -197,6 +203,7 @@ impl Quorum {
         if !matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
             return;
         }
+
         let others = self.voters.others(node);
         self.role = match others.iter().position(|id| *id == self.config.me.id) {
             Some(place) => {
@@ -228,6 +235,7 @@ impl Quorum {
         if self.log_changes {
             return;
         }
+
         match &self.role {
             QuorumRole::Leading(_) => self.lead_on(now, log, out),
             QuorumRole::Following(_) => self.follow_on(now, log, out),

@@ -44,6 +44,7 @@ impl Quorum {
                 self.rest(now);
             }
         }
+
         self.go_on(now, log, out);
     }
 
@@ -72,6 +73,7 @@ impl Quorum {
             let high = log.high_watermark();
             return out.push(Output::Fatal(Conflict::SnapshotTooOld { epoch, end, high }));
         }
+
         if of.end == log.high_watermark() && of.end < log.end() {
             // This log has all records of the snapshot. The records after it were never committed.
             out.push(Output::Cut(of.end));
@@ -122,6 +124,7 @@ impl Quorum {
         let QuorumRole::Leading(leading) = &mut self.role else {
             return self.answer(from, correlation, QuorumRefusal::NotLeader, out);
         };
+
         leading.listens(from, wanted.by.directory, now);
         // Nothing of this epoch is sent before the election state is durable. A node without an
         // answer retries.

@@ -35,6 +35,7 @@ impl Quorum {
             {
                 self.ask(leader, QuorumRequest::Fetch(self.fetch(log)), out);
             }
+
             let named = matches!(self.role, QuorumRole::Unattached { named: true, .. });
             // A pre-vote is of no use if this node's own vote is enough.
             self.canvass(now, !named && self.voters.needed() > 1, log, out);
@@ -49,6 +50,7 @@ impl Quorum {
             let epoch = LeaderEpoch(self.election.epoch.0 + 1);
             self.elect(ElectionState { epoch, voted: Some(me), leader: None }, out);
         }
+
         let vote = Vote { pre, candidate: me, tip: self.log_end(log) };
         let others = self.voters.others(me.id);
         let asked = others
@@ -58,12 +60,14 @@ impl Quorum {
         let until = self.patience(now);
         let has_own_vote = self.is_voter() && self.covers_lost_records(vote.tip);
         let own = has_own_vote.then_some((me.id, me.directory));
+
         self.role = QuorumRole::Canvassing(CandidateState {
             pre,
             until,
             asked,
             granted: own.into_iter().collect(),
         });
+
         self.count_votes(now, log, out);
     }
 
@@ -136,6 +140,7 @@ impl Quorum {
         if canvass.granted.len() < self.voters.needed() {
             return;
         }
+
         if canvass.pre {
             self.canvass(now, false, log, out);
         } else if self.is_kept() {

@@ -40,6 +40,7 @@ pub fn diverging_epoch(
         // No replica can have records of a future epoch. If one had, they would not be in this log.
         return Some(OffsetAndEpoch::of(log));
     };
+
     (epoch < follower.epoch || end < follower.end).then_some(OffsetAndEpoch { epoch, end })
 }
 

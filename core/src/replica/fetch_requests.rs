@@ -181,6 +181,7 @@ impl ReplicaFetcher {
         };
         self.changed.clear();
         self.unreported.clear();
+
         let mut partitions = Vec::new();
         for log in asked {
             let sent = self.followed.get_mut(&log).expect("what changes is followed");
@@ -197,6 +198,7 @@ impl ReplicaFetcher {
                 }
             }
         }
+
         partitions
     }
 

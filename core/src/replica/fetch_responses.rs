@@ -56,6 +56,7 @@ impl Serving {
         if registered != Some(fetch.incarnation) {
             return Received::Resync;
         }
+
         let known = self.sessions.get_mut(&from).filter(|s| s.incarnation == fetch.incarnation);
         let session = match (known, fetch.amends) {
             (Some(session), _) if fetch.correlation <= session.last => return Received::Dropped,
@@ -69,6 +70,7 @@ impl Serving {
                     .or_insert(FollowerSession::after(before, fetch.incarnation))
             }
         };
+
         session.amend(now, fetch);
         session.parked_until = now + self.park;
         Received::Parked
@@ -154,10 +156,12 @@ impl Serving {
                 let Some((found, has_changed)) = session.look(log, room, &mut look) else {
                     continue;
                 };
+
                 if found.quota == Share::Taken {
                     self.turns += 1;
                     session.turn = self.turns;
                 }
+
                 if has_changed {
                     used += found.bytes;
                     partitions.push((log, found.answer));

@@ -124,6 +124,7 @@ impl FollowerSession {
             let in_sync = before.map_or(self.in_sync.contains(log), |held| held.in_sync);
             let before = before.filter(|held| held.position.epoch == position.epoch);
             let ahead = before.and_then(|held| held.ahead);
+
             // The follower may have truncated or restarted its log. Then it must be sent everything
             // again.
             let before = before.filter(|held| {
@@ -132,6 +133,7 @@ impl FollowerSession {
             let last_sent = before
                 .and_then(|held| held.last_sent)
                 .filter(|last_sent| matches!(last_sent, FetchResult::Records { .. }));
+
             self.held
                 .insert(*log, CachedPartition { position: *position, last_sent, in_sync, ahead });
             self.queue(*log);
@@ -286,10 +288,12 @@ impl FollowerSession {
         if !self.is_rested(now) {
             return;
         }
+
         let mut waited: Vec<(u64, LogId)> =
             self.resting.iter().map(|(log, since)| (*since, *log)).collect();
         waited.sort_unstable();
         self.behind.retain(|log| !self.resting.contains_key(log));
+
         for (_, log) in waited.into_iter().rev() {
             if *self.queued.entry(log).or_insert(false) {
                 continue;

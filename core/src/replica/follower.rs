@@ -77,6 +77,7 @@ impl Following {
         let log_end = OffsetAndEpoch::of(log);
         self.asked = Some(log_end);
         self.reported = (log.flushed(), log.kept_start());
+
         let log_end = self.older.unwrap_or(log_end);
         Position {
             epoch: self.epoch,
@@ -93,6 +94,7 @@ impl Following {
         let start = log.kept_start();
         let has_advanced =
             self.reconciled && (flushed > self.reported.0 || start > self.reported.1);
+
         if has_advanced {
             self.reported = (flushed, start);
         }
@@ -161,20 +163,26 @@ impl Following {
             } else {
                 log_end
             };
+
             follows
         });
+
         let good: Vec<Batch> = good.collect();
         let within = within.filter(|_| !good.is_empty());
         steps.extend(within.map(FollowerStep::Restart));
+
         if !good.is_empty() {
             steps.push(FollowerStep::Take(good));
         }
+
         // The leader's high watermark applies here only up to where this log agrees with the
         // leader's.
         let high = high.min(log_end.end).max(log.high_watermark());
+
         if high > within.unwrap_or(log.high_watermark()) {
             steps.push(FollowerStep::Commit(high));
         }
+
         if start.min(high) > within.unwrap_or(log.start()) {
             steps.push(FollowerStep::Start(start.min(high)));
         }
@@ -193,6 +201,7 @@ impl Following {
                 return None;
             }
         };
+
         if to < log.high_watermark() || to >= log.end() {
             // There is nothing to truncate, and the next fetch would get the same answer, again and
             // again.
@@ -202,6 +211,7 @@ impl Following {
                 anew: log.start(),
             });
         }
+
         Some(FollowerStep::Cut(to))
     }
 

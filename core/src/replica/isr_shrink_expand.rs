@@ -31,6 +31,7 @@ impl Leading {
         if !self.isr.is_free(now) {
             return None;
         }
+
         let comes =
             |id: &BrokerId| self.progress.get(id).is_some_and(|p| self.may_join(*id, p, context));
         let may_be = |id: &BrokerId| self.isr.committed.contains(id) || comes(id);
@@ -40,6 +41,7 @@ impl Leading {
         if self.isr.maximal().iter().all(stays) {
             return None;
         }
+
         let isr: BTreeSet<BrokerId> = self.isr.committed.iter().copied().filter(stays).collect();
         Some(self.propose(now, isr))
     }
@@ -63,6 +65,7 @@ impl Leading {
             Some(progress) => !self.may_join(*id, progress, context),
             None => !self.isr.committed.contains(id),
         };
+
         let replicas = self.replicas.union(&self.isr.committed);
         self.isr.is_settled() && replicas.into_iter().all(rests)
     }
@@ -75,6 +78,7 @@ impl Leading {
         if !self.isr.is_free(now) {
             return None;
         }
+
         let least = log.high_watermark().max(self.start);
         // The log start of this replica is no condition: retention keeps moving it.
         let least_start = self.low.max(self.found);
@@ -85,11 +89,13 @@ impl Leading {
                 && progress.start() >= least_start
                 && progress.keeps_up(now, log.end(), context.lag_max)
         };
+
         let joining: Vec<BrokerId> =
             self.progress.iter().filter(joins).map(|(id, _)| *id).collect();
         if joining.is_empty() {
             return None;
         }
+
         let isr = self.isr.committed.iter().copied().chain(joining).collect();
         Some(self.propose(now, isr))
     }

@@ -132,9 +132,11 @@ impl Leading {
                     .and_then(Progress::had_everything)
                     .max(Some(self.since))
                     .filter(|_| in_sync);
+
                 self.progress.insert(id, Progress::new(now, run, at, log.end(), had));
             }
         }
+
         result
     }
 
@@ -155,6 +157,7 @@ impl Leading {
             // this one.
             return FetchResult::Restart(log.start());
         }
+
         let records = RecordRange { from: from_end, below: log.end() };
         FetchResult::Records { records, high: log.high_watermark(), start: log.start() }
     }
@@ -191,6 +194,7 @@ impl Leading {
         if self.check_isr(context.min_isr).is_err() {
             return log.high_watermark();
         }
+
         let others = self.least(now, log.end(), context, |p| p.disk().at());
         others.unwrap_or(log.flushed()).min(log.flushed()).max(log.high_watermark())
     }
@@ -239,6 +243,7 @@ impl Leading {
                 && self.may_join(**id, progress, context)
                 && progress.keeps_up(now, end, context.lag_max)
         });
+
         in_sync.chain(joining.map(|(_, progress)| has(progress))).min()
     }
 
@@ -306,6 +311,7 @@ fn lies_below(log_end: OffsetAndEpoch, log: &Log) -> bool {
     let trimmed = log.start() > Offset(0);
     let parts_below =
         || trimmed && log.epochs().of(log.start()).is_some_and(|first| log_end.epoch < first);
+
     log_end.end < log.start()
         || log_end.epoch >= LeaderEpoch(0)
             && if log_end.end == log.start() { unknown() } else { parts_below() }

@@ -91,6 +91,7 @@ impl Gaps {
         if self.refused.is_empty() {
             return;
         }
+
         let stored: Vec<i32> =
             self.of(sequence).filter(|first| distance(*first, last).is_some()).collect();
         for first in stored {
@@ -171,12 +172,14 @@ mod tests {
         assert!(!gaps.has_made(NOW, own, 4, 6), "sequence 4 was never refused");
         assert!(!gaps.has_made(NOW, own, 5, 3), "an old batch, and no gap");
         assert_eq!([5, 6, 9].map(|first| gaps.before(NOW, own, first)), [None, Some(5), Some(5)]);
+
         let others = [
             sequence("t", 1, 7, 0),
             sequence("u", 0, 7, 0),
             sequence("t", 0, 8, 0),
             sequence("t", 0, 7, 1),
         ];
+
         for other in others {
             assert!(
                 !gaps.has_made(NOW, other, 5, 6) && gaps.before(NOW, other, 6).is_none(),
@@ -207,6 +210,7 @@ mod tests {
         (0..MAX_REFUSED + 10).for_each(|producer| gaps.refused(NOW, of(producer), 1));
         assert_eq!((gaps.refused.len(), gaps.by_time.len()), (MAX_REFUSED, MAX_REFUSED));
         assert!(!gaps.has_made(NOW, of(9), 1, 2) && gaps.has_made(NOW, of(10), 1, 2));
+
         // A batch that is refused again and again is remembered once, and the queue does not grow.
         (0..MAX_REFUSED + 10).for_each(|_| gaps.refused(NOW, of(0), 1));
         assert_eq!((gaps.refused.len(), gaps.by_time.len()), (1, MAX_REFUSED));

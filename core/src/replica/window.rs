@@ -140,6 +140,7 @@ impl AnswerWindow {
             bytes: 0,
             ends: Vec::new(),
         });
+
         self.is_preparing = true;
         self.last
     }

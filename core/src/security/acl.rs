@@ -156,6 +156,7 @@ impl Acl<&str> {
             (MATCH, Some(name), PatternType::Prefixed) => name.starts_with(self.name),
             (wanted, name, own) => code(wanted, own as i8) && text(name, self.name),
         };
+
         names
             && code(filter.resource_type_filter, self.resource as i8)
             && text(&filter.principal_filter, self.principal)

@@ -26,6 +26,7 @@ impl Acls {
             acl.operation,
             acl.host,
         ));
+
         self.count += usize::from(is_new);
     }
 
@@ -33,10 +34,12 @@ impl Acls {
         let Some(names) = self.names.get_mut(&(acl.resource, acl.pattern)) else { return };
         let Some(entries) = names.get_mut(&acl.name) else { return };
         let Some(own) = entries.get_mut(&acl.principal) else { return };
+
         self.count -= usize::from(own.remove(&(acl.permission, acl.operation, acl.host.clone())));
         if own.is_empty() {
             entries.remove(&acl.principal);
         }
+
         if entries.is_empty() {
             names.remove(&acl.name);
         }

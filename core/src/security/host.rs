@@ -22,6 +22,7 @@ pub(super) fn covers(host: &str, client: &str) -> bool {
     if host == "*" {
         return true;
     }
+
     let (difference, free) = match (network(host), network(client)) {
         (Some((IpAddr::V4(a), free)), Some((IpAddr::V4(b), _))) => {
             (u128::from(a.to_bits() ^ b.to_bits()), free)
@@ -31,6 +32,7 @@ pub(super) fn covers(host: &str, client: &str) -> bool {
         }
         _ => return false,
     };
+
     difference.unbounded_shr(free) == 0
 }
 
@@ -46,5 +48,6 @@ fn networks_cover_their_addresses_in_any_spelling() {
     ] {
         assert!(is_valid(host) && covers(host, inside) && !covers(host, outside), "{host}");
     }
+
     assert!(["10.0.0.0/33", "10.0.0/8", "::/"].iter().all(|host| !is_valid(host)));
 }

@@ -64,35 +64,41 @@ fn user(entry: &str, entropy: &[u8]) -> Result<InitialUser, InitialUsersError> {
     let (mechanism, options) = entry.split_once("=[").ok_or(InitialUsersError::Syntax)?;
     let scram = Scram::named(mechanism).ok_or(InitialUsersError::Syntax)?;
     let mut values = BTreeMap::new();
+
     for option in options.split(',') {
         let (key, value) = option
             .trim_start()
             .split_once('=')
             .filter(|(key, _)| KEYS.contains(key))
             .ok_or(InitialUsersError::Syntax)?;
+
         let value =
             value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
         if value.is_empty() || values.insert(key, value).is_some() {
             return Err(InitialUsersError::Syntax);
         }
     }
+
     let bytes = |key| {
         values
             .get(key)
             .map(|text| Base64::decode_vec(text).map_err(|_| InitialUsersError::NotBase64(key)))
     };
+
     let name = values.get("name").ok_or(InitialUsersError::Syntax)?.to_string();
     let iterations =
         values.get("iterations").map_or(*ITERATIONS.start(), |text| text.parse().unwrap_or(0));
     let salt = bytes("salt")
         .transpose()?
         .unwrap_or_else(|| scram.hmac(entropy, name.as_bytes())[..24].to_vec());
+
     scram::check(&name, &salt, iterations)?;
     let salted = match (values.get("password"), bytes("saltedpassword")) {
         (Some(password), None) => scram.salted(password, &salt, iterations),
         (None, Some(salted)) if values.contains_key("salt") => salted?,
         _ => return Err(InitialUsersError::Syntax),
     };
+
     Ok(InitialUser { name, scram, salt, iterations, salted })
 }
 
@@ -103,9 +109,11 @@ fn entries_survive_without_their_password_and_errors_show_none() {
         b"1",
     )
     .unwrap();
+
     assert_eq!(users[0].salted, Scram::Sha256.salted("se;cret", &users[0].salt, 4096));
     assert_ne!(users[0].salt, users[1].salt);
     assert_eq!(parse(&users[0].entry(), b"2").unwrap()[0].entry(), users[0].entry());
+
     for wrong in [
         "password=secret",
         "name=a,password=x,secret",

@@ -130,6 +130,7 @@ impl Entity {
                 .position(|known| *known == kind)
                 .filter(|at| names[*at] == Name::Absent);
             let at = at.ok_or_else(|| QuotaError::EntityType(kind.to_owned()))?;
+
             names[at] = match name {
                 None => Name::Default,
                 Some(name) if kind == "ip" => {
@@ -143,6 +144,7 @@ impl Entity {
                 }
             };
         }
+
         match names.each_ref().map(|name| *name != Name::Absent) {
             [user, client, ip] if (user || client) != ip => Ok(Entity(names)),
             _ => Err(QuotaError::InvalidCombination),
@@ -198,6 +200,7 @@ pub(super) fn find(quotas: &Quotas, kind: QuotaType, names: [&str; 3]) -> Option
             choices(1).find_map(|client| get([user.clone(), client, Name::Absent]))
         }),
     }?;
+
     let shared =
         [0, 1, 2].map(|at| if entity.0[at] == Name::Absent { Name::Absent } else { exact(at) });
     Some((Entity(shared), *rate))

@@ -77,6 +77,7 @@ impl Scram {
             let mac = <M as Mac>::new_from_slice(key).expect("HMAC takes keys of any length");
             mac.chain_update(message).finalize().into_bytes().to_vec()
         }
+
         match self {
             Scram::Sha256 => sign::<Hmac<Sha256>>(key, message),
             Scram::Sha512 => sign::<Hmac<Sha512>>(key, message),

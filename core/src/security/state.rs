@@ -99,8 +99,10 @@ impl SecurityState {
                 .cloned()
                 .map(ScramSecret::User);
         }
+
         let token = self.tokens.get(&claimed.name)?.clone();
         let hmac = tokens::hmac(&config.token_key.as_ref()?.0, &claimed.name);
+
         // A token from before a change of the key could not be revoked by its new HMAC.
         (Scram::Sha256.hash(&hmac) == token.digest)
             .then(|| ScramSecret::Token(token, Base64::encode_string(&hmac)))

@@ -50,15 +50,18 @@ impl Throttles {
             self.full_at.retain(|_, at| *at > now);
             self.swept = now;
         }
+
         let mut bucket = (kind, rate.to_bits(), entity);
         if self.full_at.len() >= MAX_BUCKETS && !self.full_at.contains_key(&bucket) {
             bucket.2.0[1..].fill(Name::Absent);
         }
+
         let full_at = self.full_at.entry(bucket).or_insert(now);
         let costs_us = (amount / rate * 1e6).round() as u64;
         *full_at =
             Instant(now.max(*full_at).0.saturating_add(costs_us)).min(now + self.window + MAX_OWED);
         let owed = full_at.since(now + self.window);
+
         owed.as_millis().try_into().unwrap_or(i32::MAX)
     }
 
@@ -102,12 +105,14 @@ mod tests {
             .flat_map(|u| names("c").map(|c| (u.clone(), c)))
             .take(8)
             .collect();
+
         for first in 0..8 {
             assert_eq!(
                 with(&order[first..]).burst(QuotaType::Fetch, &client("u", "c")),
                 Some(100.0)
             );
         }
+
         assert_eq!(with(&order[..3]).burst(QuotaType::Fetch, &client("other", "c")), None);
     }
 
@@ -141,6 +146,7 @@ mod tests {
             ],
             [300, 3000, 100]
         );
+
         assert_eq!(
             [charge(4_000, "a", "1", f64::MAX), charge(604_000, "a", "1", 0.0)],
             [600_000, 0]

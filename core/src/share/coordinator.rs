@@ -123,10 +123,12 @@ impl ShareCoordinator {
         let mut changes = Changes::new();
         let none = Snapshots::new();
         let Ok(shard) = self.0.check(group) else { return (out, Verdict::Unavailable) };
+
         let own = self.0.state(shard).groups.get(group).unwrap_or(&none);
         let Some(verdict) = context.decide(own, request, &mut changes) else {
             return (out, Verdict::Unavailable);
         };
+
         let more = changes.keys().filter(|log| !own.contains_key(log)).count();
         if more > 0 && self.0.state(shard).snapshots + more > MAX_SNAPSHOTS {
             out.warnings.push(format!(
@@ -135,12 +137,14 @@ impl ShareCoordinator {
             ));
             return (out, Verdict::Unavailable);
         }
+
         // A failover may keep only the first records. With the last partition among them, no other
         // counts as added later.
         let records = changes
             .iter()
             .rev()
             .map(|(log, new)| snapshot::record(group, *log, new.as_ref().zip(Some(context.now))));
+
         out.records.extend(records.map(|record| (shard, record)));
         (self.0.decided(out), verdict)
     }
@@ -158,6 +162,7 @@ impl ShareCoordinator {
                 out.records.extend(gone.map(|log| (shard, snapshot::record(group, *log, None))));
             }
         }
+
         self.0.decided(out)
     }
 }
@@ -175,6 +180,7 @@ impl Context<'_> {
                 if leader_epoch < known.leader_epoch.max((self.leader_epoch)(log)?) {
                     return None;
                 }
+
                 let claimed =
                     Snapshot { leader_epoch, progress: known.progress, ..self.unclaimed(-1) };
                 changes.insert(log, Some(claimed.clone()));
@@ -224,6 +230,7 @@ impl Context<'_> {
                     .map(|log| (log, Some(self.unclaimed(start(log))))),
             );
         }
+
         own.get(&log).or_else(|| changes.get(&log)?.as_ref()).cloned()
     }
 

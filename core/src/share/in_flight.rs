@@ -69,6 +69,7 @@ impl InFlight {
             version: (log_end < progress.end).into(),
             given_up: None,
         };
+
         all.change(log_end..i64::MAX, |_, _| false);
         all
     }
@@ -134,9 +135,11 @@ impl InFlight {
             self.end = self.end + more;
             self.open = self.open + more;
         }
+
         self.split(offsets.start);
         let mut at = offsets.start;
         let mut taken = 0;
+
         while taken < most
             && let Some((&from, run)) =
                 self.runs.range(at..offsets.end).find(|(_, run)| run.lock == Lock::Free)
@@ -147,9 +150,11 @@ impl InFlight {
                 run.deliveries = run.deliveries.saturating_add(1);
                 true
             });
+
             taken = taken + at - from;
             self.version = self.version + 1;
         }
+
         taken
     }
 
@@ -162,6 +167,7 @@ impl InFlight {
             run.lock = Lock::Held(to, until);
             push_joined(&mut spans, *from, run);
         }
+
         spans
     }
 
@@ -194,13 +200,16 @@ impl InFlight {
             if !matches!(run.lock, Lock::Held(by, until) if has_ended(by, until)) {
                 return true;
             }
+
             run.lock = Lock::Free;
             let is_spent = run.deliveries >= rules.delivery_limit;
             if is_spent {
                 given_up.get_or_insert((0, from)).0 += run.below - from;
             }
+
             !is_spent
         });
+
         self.given_up = given_up;
     }
 
@@ -215,6 +224,7 @@ impl InFlight {
         if !batches.iter().all(|batch| self.holds(by, batch.first_offset..batch.last_offset + 1)) {
             return Err(ErrorCode::INVALID_RECORD_STATE);
         }
+
         for AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types } in batches
         {
             let mut from = *first_offset;
@@ -229,9 +239,11 @@ impl InFlight {
                     }),
                     _ => self.change(from..below, |_, _| false),
                 }
+
                 from = below;
             }
         }
+
         // A renewal changes nothing that is stored, but only the write shows that no other leader
         // has taken over.
         self.version += 1;
@@ -249,6 +261,7 @@ impl InFlight {
                 _ => return false,
             }
         }
+
         true
     }
 
@@ -257,6 +270,7 @@ impl InFlight {
         if offsets.is_empty() {
             return;
         }
+
         self.split(offsets.start);
         self.split(offsets.end);
         for (from, run) in self.runs.extract_if(offsets, |from, run| !stays(*from, run)) {
@@ -288,6 +302,7 @@ pub(crate) fn are_valid(batches: &[AcknowledgementBatch], may_renew: bool) -> bo
             && [1, last - first + 1].contains(&(types.len() as i64))
             && types.iter().all(|kind| (0..RENEW).contains(kind) || *kind == RENEW && may_renew)
     };
+
     batches.iter().all(is_valid)
         && batches.windows(2).all(|two| two[0].last_offset < two[1].first_offset)
 }

@@ -77,6 +77,7 @@ impl Sessions {
                 *self.by_member.entry(name.clone()).or_insert(SessionId(self.last))
             }
         };
+
         let (group, member) = name;
         let (partitions, locked, request) = Default::default();
         let session = self.by_id.entry(id).or_insert(Session {
@@ -88,12 +89,14 @@ impl Sessions {
             locked,
             request,
         });
+
         if epoch == OPENS {
             self.partitions -= std::mem::take(&mut session.partitions).len();
             session.conn = conn;
         } else if epoch != CLOSES && epoch != session.epoch {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
+
         session.epoch = epoch.checked_add(1).unwrap_or(1);
         Ok(id)
     }
@@ -111,6 +114,7 @@ impl Sessions {
         if self.partitions + new.len() > MAX_PARTITIONS {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
+
         own.extend(new.iter().map(|log| (*log, ErrorCode::NONE)));
         self.partitions =
             self.partitions + new.len() - forgotten.filter(|log| own.remove(log).is_some()).count();

@@ -87,11 +87,13 @@ fn write(
     let mut w = Writer::new(0);
     [*version, *state_epoch, *leader_epoch].into_iter().for_each(|number| w.i32(number));
     [progress.start(), now.0, now.0].into_iter().for_each(|number| w.i64(number));
+
     let nexts = progress.open.iter().skip(1).map(|span| span.from).chain([progress.end]);
     let pairs = progress.open.iter().zip(nexts).flat_map(|(span, next)| {
         [(*span, AVAILABLE), (Span { from: span.below, below: next, deliveries: 0 }, ARCHIVED)]
     });
     let batches: Vec<_> = pairs.filter(|(span, _)| span.from < span.below).collect();
+
     w.varint(batches.len() as u32 + 1);
     for (span, state) in batches {
         w.i64(span.from);
@@ -100,6 +102,7 @@ fn write(
         w.i16(span.deliveries);
         w.varint(0);
     }
+
     w.varint(0);
     w
 }
@@ -112,6 +115,7 @@ pub(super) fn read(
     let group = key.string()?;
     let log = LogId { topic: key.topic_id()?, partition: key.i32()? };
     let Some(value) = &record.value else { return Ok((group, log, None)) };
+
     let (mut r, _) = Reader::value(value, 0, 0)?;
     let version = r.i32()?;
     let state_epoch = r.i32()?;
@@ -119,6 +123,7 @@ pub(super) fn read(
     let mut progress = Progress::at(r.i64()?);
     let _created = r.i64()?;
     let _written = r.i64()?;
+
     for _ in 0..r.count()? {
         let from = r.i64()?;
         let below = r.i64()?.saturating_add(1);
@@ -127,9 +132,11 @@ pub(super) fn read(
         if from < 0 || from != progress.end || below <= from {
             return Err(Unreadable::Malformed);
         }
+
         progress.open.extend((state == AVAILABLE).then_some(Span { from, below, deliveries }));
         progress.end = below;
         r.end_of_struct()?;
     }
+
     Ok((group, log, Some(Snapshot { version, state_epoch, leader_epoch, progress })))
 }

@@ -31,21 +31,25 @@ impl ShardContext<'_> {
         let Some((id, known)) = transactions.get_key_value(addition.transactional_id) else {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         };
+
         known.check_owner(addition.sender)?;
         if matches!(known.status, Status::Prepared(_)) {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         let contains = |(topic, indexes): (&String, _)| {
             known.partitions.get(topic).is_some_and(|present| present.is_superset(indexes))
         };
         if known.status == Status::Ongoing && addition.partitions.iter().all(contains) {
             return Ok(());
         }
+
         let next = known.with_partitions(&addition.partitions, self.now.wall, addition.version);
         let bytes = stored(id, &next).bytes();
         if bytes > self.config.max_record_bytes() {
             return Err(self.too_large(id, bytes));
         }
+
         self.store(id, &next);
         Ok(())
     }
@@ -58,6 +62,7 @@ impl ShardContext<'_> {
             quoted(id),
             self.config.max_message_bytes
         ));
+
         ErrorCode::MESSAGE_TOO_LARGE
     }
 
@@ -83,6 +88,7 @@ pub(crate) fn add_or_verify(
     if let Some(errors) = missing(&asked.topics, known) {
         return errors;
     }
+
     let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
     if asked.verify_only {
         return match context.verify(&asked.transactional_id, sender) {
@@ -95,6 +101,7 @@ pub(crate) fn add_or_verify(
             Err(error) => same_for_all(&asked.topics, version_flags, error),
         };
     }
+
     let addition = Addition {
         transactional_id: &asked.transactional_id,
         sender,
@@ -103,6 +110,7 @@ pub(crate) fn add_or_verify(
         // version 2.
         version: if version_flags.txn_from_broker { 2 } else { 0 },
     };
+
     let result = if addition.partitions.is_empty() { Ok(()) } else { context.add(&addition) };
     same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
 }
@@ -139,6 +147,7 @@ fn missing(
         true => ErrorCode::OPERATION_NOT_ATTEMPTED,
         false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     };
+
     (!all_exist).then(|| results(topics, error))
 }
 
@@ -158,5 +167,6 @@ fn results(
             })
             .collect(),
     });
+
     topics.collect()
 }

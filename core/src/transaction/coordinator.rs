@@ -133,9 +133,11 @@ impl Transactions {
         let mut out = Outcome::default();
         let mut budget = ALARMS_PER_WAKE;
         let count = self.shards.count();
+
         for at in 0..count {
             self.wake_shard((self.first + at) % count, now, &mut budget, &mut out);
         }
+
         self.first = (self.first + 1) % count;
         self.decided(out)
     }

@@ -33,6 +33,7 @@ impl ShardContext<'_> {
         let Some(known) = self.transactions.get(&id) else {
             return Some(end_failed(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
         };
+
         let sender =
             Producer { id: ProducerId(request.producer_id), epoch: request.producer_epoch };
         let verdict = if request.committed { Verdict::Commit } else { Verdict::Abort };
@@ -42,6 +43,7 @@ impl ShardContext<'_> {
             Ok(EndAction::NeedsProducerId) => return None,
             Err(error) => return Some(end_failed(version_flags.txn_error(error))),
         };
+
         Some(EndTxnResponse {
             producer_id: owner.id.0,
             producer_epoch: owner.epoch,
@@ -65,12 +67,14 @@ fn decide(
     if !bumps || !retries {
         known.check_owner(sender)?;
     }
+
     let end = match (known.producer.is_exhausted(), given) {
         _ if !bumps => EndAction::End(EndedBy::Producer, None),
         (false, _) => EndAction::End(EndedBy::ProducerWithBump, None),
         (true, Some(id)) => EndAction::End(EndedBy::ProducerWithBump, Some(id)),
         (true, None) => EndAction::NeedsProducerId,
     };
+
     match known.status {
         Status::Ongoing => Ok(end),
         Status::Prepared(decided) | Status::Complete(decided) if retries && decided != verdict => {

@@ -48,5 +48,6 @@ pub fn taken_back(mut answer: Response, error: ErrorCode) -> Option<Response> {
         }
         _ => return None,
     }
+
     Some(answer)
 }

@@ -31,6 +31,7 @@ pub(crate) fn check(
     let id = request.transactional_id.as_deref().unwrap_or("");
     // A producer that continues sends both its id and its epoch.
     let halved = (request.producer_id < 0) != (request.producer_epoch < 0);
+
     if id.is_empty() || id.len() > STRING_MAX || halved {
         Err(ErrorCode::INVALID_REQUEST)
     } else if !(1..=max_timeout_ms).contains(&request.transaction_timeout_ms) {
@@ -58,6 +59,7 @@ impl ShardContext<'_> {
         if known.is_none() && self.transactions.len() >= self.config.max_ids_per_shard {
             return Some(init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         }
+
         match decide(known, sender, given, request.transaction_timeout_ms, self.now.wall) {
             Ok(InitAction::Store(next)) => {
                 self.store(&id, &next);
@@ -93,10 +95,12 @@ fn decide(
         let next = rotated.map(|next| Transaction::initialized(next, None, false, timeout_ms, now));
         return Ok(next.map_or(InitAction::NeedsProducerId, InitAction::Store));
     };
+
     let retries = sender.is_some() && sender == known.predecessor();
     if sender.is_some_and(|sender| !retries && known.check_owner(sender).is_err()) {
         return Err(ErrorCode::PRODUCER_FENCED);
     }
+
     let exhausted = known.producer.is_exhausted();
     match known.status {
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
@@ -113,6 +117,7 @@ fn decide(
             } else {
                 Some(known.producer.bumped())
             };
+
             let previous = sender.unwrap_or(known.producer).id;
             let store = |next| {
                 Transaction::initialized(next, Some(previous), sender.is_some(), timeout_ms, now)

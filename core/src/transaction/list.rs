@@ -16,6 +16,7 @@ pub(crate) fn describe(shard: &Shard, transactional_id: String) -> TransactionSt
     let Some((id, known)) = shard.transactions.get_key_value(transactional_id.as_str()) else {
         return refused(transactional_id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND);
     };
+
     let ending = shard.endings.get(id).map(|ending| &ending.unwritten);
     TransactionState {
         error_code: ErrorCode::NONE,

@@ -32,6 +32,7 @@ impl ShardContext<'_> {
         let Status::Prepared(verdict) = known.status else {
             panic!("{id} needs no markers: {known:?}")
         };
+
         self.out.markers.push(Markers {
             shard: self.shard,
             transactional_id: id.clone(),
@@ -50,6 +51,7 @@ impl ShardContext<'_> {
         else {
             return;
         };
+
         for (topic, indexes) in &sent.partitions {
             let of_topic = failed.get(topic);
             for index in indexes {
@@ -60,6 +62,7 @@ impl ShardContext<'_> {
                 }
             }
         }
+
         if ending.unwritten.is_empty() {
             let next = self.transactions[id].completed(self.now.wall);
             self.store(id, &next);

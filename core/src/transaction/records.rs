@@ -30,19 +30,23 @@ pub(crate) fn stored(id: &str, value: &Transaction) -> CoordinatorRecord {
     w.i16(value.producer.epoch);
     w.i32(value.timeout_ms);
     w.i8(status_code(value.status));
+
     if value.status == Status::Empty {
         w.varint(0);
     } else {
         write_partitions(&mut w, &value.partitions);
     }
+
     w.i64(value.updated.0);
     w.i64(value.started.map_or(-1, |t| t.0));
     let ids = [(PREVIOUS_PRODUCER_ID, value.previous_id), (NEXT_PRODUCER_ID, value.next_id)];
     let ids: Vec<_> = ids.into_iter().filter_map(|(tag, id)| Some((tag, id?))).collect();
     w.varint(ids.len() as u32 + u32::from(value.version != 0));
+
     for (tag, id) in ids {
         w.tagged(tag, &id.0.to_be_bytes());
     }
+
     if value.version != 0 {
         w.tagged(TRANSACTION_VERSION, &value.version.to_be_bytes());
     }
@@ -76,6 +80,7 @@ pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
     let mut previous_id = None;
     let mut next_id = None;
     let mut version = 0;
+
     r.tags(|tag, field| {
         match tag {
             PREVIOUS_PRODUCER_ID => previous_id = producer_id(field.i64()?),
@@ -85,10 +90,12 @@ pub(crate) fn read(bytes: &Bytes) -> Result<Transaction, Unreadable> {
         }
         Ok(())
     })?;
+
     // No producer gets the epoch after the last one, so no transaction is ongoing in it.
     if producer.epoch < 0 || status == Status::Ongoing && producer.epoch > LAST_EPOCH {
         return Err(Unreadable::Malformed);
     }
+
     Ok(Transaction {
         producer,
         previous_id,
@@ -137,5 +144,6 @@ fn read_partitions(r: &mut Reader<'_>) -> Result<Partitions, Unreadable> {
         r.end_of_struct()?;
         partitions.insert(topic, indexes);
     }
+
     Ok(partitions)
 }

@@ -41,6 +41,7 @@ impl Transactions {
             None,
             &mut out,
         );
+
         self.decided(out)
     }
 
@@ -59,6 +60,7 @@ impl Transactions {
             None,
             &mut out,
         );
+
         self.decided(out)
     }
 
@@ -83,6 +85,7 @@ impl Transactions {
                 context.end_txn(request, asked.version_flags, given).map(Response::from)
             }
         };
+
         if let Some(response) = response {
             out.answer(asked.to, response, [shard]);
         } else if self.waiting.len() < self.config.max_waiting {
@@ -117,6 +120,7 @@ impl Transactions {
         } else {
             vec![single(request)]
         };
+
         let mut results = Vec::new();
         for asked in transactions {
             // A second entry for an id would not see the partitions that the first one adds.
@@ -126,6 +130,7 @@ impl Transactions {
             } else {
                 Err(ErrorCode::INVALID_REQUEST)
             };
+
             let topic_results = match shard {
                 Ok(shard) => {
                     after.insert(shard);
@@ -138,9 +143,11 @@ impl Transactions {
                 }
                 Err(error) => add::same_for_all(&asked.topics, version_flags, error),
             };
+
             let transactional_id = asked.transactional_id;
             results.push(ap::AddPartitionsToTxnResult { transactional_id, topic_results });
         }
+
         let mut response = ap::AddPartitionsToTxnResponse::default();
         if version_flags.txn_from_broker {
             response.results_by_transaction = results;
@@ -148,6 +155,7 @@ impl Transactions {
             response.results_by_topic_v3_and_below =
                 results.into_iter().flat_map(|r| r.topic_results).collect();
         }
+
         out.answer(to, response, after);
         self.decided(out)
     }
@@ -170,12 +178,14 @@ impl Transactions {
             partitions: Partitions::from([(stored_in.0.to_owned(), [stored_in.1].into())]),
             version: 0,
         };
+
         let result = self.check(&request.transactional_id).and_then(|shard| {
             after = Some(shard);
             self.context(shard, now, &mut out).add(&addition)
         });
         let error_code =
             result.map_or_else(|error| version_flags.txn_error(error), |()| ErrorCode::NONE);
+
         out.answer(to, AddOffsetsToTxnResponse { error_code, ..Default::default() }, after);
         self.decided(out)
     }
@@ -191,12 +201,14 @@ impl Transactions {
             }
             Err(error) => list::refused(id, error),
         });
+
         let transaction_states = states.collect();
         out.answer(
             to,
             DescribeTransactionsResponse { transaction_states, ..Default::default() },
             after,
         );
+
         out
     }
 
@@ -217,6 +229,7 @@ impl Transactions {
         } else {
             response.error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
         }
+
         let mut out = Outcome::default();
         out.answer(to, response, self.shards.led());
         out

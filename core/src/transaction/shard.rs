@@ -80,6 +80,7 @@ impl Replicated for Shard {
                 self.transactions.remove(&id);
             }
         }
+
         Ok(())
     }
 

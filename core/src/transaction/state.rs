@@ -173,6 +173,7 @@ impl Transaction {
             Status::Ongoing => false,
             Status::Prepared(_) | Status::Complete(_) => self.version >= 2,
         };
+
         if !renewed {
             None
         } else if self.producer.epoch > 0 {
@@ -194,6 +195,7 @@ impl Transaction {
         for (topic, indexes) in more {
             partitions.entry(topic.clone()).or_default().extend(indexes);
         }
+
         Transaction {
             previous_id: Some(self.producer.id),
             next_id: None,
@@ -229,6 +231,7 @@ impl Transaction {
             version: if by == EndedBy::ProducerWithBump { 2 } else { 0 },
             ..*self
         };
+
         if prepared.partitions.is_empty() { prepared.completed(now) } else { prepared }
     }
 
@@ -237,6 +240,7 @@ impl Transaction {
         let Status::Prepared(verdict) = self.status else {
             panic!("completes a transaction that is {self:?}")
         };
+
         Transaction {
             producer: self.owner(),
             previous_id: Some(self.producer.id),

@@ -28,6 +28,7 @@ impl ShardContext<'_> {
                 self.config.expiry_interval_ms,
             ),
         };
+
         self.alarms.set(Alarm::Id(id.clone()), next_multiple(due, interval_ms));
     }
 
@@ -77,6 +78,7 @@ pub(crate) fn resume(context: &mut ShardContext<'_>, after: Option<Id>) -> Optio
     let transactions = context.transactions;
     let from = after.as_deref().map_or(Unbounded, Excluded);
     let mut last = None;
+
     for (id, known) in transactions.range::<str, _>((from, Unbounded)).take(IDS_PER_LOOK) {
         // An id that was used since the shard is loaded has its timer or its markers already.
         if !context.alarms.is_set(&Alarm::Id(id.clone())) && !context.endings.contains_key(id) {
@@ -84,6 +86,7 @@ pub(crate) fn resume(context: &mut ShardContext<'_>, after: Option<Id>) -> Optio
         }
         last = Some(id.clone());
     }
+
     if last.is_some() {
         context.alarms.set(Alarm::Resume, context.now.mono + Duration::from_micros(1));
     }

@@ -33,6 +33,7 @@ impl Transactions {
             },
             partitions: known.partitions.clone(),
         });
+
         view.collect()
     }
 }

@@ -44,20 +44,25 @@ impl Consumer {
         let goes_on = pending.goes_on && r.error_code == ErrorCode::NONE;
         let endpoints = std::mem::take(&mut r.node_endpoints);
         let mut any = false;
+
         for topic in r.responses {
             let by_id = pending.names.get(&topic.topic_id).cloned();
             let by_name = (!topic.topic.is_empty()).then(|| topic.topic.as_str().into());
             let Some(name) = by_name.or(by_id) else { continue };
+
             for part in topic.partitions {
                 let of = TopicPartition { topic: name.clone(), partition: part.partition_index };
                 let Some((_, asked_at)) = pending.parts.iter().find(|(p, _)| *p == of) else {
                     continue;
                 };
+
                 let leader = (part.current_leader.leader_id, part.current_leader.leader_epoch);
                 let addr = endpoints.iter().find(|n| n.node_id == leader.0);
                 cluster.hint(net, &of, leader, addr.and_then(|n| Address::of(&n.host, n.port)));
+
                 let end = self.end_in(&part);
                 self.sessions.entry(pending.leader).or_default().ends_at(&of, end);
+
                 // Ignore partitions that have been assigned or sought again since the request.
                 let released = self.release(&of, request_id).is_some();
                 if released
@@ -67,11 +72,13 @@ impl Consumer {
                 }
             }
         }
+
         for (of, at) in &pending.parts {
             if self.release(of, request_id).is_some() && !says_anew {
                 self.left_out(net, of, pending.leader, *at, goes_on);
             }
         }
+
         if any {
             self.served.insert(pending.leader);
         }
@@ -124,6 +131,7 @@ impl Consumer {
                 return false;
             }
         }
+
         let end = self.end_in(&part);
         match open(at, part, self.reads_committed()) {
             Ok((records, next)) => self.deliver(net, of, records, next, end),
@@ -160,6 +168,7 @@ impl Consumer {
         if !leads {
             return self.retry(net, of);
         }
+
         let policy = self.settings.reset;
         let reset = self.spots.get_mut(of).map(|spot| spot.reset(policy, at));
         if let Some(Err(failure)) = reset {
@@ -178,9 +187,11 @@ impl Consumer {
         let Some(spot) = self.spots.get_mut(of) else { return false };
         spot.attempts = 0;
         spot.position = Position::At(next);
+
         let has_moved = spot.reported != Some((next, end));
         let any = !records.is_empty();
         spot.reported = Some((next, end));
+
         if has_moved || any {
             net.event(Event::Records { partition: of.clone(), records, next, end });
         }
@@ -202,6 +213,7 @@ pub(crate) fn open(
     let mut records = Vec::new();
     let mut next = at;
     let whole = bytes.len();
+
     while !bytes.is_empty() {
         let batch = match Batch::take(&mut bytes) {
             Ok(batch) => batch,
@@ -212,9 +224,11 @@ pub(crate) fn open(
         if batch.header().last_offset() < at {
             continue;
         }
+
         read_batch(&batch, at, &mut aborted, &mut records)?;
         next = next.max(batch.header().next_offset());
     }
+
     Ok((records, next))
 }
 
@@ -231,6 +245,7 @@ fn read_batch(
     if aborted.hides(&header, marker.as_ref()) {
         return Ok(());
     }
+
     for record in records {
         let record = record?;
         if record.offset >= at {
@@ -241,6 +256,7 @@ fn read_batch(
             });
         }
     }
+
     Ok(())
 }
 

@@ -136,11 +136,13 @@ impl Consumer {
             if spot.busy.is_some() || spot.position == Position::Lost || !net.due(spot.retry_at) {
                 continue;
             }
+
             cluster.want(net, &of.topic);
             if let Some((leader, epoch)) = cluster.leader(of) {
                 ready.push((of.clone(), leader, epoch));
                 continue;
             }
+
             match cluster.known(net, &of.topic) {
                 Known::Never(failure) => lost.push((of.clone(), failure)),
                 Known::Partitions(count) if of.partition >= count || of.partition < 0 => {
@@ -159,6 +161,7 @@ impl Consumer {
                 }
             }
         }
+
         for (of, failure) in lost {
             cluster.forget(&of.topic);
             self.lose(net, &of, failure);
@@ -180,6 +183,7 @@ impl Consumer {
                 leaders.entry(from).or_default().push((of, offset, *epoch));
             }
         }
+
         for (leader, parts) in leaders {
             let waiting = self
                 .asked
@@ -209,6 +213,7 @@ impl Consumer {
             topics,
             ..Default::default()
         };
+
         let goes_on = self.sessions.entry(leader).or_default().shorten(&mut request);
         let timeout_ms = net.settings.request_timeout_ms + i64::from(self.settings.max_wait_ms);
         let request_id = OutboundRequest::new(
@@ -218,12 +223,15 @@ impl Consumer {
             request.into(),
             timeout_ms,
         );
+
         let id = net.send_request(request_id);
         let parts: Vec<(TopicPartition, Offset)> =
             parts.iter().map(|(of, at, _)| ((*of).clone(), *at)).collect();
+
         for (of, _) in &parts {
             self.occupy(of, id, leader);
         }
+
         self.asked
             .insert(id, PendingRequest::Fetch(PendingFetch { leader, parts, names, goes_on }));
     }
@@ -244,6 +252,7 @@ impl Consumer {
                 partition_max_bytes: self.settings.partition_max_bytes,
                 ..Default::default()
             };
+
             let topic_id = cluster.topic_id(&of.topic);
             names.insert(topic_id, of.topic.clone());
             match topics.last_mut() {
@@ -255,6 +264,7 @@ impl Consumer {
                 }),
             }
         }
+
         (topics, names)
     }
 
@@ -295,11 +305,13 @@ impl Consumer {
         if let PendingRequest::Fetch(PendingFetch { leader, .. }) = &pending {
             self.sessions.entry(*leader).or_default().lost();
         }
+
         let parts: Vec<TopicPartition> = match pending {
             PendingRequest::Offsets(parts) => parts.into_iter().map(|(of, _)| of).collect(),
             PendingRequest::Fetch(pending) => pending.parts.into_iter().map(|(of, _)| of).collect(),
         };
         cluster.doubt();
+
         for of in parts {
             let Some(asked) = self.release(&of, request_id) else { continue };
             cluster.depose(&of, asked);
@@ -342,6 +354,7 @@ impl Consumer {
                 | ErrorCode::INCONSISTENT_TOPIC_ID
                 | ErrorCode::UNKNOWN_SERVER_ERROR
         );
+
         if (code.retriable() && code != ErrorCode::CORRUPT_MESSAGE) || passing {
             cluster.depose(of, leader);
             self.retry(net, of);

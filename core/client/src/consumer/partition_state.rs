@@ -97,6 +97,7 @@ impl Spot {
                 });
             }
         };
+
         self.position = Position::Sought { start, instead_of: Some(offset), nothing_later: false };
         Ok(())
     }

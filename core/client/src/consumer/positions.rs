@@ -30,6 +30,7 @@ impl Consumer {
                 leaders.entry(*leader).or_default().push((of.clone(), time, *epoch));
             }
         }
+
         for (leader, parts) in leaders {
             let request = ListOffsetsRequest {
                 replica_id: -1,
@@ -37,6 +38,7 @@ impl Consumer {
                 topics: by_topic(&parts),
                 ..Default::default()
             };
+
             let peer = Peer::Broker(leader);
             let timeout_ms = net.settings.request_timeout_ms;
             let id = net.send_request(OutboundRequest::new(
@@ -46,9 +48,11 @@ impl Consumer {
                 request.into(),
                 timeout_ms,
             ));
+
             for (of, _, _) in &parts {
                 self.occupy(of, id, leader);
             }
+
             let parts = parts.into_iter().map(|(of, time, _)| (of, time)).collect();
             self.asked.insert(id, PendingRequest::Offsets(parts));
         }
@@ -68,6 +72,7 @@ impl Consumer {
                 found.insert((topic.name.clone(), part.partition_index), part);
             }
         }
+
         for (of, _) in parts {
             let answer = found.remove(&(of.topic.to_string(), of.partition));
             let Some(leader) = self.release(of, request_id) else { continue };
@@ -113,6 +118,7 @@ fn by_topic(parts: &[(TopicPartition, i64, i32)]) -> Vec<ListOffsetsTopic> {
             current_leader_epoch: *epoch,
             timestamp: *timestamp,
         };
+
         match topics.last_mut() {
             Some(topic) if *topic.name == *of.topic => topic.partitions.push(part),
             _ => {
@@ -120,5 +126,6 @@ fn by_topic(parts: &[(TopicPartition, i64, i32)]) -> Vec<ListOffsetsTopic> {
             }
         }
     }
+
     topics
 }

@@ -43,13 +43,16 @@ impl Session {
             *self = Session::default();
             return false;
         }
+
         // A topic that was deleted and created again has a new id. The session then starts again.
         if request.topics.iter().any(|topic| self.is_another(topic)) {
             self.epoch = 0;
         }
+
         let goes_on = self.epoch > 0;
         request.session_id = self.id;
         request.session_epoch = self.epoch;
+
         let mut before = std::mem::take(&mut self.said);
         for topic in &mut request.topics {
             let name: Arc<str> = topic.topic.as_str().into();
@@ -62,11 +65,13 @@ impl Session {
                 has_changed
             });
         }
+
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if goes_on {
             request.forgotten_topics_data =
                 before.into_iter().map(|(of, said)| forgotten(of, said)).collect();
         }
+
         goes_on
     }
 
@@ -98,6 +103,7 @@ impl Session {
                 | ErrorCode::INVALID_FETCH_SESSION_EPOCH
                 | ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR
         );
+
         if response.error_code != ErrorCode::NONE {
             self.lost();
         } else if response.session_id == 0 {
@@ -107,6 +113,7 @@ impl Session {
             self.id = response.session_id;
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
+
         is_over
     }
 
@@ -134,11 +141,13 @@ mod tests {
             fetch_offset: *fetch_offset,
             ..Default::default()
         });
+
         let topic = FetchTopic {
             topic: "t".into(),
             topic_id: TopicId([1; 16]),
             partitions: partitions.collect(),
         };
+
         FetchRequest { topics: vec![topic], ..Default::default() }
     }
 
@@ -158,6 +167,7 @@ mod tests {
             let short = session.shorten(&mut request);
             (short, said(&request))
         };
+
         let given = FetchResponse { session_id: 9, ..Default::default() };
         assert_eq!(
             request_id(&mut session, &[(0, 0), (1, 0)]),
@@ -173,6 +183,7 @@ mod tests {
             (false, (9, 0, vec![1], vec![])),
             "and that session may end"
         );
+
         let unknown = FetchResponse {
             error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
             ..Default::default()

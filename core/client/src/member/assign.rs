@@ -53,12 +53,14 @@ pub(crate) fn assign(
     // Static members come first, in order of their instance ids, so that a restart does not change
     // the assignment (KIP-345).
     members.sort_by(|a, b| order(a).cmp(&order(b)));
+
     let mut shares: BTreeMap<String, Share> =
         members.iter().map(|m| (m.member.clone(), Share::new())).collect();
     match strategy {
         Strategy::Range => range(&members, partitions, &mut shares),
         Strategy::RoundRobin => round_robin(&members, partitions, &mut shares),
     }
+
     shares
 }
 
@@ -77,9 +79,11 @@ fn range(
         if wanting.is_empty() {
             continue;
         }
+
         let each = all.len() / wanting.len();
         let more = all.len() % wanting.len();
         let mut rest = all.as_slice();
+
         for (i, member) in wanting.iter().enumerate() {
             let (mine, others) = rest.split_at(each + usize::from(i < more));
             rest = others;
@@ -105,6 +109,7 @@ fn round_robin(
             else {
                 continue;
             };
+
             turn = (next + 1) % members.len();
             if let Some(share) = shares.get_mut(&members[next].member) {
                 share.entry(topic.clone()).or_default().push(*partition);
@@ -153,6 +158,7 @@ mod tests {
             let shares = assign(strategy, members, &two_topics());
             assert_eq!(shares["b"]["t1"], [0, 1, 2]);
             assert!(shares["c"].is_empty() && !shares["a"].contains_key("t1"));
+
             let mut t0: Vec<i32> =
                 shares.values().filter_map(|s| s.get("t0")).flatten().copied().collect();
             t0.sort_unstable();
@@ -170,6 +176,7 @@ mod tests {
             assign(Strategy::Range, vec![named("x-1", "a"), named("b-1", "b")], &two_topics());
         let after =
             assign(Strategy::Range, vec![named("a-2", "a"), named("b-1", "b")], &two_topics());
+
         assert_eq!(before["x-1"], after["a-2"]);
         assert_eq!(before["b-1"], after["b-1"]);
     }

@@ -91,9 +91,11 @@ impl Commits {
                 if unknown { Outcome::Unknown(why.clone()) } else { Outcome::Failed(why.clone()) };
             net.event(Event::Committed { tag: Some(tag), outcome });
         }
+
         for tag in std::mem::take(&mut self.wanted) {
             net.event(Event::Committed { tag: Some(tag), outcome: Outcome::Failed(why.clone()) });
         }
+
         self.processed.clear();
         self.due = false;
         self.next = None;
@@ -125,6 +127,7 @@ impl Commits {
             self.next = self.every_ms.map(|ms| net.now.mono.after_ms(ms));
             net.wake_at(self.next.unwrap_or(net.now.mono));
         }
+
         self.answer_idle(net);
         if self.flight.is_none() && (self.due || !self.wanted.is_empty()) {
             self.due = false;
@@ -146,11 +149,13 @@ impl Commits {
         if matches!(outcome, Outcome::Done(())) {
             self.committed.extend(offsets.iter().cloned());
         }
+
         let tags = if flight.tags.is_empty() {
             vec![None]
         } else {
             flight.tags.into_iter().map(Some).collect()
         };
+
         for tag in tags {
             let outcome = match &outcome {
                 Outcome::Done(()) => Outcome::Done(offsets.clone()),
@@ -170,6 +175,7 @@ impl Member {
         if flight.pending_request.is_some() || !net.due(flight.retry_at) {
             return;
         }
+
         let request = OffsetCommitRequest {
             group_id: self.settings.group.clone(),
             generation_id_or_member_epoch: self.generation,
@@ -178,6 +184,7 @@ impl Member {
             topics: by_topic(&flight.offsets),
             ..Default::default()
         };
+
         let pending_request = self.send_request(net, coordinator, Line::Group, request.into());
         if let Some(flight) = &mut self.commits.flight {
             flight.pending_request = Some(pending_request);
@@ -199,6 +206,7 @@ impl Member {
                 return self.commit_again(world.net, unknown, Failure::local(lost.text()));
             }
         };
+
         let failure =
             Failure::broker(code, format_args!("commit in group {}", self.settings.group));
         match code {
@@ -226,6 +234,7 @@ impl Member {
         flight.pending_request = None;
         flight.retry_at = net.retry_at(flight.attempts);
         flight.attempts = flight.attempts.saturating_add(1);
+
         if flight.retry_at > flight.until {
             self.commits.finish(net, Outcome::Failed(why));
         }
@@ -245,6 +254,7 @@ fn by_topic(offsets: &BTreeMap<TopicPartition, Offset>) -> Vec<OffsetCommitReque
             committed_offset: at.0,
             ..Default::default()
         };
+
         match topics.last_mut() {
             Some(topic) if *topic.name == *of.topic => topic.partitions.push(part),
             _ => topics.push(OffsetCommitRequestTopic {
@@ -254,5 +264,6 @@ fn by_topic(offsets: &BTreeMap<TopicPartition, Offset>) -> Vec<OffsetCommitReque
             }),
         }
     }
+
     topics
 }

@@ -56,6 +56,7 @@ impl Member {
             protocols: self.settings.strategies.iter().map(protocol).collect(),
             reason: None,
         };
+
         self.pending_request =
             Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
@@ -71,9 +72,11 @@ impl Member {
             }
             code => return self.obey(world, code),
         }
+
         self.id = r.member_id;
         self.generation = r.generation_id;
         self.attempts = 0;
+
         let protocol = r.protocol_name.unwrap_or_default();
         if r.leader != self.id || r.skip_assignment {
             self.stage = Stage::Sync { protocol, assignments: BTreeMap::new() };
@@ -85,11 +88,13 @@ impl Member {
             );
             return self.expelled(world, Failure::local(text));
         };
+
         let members = r.members.into_iter().map(|m| Subscriber {
             topics: subscribed(&m.metadata),
             member: m.member_id,
             instance: m.group_instance_id,
         });
+
         self.stage = Stage::Assign { strategy, members: members.collect() };
     }
 
@@ -101,6 +106,7 @@ impl Member {
             members.iter().flat_map(|m| m.topics.iter().cloned()).collect();
         let mut partitions = BTreeMap::new();
         let mut all_known = true;
+
         for topic in topics {
             let name = topic.as_str().into();
             world.cluster.want(world.net, &name);
@@ -118,6 +124,7 @@ impl Member {
                 }
             }
         }
+
         if all_known {
             let protocol = strategy.name().to_string();
             let shares = assign(*strategy, members.clone(), &partitions);
@@ -141,6 +148,7 @@ impl Member {
             protocol_name: Some(protocol.clone()),
             assignments: assignments.iter().map(mine).collect(),
         };
+
         self.pending_request =
             Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
@@ -149,6 +157,7 @@ impl Member {
         if r.error_code.is_err() {
             return self.obey(world, r.error_code);
         }
+
         match read(&r.assignment) {
             Ok(partitions) => self.assignment = partitions,
             Err(error) => {
@@ -157,9 +166,11 @@ impl Member {
                 return self.expelled(world, Failure::local(text));
             }
         }
+
         self.attempts = 0;
         self.next_beat = world.net.now.mono.after_ms(self.settings.heartbeat_ms);
         self.commits.begin(world.net, self.settings.auto_commit_ms);
+
         let generation = self.generation;
         let member = self.id.clone();
         let assigned = Assigned { generation, member, partitions: self.assignment.clone() };
@@ -181,11 +192,13 @@ impl Member {
                 }),
             }
         }
+
         let group = OffsetFetchRequestGroup {
             group_id: self.settings.group.clone(),
             topics: Some(topics),
             ..Default::default()
         };
+
         let require_stable = world.consumer.reads_committed();
         let request =
             OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
@@ -204,11 +217,13 @@ impl Member {
         if let Some(code) = failed {
             return self.obey(world, code);
         }
+
         let found: BTreeMap<(&str, i32), i64> =
             parts.map(|(topic, p)| ((topic, p.partition_index), p.committed_offset)).collect();
         let policy = world.consumer.reset_policy();
         let mut lost = Vec::new();
         let mut starts: Vec<(TopicPartition, Start)> = Vec::new();
+
         for of in &self.assignment {
             let start = match found.get(&(&*of.topic, of.partition)).copied() {
                 Some(offset) if offset >= 0 => Start::Offset(Offset(offset)),
@@ -221,8 +236,10 @@ impl Member {
                     }
                 },
             };
+
             starts.push((of.clone(), start));
         }
+
         world.consumer.assign(starts);
         for of in lost {
             let text = format!(
@@ -231,6 +248,7 @@ impl Member {
             );
             world.consumer.lose(world.net, &of, Failure::local(text));
         }
+
         self.stage = Stage::Stable;
         self.attempts = 0;
     }
@@ -251,6 +269,7 @@ fn written(share: &Share) -> Result<Bytes, WireError> {
         assigned_partitions: share.iter().map(topic).collect(),
         user_data: None,
     };
+
     encode_assignment(PROTOCOL_VERSION, &assignment)
 }
 
@@ -260,6 +279,7 @@ fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
+
     let (_, assignment) = decode_assignment(bytes)?;
     let mut partitions: Vec<TopicPartition> = Vec::new();
     for topic in assignment.assigned_partitions {
@@ -267,6 +287,7 @@ fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
         partitions
             .extend(topic.partitions.into_iter().map(|p| TopicPartition::new(name.clone(), p)));
     }
+
     partitions.sort();
     partitions.dedup();
     Ok(partitions)

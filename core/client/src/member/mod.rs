@@ -140,11 +140,13 @@ impl Member {
                 _ => {}
             };
         };
+
         self.beat(world.net, coordinator);
         self.pump_commits(world.net, coordinator);
         if self.pending_request.is_some() || !world.net.due(self.retry_at) {
             return;
         }
+
         match &self.stage {
             // Commit the processed offsets first, before other members get the partitions.
             Stage::Join if !self.commits.is_quiet() => {}
@@ -164,12 +166,14 @@ impl Member {
             let members = !self.id.is_empty();
             let settled = matches!(self.stage, Stage::Stable | Stage::Offsets);
             self.commits.want_last(settled);
+
             if self.commits.is_quiet() {
                 world.consumer.assign(Vec::new());
                 self.stage = if members { Stage::Leave } else { Stage::Gone };
                 self.pending_request = None;
             }
         }
+
         if matches!(self.stage, Stage::Gone) || world.net.due(until) {
             // Stop reading even without a response, because other members may have the partitions
             // by now.
@@ -179,6 +183,7 @@ impl Member {
             world.net.event(Event::Left);
             return true;
         }
+
         false
     }
 
@@ -196,6 +201,7 @@ impl Member {
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
         let peer = Peer::Broker(coordinator);
         let owner = Owner::Member;
+
         net.send_request(OutboundRequest::new(peer, line, owner, request, timeout_ms))
     }
 
@@ -204,12 +210,14 @@ impl Member {
         if !alive || self.beating.is_some() || !net.due(self.next_beat) {
             return;
         }
+
         let request = HeartbeatRequest {
             group_id: self.settings.group.clone(),
             generation_id: self.generation,
             member_id: self.id.clone(),
             group_instance_id: self.settings.instance.clone(),
         };
+
         self.next_beat = net.now.mono.after_ms(self.settings.heartbeat_ms);
         self.beating = Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
@@ -220,11 +228,13 @@ impl Member {
             group_instance_id: self.settings.instance.clone(),
             reason: Some("the consumer is being closed".into()),
         };
+
         let request = LeaveGroupRequest {
             group_id: self.settings.group.clone(),
             members: vec![member],
             ..Default::default()
         };
+
         // Use the main connection, because a JoinGroup request may block the connection for the
         // group.
         self.pending_request =
@@ -240,12 +250,14 @@ impl Member {
                 Err(_) => world.coordinators.doubt(&self.coordinated()),
             };
         }
+
         if self.commits.is_pending(done.request_id) {
             return self.commit_answered(world, done);
         }
         if self.pending_request != Some(done.request_id) {
             return;
         }
+
         self.pending_request = None;
         match done.result {
             Ok(Response::JoinGroup(r)) => self.joined(world, r),
@@ -301,10 +313,12 @@ impl Member {
         } else {
             self.commits.want_last(true);
         }
+
         let partitions = std::mem::take(&mut self.assignment);
         if !partitions.is_empty() {
             world.net.event(Event::Revoked { partitions, lost });
         }
+
         if self.leaving.is_none() || !matches!(self.stage, Stage::Leave) {
             self.stage = Stage::Join;
             self.pending_request = None;

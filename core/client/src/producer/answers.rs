@@ -21,6 +21,7 @@ impl Producer {
             return;
         }
         let Some(carried) = self.asked.remove(&done.request_id) else { return };
+
         match done.result {
             Ok(Response::Produce(r)) if self.settings.acks == Acks::None => {
                 drop(r);
@@ -73,12 +74,14 @@ impl Producer {
                 answers.insert(TopicPartition::new(name.clone(), part.index), part);
             }
         }
+
         for (of, batch) in carried.batches {
             let Some(answer) = answers.remove(&of) else {
                 let lost = Lost::Unknown(format!("{of}: the answer does not name the partition"));
                 self.one_lost(net, &of, batch, request_id, &lost);
                 continue;
             };
+
             let leader = (answer.current_leader.leader_id, answer.current_leader.leader_epoch);
             let addr = endpoints.iter().find(|n| n.node_id == leader.0);
             let addr = addr.and_then(|n| Address::of(&n.host, n.port));
@@ -100,6 +103,7 @@ impl Producer {
         let Some(lane) = self.lanes.get_mut(of) else { return };
         let Some(at) = lane.find(batch, request_id) else { return };
         let failure = Failure { code: answer.error_code, text: words(of, answer) };
+
         match Verdict::of(answer.error_code, self.settings.acks, answer.base_offset >= 0) {
             Verdict::Written => {
                 let written = lane.written(at);
@@ -166,6 +170,7 @@ impl Producer {
         if !harmless {
             return self.drop_batch(net, of, at, true, failure);
         }
+
         if let Some(lane) = self.lanes.get_mut(of) {
             lane.retry_at = net.retry_at(lane.attempts);
             lane.attempts = lane.attempts.saturating_add(1);
@@ -201,6 +206,7 @@ impl Producer {
         let Some(at) = self.lanes.get(of).and_then(|lane| lane.find(batch, request_id)) else {
             return;
         };
+
         let failure = Failure::local(format!("{of}: {}", lost.text()));
         match lost {
             Lost::NotSent(_) => self.again(net, of, at, false, failure),
@@ -221,5 +227,6 @@ fn words(of: &TopicPartition, answer: &PartitionProduceResponse) -> String {
         Some(format!(" (record {} of the batch: {text})", r.batch_index))
     });
     let record = if code == ErrorCode::NONE { None } else { record };
+
     format!("{of}: {code}: {message}{}", record.unwrap_or_default())
 }

@@ -39,6 +39,7 @@ impl ProducerIdentity {
             let peer = net.any();
             self.pending_request = Some(net.send_on_main(peer, Owner::Producer, request.into()));
         }
+
         self.known
     }
 
@@ -53,6 +54,7 @@ impl ProducerIdentity {
         if self.pending_request != Some(done.request_id) {
             return false;
         }
+
         self.pending_request = None;
         let failure = match &done.result {
             Ok(Response::InitProducerId(r)) if r.error_code.is_none() && r.producer_id >= 0 => {
@@ -71,6 +73,7 @@ impl ProducerIdentity {
             }
             Err(lost) => Failure::local(lost.text()),
         };
+
         self.trouble = Some(failure);
         self.not_before = net.retry_at(self.attempts);
         self.attempts = self.attempts.saturating_add(1);

@@ -126,6 +126,7 @@ impl Producer {
             return net
                 .event(Event::Produced { tag, outcome: Outcome::Failed(Failure::local(text)) });
         }
+
         self.buffered += size;
         let topic: Arc<str> = record.topic.as_str().into();
         cluster.want(net, &topic);
@@ -162,6 +163,7 @@ impl Producer {
                     Some(partition) => partition,
                     None => self.placement.choose(topic, key, count),
                 };
+
                 if partition >= count {
                     let text = format!(
                         "topic {topic} has {count} partitions; there is no partition {partition}"
@@ -171,16 +173,19 @@ impl Producer {
                     net.event(Event::Produced { tag: pending.tag, outcome });
                     continue;
                 }
+
                 let of = TopicPartition::new(topic.clone(), partition);
                 let lane = self.lanes.entry(of.clone()).or_default();
                 if lane.is_full_for(pending.size, self.settings.batch_bytes) {
                     lane.seal();
                     self.placement.batch_closed(topic);
                 }
+
                 lane.add(pending);
                 self.active.insert(of);
             }
         }
+
         self.unplaced.retain(|_, waiting| !waiting.is_empty());
     }
 
@@ -193,14 +198,17 @@ impl Producer {
                 Known::Never(failure) => Some(failure),
                 _ => None,
             };
+
             if never.is_some() {
                 cluster.forget(&topic);
             }
+
             if let Some(ends) =
                 cluster.patience_ends(net, &topic).filter(|ends| *ends > net.now.mono)
             {
                 net.wake_at(ends);
             }
+
             let Some(waiting) = self.unplaced.get_mut(&topic) else { continue };
             while let Some(first) = waiting.front() {
                 let until = first.taken.after_ms(patience);
@@ -208,6 +216,7 @@ impl Producer {
                     net.wake_at(until);
                     break;
                 }
+
                 let late = || Failure::local(format!("topic {topic} was not found in time"));
                 let failure = never.clone().unwrap_or_else(late);
                 if let Some(pending) = waiting.pop_front() {
@@ -219,6 +228,7 @@ impl Producer {
                 }
             }
         }
+
         self.unplaced.retain(|_, waiting| !waiting.is_empty());
     }
 
@@ -250,6 +260,7 @@ impl Producer {
                 if !lane.waits() || !(overdue || hopeless.is_some()) {
                     break;
                 }
+
                 let trouble = hopeless.clone().or_else(|| self.identity.trouble.clone());
                 let Some(batch) = lane.given_up(0, false) else { break };
                 let late = || {
@@ -257,11 +268,14 @@ impl Producer {
                         "{of}: no leader accepted the record within {timeout_ms} ms"
                     ))
                 };
+
                 let failure = batch.last.clone().or(trouble).unwrap_or_else(late);
                 self.finish_failed(net, batch, failure);
             }
+
             self.goes_on(net, of)
         });
+
         self.active = active;
     }
 
@@ -280,6 +294,7 @@ impl Producer {
         if self.active.is_empty() {
             return;
         }
+
         let identity = if self.idempotent() { self.identity.get(net) } else { None };
         if self.idempotent() {
             let Some(identity) = identity else { return };
@@ -293,6 +308,7 @@ impl Producer {
                 }
             }
         }
+
         while self.send_round(net, cluster) {}
     }
 
@@ -301,6 +317,7 @@ impl Producer {
         let limit = self.in_flight_limit();
         let idempotent = self.idempotent();
         let mut bundles: BTreeMap<BrokerId, Bundle> = BTreeMap::new();
+
         for of in &self.active {
             let Some(lane) = self.lanes.get_mut(of) else { continue };
             if !lane.waits_anywhere() || lane.spent_id().is_some() || !net.due(lane.retry_at) {
@@ -311,17 +328,20 @@ impl Producer {
                 cluster.doubt();
                 continue;
             };
+
             let Some(at) = lane.next(leader, limit) else { continue };
             let bundle = bundles.entry(leader).or_default();
             let bytes = lane.bytes(at, self.settings.codec, idempotent);
             if bundle.bytes > 0 && bundle.bytes + bytes.len() > self.settings.request_max_bytes {
                 continue;
             }
+
             let until = lane.queue[at].taken().after_ms(self.settings.delivery_timeout_ms);
             bundle.until = if bundle.bytes == 0 { until } else { bundle.until.min(until) };
             bundle.bytes += bytes.len();
             bundle.batches.push((of.clone(), lane.queue[at].id, bytes));
         }
+
         let any = !bundles.is_empty();
         for (leader, bundle) in bundles {
             self.send_bundle(net, cluster, leader, bundle);
@@ -335,6 +355,7 @@ impl Producer {
             bundle.batches.iter().map(|(of, id, _)| (of.clone(), *id)).collect();
         let names =
             batches.iter().map(|(of, _)| (cluster.topic_id(&of.topic), of.topic.clone())).collect();
+
         for (of, _, bytes) in bundle.batches {
             let part = PartitionProduceData { index: of.partition, records: Some(bytes) };
             match topics.last_mut() {
@@ -346,6 +367,7 @@ impl Producer {
                 }),
             }
         }
+
         let timeout_ms = net.settings.request_timeout_ms;
         let request = ProduceRequest {
             transactional_id: None,
@@ -355,6 +377,7 @@ impl Producer {
             timeout_ms: i32::try_from(timeout_ms - timeout_ms / 10).unwrap_or(i32::MAX),
             topic_data: topics,
         };
+
         let request_id = OutboundRequest::new(
             Peer::Broker(leader),
             Line::Main,
@@ -362,11 +385,13 @@ impl Producer {
             request.into(),
             timeout_ms,
         );
+
         let left_ms = bundle.until.since(net.now.mono).as_millis() as i64;
         let id = net.send_request(OutboundRequest {
             patience_ms: left_ms.clamp(1, timeout_ms),
             ..request_id
         });
+
         for (of, batch) in &batches {
             if let Some(lane) = self.lanes.get_mut(of)
                 && let Some(at) = lane.queue.iter().position(|b| b.id == *batch)
@@ -374,6 +399,7 @@ impl Producer {
                 lane.sent(at, id, leader);
             }
         }
+
         self.asked.insert(id, Carried { batches, names });
     }
 
@@ -408,6 +434,7 @@ impl Producer {
                 offset,
                 timestamp: stamped.unwrap_or(pending.timestamp),
             };
+
             net.event(Event::Produced { tag: pending.tag, outcome: Outcome::Done(placed) });
         }
     }

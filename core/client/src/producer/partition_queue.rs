@@ -132,6 +132,7 @@ impl Lane {
         if in_flight >= limit || in_flight > 0 && self.sent_to != Some(leader) {
             return None;
         }
+
         let wanted = |b: &Sealed| b.in_flight.is_none() && (!self.draining || b.sequence.is_some());
         let at = self.queue.iter().position(wanted)?;
         let oldest = self.queue.iter().filter(|b| b.sequence.is_some()).map(|b| b.nth).min();
@@ -151,6 +152,7 @@ impl Lane {
                 _ => self.spent = true,
             }
         }
+
         if self.spent || self.identity.is_none() {
             if self.identity.is_some_and(|(id, _)| id == current.0) {
                 return false;
@@ -160,6 +162,7 @@ impl Lane {
             self.spent = false;
             self.proven = false;
         }
+
         true
     }
 
@@ -175,6 +178,7 @@ impl Lane {
         if let Some(bytes) = &batch.bytes {
             return bytes.clone();
         }
+
         let mut builder = BatchBuilder::new().compression(codec, None);
         if idempotent && let Some((id, epoch)) = self.identity {
             builder = builder.producer(id, epoch, self.next_sequence);
@@ -183,6 +187,7 @@ impl Lane {
             self.numbered += 1;
             self.next_sequence = advance(self.next_sequence, batch.records.len());
         }
+
         for pending in &batch.records {
             let record = &pending.record;
             let timestamp = pending.timestamp;
@@ -195,6 +200,7 @@ impl Lane {
                 &headers,
             );
         }
+
         let bytes = builder.build().to_bytes();
         batch.bytes = Some(bytes.clone());
         bytes
@@ -241,6 +247,7 @@ impl Lane {
         batch.in_flight = None;
         batch.may_exist |= unknown;
         batch.last = Some(why);
+
         if draining && !batch.may_exist {
             batch.unnumber();
         }
@@ -256,15 +263,18 @@ impl Lane {
             self.again(at, false, why);
             return false;
         }
+
         // An earlier copy of the batch may still arrive at the broker, and be appended after this
         // response.
         if self.queue[at].may_exist && (self.doubtful || !expected) {
             return true;
         }
+
         self.doubtful |= !expected;
         self.draining = true;
         self.queue[at].may_exist = false;
         self.again(at, false, why);
+
         // Batches that are not in the log get new sequence numbers.
         self.queue
             .iter_mut()
@@ -337,6 +347,7 @@ mod tests {
             lane.add(Pending { tag, record, timestamp: Timestamp(1), taken: Instant(1), size: 10 });
             lane.seal();
         }
+
         lane
     }
 
@@ -371,6 +382,7 @@ mod tests {
             Some((1, 0, 1)),
             "what may be in the log is asked for under its own number"
         );
+
         assert!(!lane.out_of_order(0, Failure::local("gap")));
         assert_eq!([send(&mut lane, 5), send(&mut lane, 6)], [Some((1, 1, 0)), Some((2, 1, 1))]);
     }

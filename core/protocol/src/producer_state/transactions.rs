@@ -176,6 +176,7 @@ pub(super) fn check_marker(
         return MarkerCheck::CoordinatorFenced { current: last.coordinator_epoch };
     }
     let Some(current) = newest else { return MarkerCheck::Next };
+
     let is_open = transactions.open_of(marker.producer_id).is_some();
     match marker.producer_epoch.cmp(&current) {
         std::cmp::Ordering::Less => MarkerCheck::Fenced { current },

@@ -301,6 +301,7 @@ impl Batch {
         out.extend_from_slice(&header.base_sequence.to_be_bytes());
         out.extend_from_slice(&header.count.to_be_bytes());
         out.extend_from_slice(body);
+
         let crc = crc32c(&out[CRC_FROM..]);
         out[CRC_AT..CRC_FROM].copy_from_slice(&crc.to_be_bytes());
         Batch { header: BatchHeader { crc, ..header }, bytes: Bytes::from(out) }
@@ -424,14 +425,17 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
     if b.len() < HEADER_BYTES {
         return Err(BatchError::Truncated);
     }
+
     let length = i32_at(b, 8);
     if length < (HEADER_BYTES - LENGTH_OVERHEAD) as i32 {
         return Err(BatchError::Length(length));
     }
+
     let magic = b[16] as i8;
     if magic != MAGIC {
         return Err(BatchError::Magic(magic));
     }
+
     let header = BatchHeader {
         base_offset: Offset(i64_at(b, 0)),
         leader_epoch: LeaderEpoch(i32_at(b, 12)),
@@ -445,6 +449,7 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
         base_sequence: i32_at(b, 53),
         count: i32_at(b, 57),
     };
+
     Ok((header, length as usize + LENGTH_OVERHEAD))
 }
 

@@ -41,6 +41,7 @@ impl BatchBuilder {
             base_sequence: -1,
             count: 0,
         };
+
         BatchBuilder { header, codec: Codec::None, level: None, body: Vec::new() }
     }
 
@@ -99,12 +100,14 @@ impl BatchBuilder {
         if self.header.count == 0 {
             self.header.base_timestamp = timestamp;
         }
+
         self.header.max_timestamp = self.header.max_timestamp.max(timestamp);
         let contents = contents_size(key, value, headers);
         self.begin(timestamp.0 - self.header.base_timestamp.0, contents);
         put_nullable(&mut self.body, key);
         put_nullable(&mut self.body, value);
         varint::put(&mut self.body, headers.len() as i64);
+
         for (key, value) in headers {
             put_nullable(&mut self.body, Some(key));
             put_nullable(&mut self.body, *value);

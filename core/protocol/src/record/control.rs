@@ -75,6 +75,7 @@ impl Marker {
             .collect();
         let builder = BatchBuilder::new().producer(self.producer_id, self.producer_epoch, -1);
         let mut builder = builder.transactional().control();
+
         builder.push_with_headers(at, Some(&key), Some(&value), &headers);
         builder.build()
     }
@@ -89,17 +90,20 @@ impl Marker {
         if header.count == 0 {
             return Some(Marker::without_record(header));
         }
+
         let record = Records::open(batch, usize::MAX).ok()?.next()?.ok()?;
         let outcome = match record.key.as_deref()?.get(2..4)? {
             [0, 0] => Outcome::Abort,
             [0, 1] => Outcome::Commit,
             _ => return None,
         };
+
         let coordinator_epoch =
             i32::from_be_bytes(record.value.as_deref()?.get(2..6)?.try_into().ok()?);
         let ends = offset_in(&record, FIRST).zip(offset_in(&record, STABLE));
         let ends = ends
             .map(|(first_offset, last_stable_offset)| Ends { first_offset, last_stable_offset });
+
         Some(Marker { coordinator_epoch, outcome, ends, ..Marker::without_record(header) })
     }
 
@@ -139,6 +143,7 @@ impl AbortedTransaction {
                 return (found, true);
             }
         }
+
         (found, false)
     }
 }
@@ -175,11 +180,13 @@ mod tests {
                     Batch::take(&mut marker.build(Timestamp(1)).to_bytes()).expect("a batch");
                 assert_eq!(Marker::read(&batch), Some(marker));
                 batch.stamp(Offset(11), crate::ids::LeaderEpoch(1));
+
                 let aborted = marker
                     .aborted(batch.header().base_offset)
                     .map(|a| (a.first_offset, a.last_offset));
                 let wanted =
                     ends.filter(|_| outcome == Outcome::Abort).map(|_| (Offset(5), Offset(11)));
+
                 assert_eq!(aborted, wanted);
             }
         }
@@ -195,6 +202,7 @@ mod tests {
             Some(&[0, 0, 0, 0, 0, 12][..]),
             "version 0, coordinator epoch"
         );
+
         let header = batch.header();
         assert!(header.is_control() && header.is_transactional());
         assert_eq!((header.count, header.base_sequence), (1, -1));
@@ -205,6 +213,7 @@ mod tests {
         let mut data = BatchBuilder::new().producer(ProducerId(7), 3, 0).transactional();
         data.push(Timestamp(1), Some(&[0, 0, 0, 1]), Some(&[0; 6]));
         assert_eq!(Marker::read(&data.build()), None);
+
         for key in [&[0, 0, 0, 2][..], &[0, 0], &[]] {
             let mut control = BatchBuilder::new().producer(ProducerId(7), 3, -1).control();
             control.push(Timestamp(1), Some(key), Some(&[0; 6]));

@@ -78,6 +78,7 @@ impl Unpacked {
         if let Some(horizon) = horizon {
             header.set_delete_horizon(horizon);
         }
+
         let moved = self.header.base_timestamp.0.checked_sub(header.base_timestamp.0);
         let mut body = Vec::with_capacity(self.body.len());
         let mut count = 0;
@@ -86,6 +87,7 @@ impl Unpacked {
             if !keep(keyed(raw)) {
                 return Ok(());
             }
+
             let delta = moved.and_then(|moved| raw.timestamp_delta.checked_add(moved));
             let overflow =
                 RecordError::Malformed { record: raw.offset_delta, what: TIMESTAMP_OVERFLOW };
@@ -98,13 +100,16 @@ impl Unpacked {
         if count == 0 {
             return Ok(Filtered::Empty);
         }
+
         if count == header.count && horizon.is_none() {
             return Ok(Filtered::Same);
         }
+
         header.count = count;
         if !header.is_log_append_time() {
             header.max_timestamp = newest;
         }
+
         Ok(Filtered::Other(match header.codec() {
             None | Some(Codec::None) => Batch::assemble(header, &body),
             Some(codec) => Batch::assemble(header, &compress::compress(codec, None, &body)),
@@ -153,6 +158,7 @@ mod tests {
             let value = (key != "c").then_some(&b"value"[..]);
             builder.push_with_headers(Timestamp(at), Some(key.as_bytes()), value, &headers);
         }
+
         let mut batch = builder.build();
         batch.stamp(Offset(100), LeaderEpoch(3));
         batch
@@ -173,6 +179,7 @@ mod tests {
                     .retain(horizon, |record| record.offset_delta % 3 != 0)
                     .expect("readable");
                 let Filtered::Other(kept) = kept else { panic!("{kept:?}") };
+
                 assert_eq!(records(&kept), records(&whole)[1..3]);
                 assert_eq!(kept.header().delete_horizon(), horizon);
                 let range =

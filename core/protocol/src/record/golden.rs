@@ -24,6 +24,7 @@ fn golden() -> Vec<(Codec, Bytes)> {
         (Codec::Lz4, LZ4),
         (Codec::Zstd, ZSTD),
     ];
+
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
     texts.map(|(codec, hex)| (codec, hex.as_bytes().chunks(2).map(byte).collect())).to_vec()
 }

@@ -114,6 +114,7 @@ impl Records {
             .0
             .checked_add(delta)
             .ok_or(malformed("its offset overflows"))?;
+
         Ok(Record {
             offset: Offset(offset),
             timestamp: self
@@ -139,6 +140,7 @@ impl Iterator for Records {
         let raw = walk.next()?;
         let at = self.body.len() - walk.rest.len();
         let item = raw.and_then(|raw| self.record(&raw));
+
         self.at = if item.is_ok() { at } else { self.body.len() };
         self.index = if item.is_ok() { self.index + 1 } else { self.header.count };
         Some(item)
@@ -209,6 +211,7 @@ impl<'a> Iterator for Walk<'a> {
         if self.index >= self.count {
             return self.end().map(Err);
         }
+
         let record = self.index;
         match take_record(&mut self.rest) {
             Ok(raw) => {
@@ -238,10 +241,12 @@ pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, &'s
     if count < 0 {
         return Err("its count of headers is negative");
     }
+
     let headers = record;
     for _ in 0..count {
         take_header(&mut record)?;
     }
+
     if !record.is_empty() {
         return Err("its length includes bytes after its last header");
     }

@@ -57,9 +57,11 @@ fn passes_whole(bytes: &Bytes, rules: &TopicRules) {
     let Ok(batch) = check(bytes.clone(), rules, &CONTEXT) else { return };
     let stored = Batch::take(&mut batch.to_bytes()).expect("what passes is a batch");
     assert_eq!(stored.check_crc(), Ok(()));
+
     let records = Records::read_all(&stored, 64 << 20).expect("what passes can be read");
     assert_eq!(records.len(), stored.header().count as usize);
     assert!(records.iter().zip(0..).all(|(r, i)| r.offset.0 == i));
+
     let largest = records.iter().map(|r| r.timestamp).max().expect("what passes has a record");
     assert_eq!(largest.max(Timestamp(-1)), stored.header().max_timestamp);
     assert_eq!(

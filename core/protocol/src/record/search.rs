@@ -33,6 +33,7 @@ pub fn of_max_timestamp(batch: &Batch) -> Result<Option<(Offset, Timestamp)>, Re
     if header.is_log_append_time() {
         return Ok(Some((header.last_offset(), max)));
     }
+
     find(batch, |_, timestamp| timestamp == max)
 }
 
@@ -45,6 +46,7 @@ pub fn of_max_timestamp_from(
     if batch.header().is_log_append_time() {
         return of_max_timestamp(batch);
     }
+
     let mut best: Option<(Offset, Timestamp)> = None;
     find(batch, |offset, timestamp| {
         if offset >= from && timestamp > best.map_or(Timestamp(-1), |(_, time)| time) {
@@ -52,6 +54,7 @@ pub fn of_max_timestamp_from(
         }
         false
     })?;
+
     Ok(best)
 }
 
@@ -70,6 +73,7 @@ fn find(
             return Ok(Some((offset, timestamp)));
         }
     }
+
     Ok(None)
 }
 
@@ -114,6 +118,7 @@ mod tests {
         let b = batch(Codec::None, &[10, 50, 50, 30]);
         assert_eq!(of_max_timestamp(&b).unwrap(), Some((Offset(101), Timestamp(50))));
         assert_eq!(of_max_timestamp(&batch(Codec::None, &[-1])).unwrap(), None);
+
         let from =
             |offset| of_max_timestamp_from(&b, Offset(offset)).unwrap().map(|(o, t)| (o.0, t.0));
         assert_eq!(

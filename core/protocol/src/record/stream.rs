@@ -62,12 +62,14 @@ impl<'a> Stream<'a> {
     fn take(&mut self) -> Result<Outline, Fault> {
         let chunk = self.from.chunk()?;
         let mut rest = chunk;
+
         // Most records lie within one chunk.
         let is_whole =
             take_i32(&mut rest).is_ok_and(|length| length < 0 || length as usize <= rest.len());
         if !is_whole {
             return self.take_in_pieces();
         }
+
         let mut rest = chunk;
         let raw = take_record(&mut rest)?;
         let outline = Outline {
@@ -77,6 +79,7 @@ impl<'a> Stream<'a> {
             has_key: raw.key.is_some(),
             contents: raw.contents.len(),
         };
+
         let bytes = chunk.len() - rest.len();
         self.from.consume(bytes);
         Ok(outline)
@@ -87,16 +90,19 @@ impl<'a> Stream<'a> {
         let (mut record, outline) = Piece::begin(&mut self.from)?;
         let has_key = record.skip_nullable()?;
         record.skip_nullable()?;
+
         let headers = record.take_i32()?;
         if headers < 0 {
             return Err(Fault::Record("its count of headers is negative"));
         }
+
         for _ in 0..headers {
             if !record.skip_nullable()? {
                 return Err(Fault::Record("a header has no key"));
             }
             record.skip_nullable()?;
         }
+
         if record.left > 0 {
             return Err(Fault::Record("its length includes bytes after its last header"));
         }
@@ -134,6 +140,7 @@ impl<'a> Stream<'a> {
             varint::put(&mut head, outline.timestamp_delta);
             varint::put(&mut head, i64::from(index));
             out.write(&head)?;
+
             while record.left > 0 {
                 let chunk =
                     record.chunk().unwrap_or_else(|_| panic!("record {index} was read before"));
@@ -142,6 +149,7 @@ impl<'a> Stream<'a> {
                 record.consume(bytes);
             }
         }
+
         Ok(())
     }
 }
@@ -154,6 +162,7 @@ impl Iterator for Stream<'_> {
         if self.index >= self.count {
             return self.end().err().map(Err);
         }
+
         let record = self.index;
         self.index += 1;
         Some(self.take().map_err(|fault| {
@@ -179,6 +188,7 @@ impl<'s, 'a> Piece<'s, 'a> {
         let length = record.take_i32()?;
         record.left =
             usize::try_from(length).map_err(|_| Fault::Record("its length is negative"))?;
+
         let attributes = record.take_u8()?;
         let timestamp_delta = record.take_i64()?;
         let offset_delta = record.take_i32()?;
@@ -227,6 +237,7 @@ impl<'s, 'a> Piece<'s, 'a> {
                 break;
             }
         }
+
         Ok(bytes)
     }
 
@@ -236,6 +247,7 @@ impl<'s, 'a> Piece<'s, 'a> {
         if length == -1 {
             return Ok(false);
         }
+
         let mut length =
             usize::try_from(length).map_err(|_| Fault::Record("a length in it is negative"))?;
         while length > 0 {
@@ -243,6 +255,7 @@ impl<'s, 'a> Piece<'s, 'a> {
             self.consume(bytes);
             length -= bytes;
         }
+
         Ok(true)
     }
 }

@@ -56,15 +56,18 @@ fn read_long(bytes: &[u8], most: usize) -> Result<(u64, usize), &'static str> {
     for i in 0..most {
         let byte = *bytes.get(i).ok_or(CUT)?;
         let seven = u64::from(byte & 0x7f);
+
         // Only the tenth byte can have bits that do not fit.
         if i == 9 && seven > 1 {
             return Err(TOO_LARGE);
         }
+
         n |= seven << (7 * i);
         if byte < 0x80 {
             return Ok((n, i + 1));
         }
     }
+
     Err(TOO_LARGE)
 }
 

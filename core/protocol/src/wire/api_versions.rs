@@ -66,10 +66,12 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
             ..Default::default()
         };
     }
+
     let response = ApiVersionsResponse { api_keys: api_keys(), ..Default::default() };
     if broker.feature_level == 0 {
         return response;
     }
+
     // Before version 4, Java clients fail on a feature whose lowest level is 0 (KAFKA-17011).
     let shown = features(broker).into_iter().filter(|feature| version >= 4 || feature.min > 0);
     let in_force = features(broker).into_iter().filter(|feature| feature.level > 0);
@@ -78,11 +80,13 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
         min_version: f.min,
         max_version: f.max,
     };
+
     let finalized = |f: Feature| FinalizedFeatureKey {
         name: f.name.to_owned(),
         max_version_level: f.level,
         min_version_level: f.level,
     };
+
     ApiVersionsResponse {
         supported_features: shown.map(supported).collect(),
         finalized_features: in_force.map(finalized).collect(),
@@ -116,6 +120,7 @@ fn api_keys() -> Vec<ApiVersion> {
             max_version: *advertised.end(),
         }
     };
+
     ApiKey::ALL.iter().map(entry).collect()
 }
 
@@ -151,29 +156,34 @@ mod tests {
                 ErrorCode::NONE,
                 "{good}"
             );
+
             assert_eq!(
                 answer(4, &software("x", good), &broker()).error_code,
                 ErrorCode::NONE,
                 "{good}"
             );
         }
+
         for bad in ["", "-a", "a-", ".a", "a.", "a b", "a_b", "ä", "a\n"] {
             assert_eq!(
                 answer(3, &software(bad, "1.0"), &broker()).error_code,
                 ErrorCode::INVALID_REQUEST,
                 "{bad:?}"
             );
+
             assert_eq!(
                 answer(4, &software("x", bad), &broker()).error_code,
                 ErrorCode::INVALID_REQUEST,
                 "{bad:?}"
             );
+
             assert_eq!(
                 answer(2, &software(bad, bad), &broker()).error_code,
                 ErrorCode::NONE,
                 "{bad:?}"
             );
         }
+
         assert!(answer(3, &software("", ""), &broker()).api_keys.is_empty());
     }
 
@@ -223,6 +233,7 @@ mod tests {
             (1, 2, 1)
         );
         let early = answer(4, &software("a", "1"), &Itself::default());
+
         assert_eq!((early.finalized_features_epoch, early.finalized_features.len()), (-1, 0));
     }
 

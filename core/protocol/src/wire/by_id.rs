@@ -21,6 +21,7 @@ pub fn newest_version(request: &Request) -> i16 {
         }),
         _ => return newest,
     };
+
     if has_ids { newest } else { last_by_name }
 }
 

@@ -80,6 +80,7 @@ mod tests {
             generation_id: 5,
             rack_id: Some("r1".to_owned()),
         };
+
         for version in 0..=NEWEST {
             let bytes = encode_subscription(version, &full).unwrap();
             let (read_version, read) = decode_subscription(&bytes).unwrap();
@@ -101,6 +102,7 @@ mod tests {
             }],
             user_data: None,
         };
+
         let mut bytes = encode_assignment(3, &assignment).unwrap().to_vec();
         bytes[1] = 9;
         bytes.extend_from_slice(b"a field of the future");

@@ -211,6 +211,7 @@ impl Nullable for Records {
             }
             None => &[],
         };
+
         out.length(at.flexible, Some(chunks.iter().map(Bytes::len).sum()))?;
         for chunk in chunks {
             out.splice(chunk.clone());
@@ -241,6 +242,7 @@ impl<T: Field> Nullable for Vec<T> {
         if count > input.left() / T::min_size(element) {
             return Err(Fault::TooMany { count, left: input.left() }.into());
         }
+
         let mut elements = Vec::with_capacity(count.min(RESERVE_BYTES / size_of::<T>()));
         for _ in 0..count {
             elements.push(T::read(input, element)?);

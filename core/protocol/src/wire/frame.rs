@@ -125,12 +125,14 @@ pub fn decode_request(frame: &Bytes) -> Result<(RequestHeader, Request), Unreada
     let Some(key) = ApiKey::from_number(key) else {
         return Err(Unreadable::UnknownKey { key, version, correlation_id });
     };
+
     if !key.accepted().contains(&version) {
         return Err(match key {
             ApiKey::ApiVersions => Unreadable::ApiVersions { version, correlation_id },
             _ => Unreadable::UnsupportedVersion { key, version, correlation_id },
         });
     }
+
     let (client_id, mut request) = read_request(frame, key, version)
         .map_err(|error| Unreadable::Malformed { key, version, correlation_id, error })?;
     older::raise_request(&mut request, version);
@@ -155,12 +157,15 @@ fn read_request(
 ) -> Result<(Option<String>, Request), WireError> {
     let mut input = Reader::new(frame);
     let header_version = key.request_header_version(version);
+
     // The client id has a two-byte length in every version, so the header is never read as
     // flexible.
     let header = table::RequestHeader::read(&mut input, At::new(header_version, false))?;
+
     if header_version >= 2 {
         input.tags(&mut |_, _| Ok(false)).map_err(|e| e.at("RequestHeader", "tagged fields"))?;
     }
+
     // Bytes after the body are ignored, as in Kafka: librdkafka 2.16 sends a flag of Metadata 10 in
     // version 13, too.
     let request = Request::read(key, version, &mut input)?;
@@ -186,6 +191,7 @@ pub fn encode_request(
             correlation_id: header.correlation_id,
             client_id: header.client_id.clone(),
         };
+
         fields.write(out, At::new(header_version, false))?;
         if header_version >= 2 {
             out.uvarint(0);

@@ -69,12 +69,14 @@ fn lower_storage_error(fetched: &FetchResponse) -> Option<FetchResponse> {
     if !fetched.responses.iter().flat_map(|t| &t.partitions).any(|p| failed(p.error_code)) {
         return None;
     }
+
     let mut fetched = fetched.clone();
     for partition in fetched.responses.iter_mut().flat_map(|t| &mut t.partitions) {
         if failed(partition.error_code) {
             partition.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }
     }
+
     Some(fetched)
 }
 
@@ -129,6 +131,7 @@ mod tests {
         let leave = LeaveGroupRequest { member_id: "m".to_owned(), ..Default::default() };
         let Request::LeaveGroup(leave) = raised(leave, 2) else { panic!("another request") };
         assert_eq!((leave.members.len(), leave.members[0].member_id.as_str()), (1, "m"));
+
         let left =
             MemberResponse { error_code: ErrorCode::UNKNOWN_MEMBER_ID, ..Default::default() };
         let answer =
@@ -136,6 +139,7 @@ mod tests {
         let Some(Response::LeaveGroup(old)) = lower_response(&answer, 2) else {
             panic!("no older form")
         };
+
         assert_eq!((old.error_code, old.members.len()), (ErrorCode::UNKNOWN_MEMBER_ID, 0));
         assert_eq!(lower_response(&answer, 3), None);
     }
@@ -145,6 +149,7 @@ mod tests {
         let find = FindCoordinatorRequest { key: "g".to_owned(), ..Default::default() };
         let Request::FindCoordinator(find) = raised(find, 3) else { panic!("another request") };
         assert_eq!((find.coordinator_keys, find.key.as_str()), (vec!["g".to_owned()], ""));
+
         let one = Coordinator {
             key: "g".to_owned(),
             node_id: 4,
@@ -152,6 +157,7 @@ mod tests {
             port: 9,
             ..Default::default()
         };
+
         let answer = Response::from(FindCoordinatorResponse {
             coordinators: vec![one],
             ..Default::default()
@@ -159,6 +165,7 @@ mod tests {
         let Some(Response::FindCoordinator(old)) = lower_response(&answer, 3) else {
             panic!("no older form")
         };
+
         assert_eq!(
             (old.node_id, old.host.as_str(), old.port, old.coordinators.len()),
             (4, "h", 9, 0)
@@ -172,6 +179,7 @@ mod tests {
             partition_index,
             ..Default::default()
         };
+
         let partitions =
             vec![part(ErrorCode::KAFKA_STORAGE_ERROR, 0), part(ErrorCode::OFFSET_OUT_OF_RANGE, 1)];
         let topic = FetchableTopicResponse { partitions, ..Default::default() };
@@ -179,6 +187,7 @@ mod tests {
         let Some(Response::Fetch(old)) = lower_response(&answer, 5) else {
             panic!("no older form")
         };
+
         let codes: Vec<_> = old.responses[0].partitions.iter().map(|p| p.error_code).collect();
         assert_eq!(codes, [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::OFFSET_OUT_OF_RANGE]);
         assert_eq!(lower_response(&answer, 6), None);
@@ -191,6 +200,7 @@ mod tests {
             ..Default::default()
         };
         let Request::DeleteTopics(delete) = raised(delete, 5) else { panic!("another request") };
+
         let names: Vec<_> = delete.topics.iter().map(|t| t.name.as_deref()).collect();
         assert_eq!(names, [Some("a"), Some("b")]);
         assert!(

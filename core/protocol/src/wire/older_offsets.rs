@@ -14,6 +14,7 @@ pub(crate) fn raise_request(fetch: &mut OffsetFetchRequest) {
         partition_indexes: topic.partition_indexes,
         ..Default::default()
     };
+
     let topics = topics.map(|topics| topics.into_iter().map(raised).collect());
     let group = OffsetFetchRequestGroup { group_id, topics, ..Default::default() };
     *fetch = OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
@@ -37,6 +38,7 @@ pub(crate) fn lower_response(
             from.error_code
         },
     };
+
     let lowered = |topic: &OffsetFetchResponseTopics| OffsetFetchResponseTopic {
         name: topic.name.clone(),
         partitions: topic.partitions.iter().map(lowered_partition).collect(),
@@ -72,15 +74,18 @@ mod tests {
             committed_offset: -1,
             ..Default::default()
         };
+
         let topic = OffsetFetchResponseTopics {
             name: "t".to_owned(),
             partitions: vec![partition],
             ..Default::default()
         };
+
         let error_code = ErrorCode::NOT_COORDINATOR;
         let group =
             OffsetFetchResponseGroup { group_id: "g".to_owned(), topics: vec![topic], error_code };
         let fetched = OffsetFetchResponse { groups: vec![group], ..Default::default() };
+
         for version in [1, 2, 7] {
             let old = lower_response(&fetched, version).unwrap();
             let at_partition = if version == 1 { error_code } else { ErrorCode::NONE };

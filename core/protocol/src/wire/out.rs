@@ -51,6 +51,7 @@ impl Out {
                 chunks.push(chunk);
             }
         }
+
         if !self.fields.is_empty() {
             chunks.push(self.fields.split().freeze());
         }
@@ -120,11 +121,13 @@ impl Out {
         if let Some(length) = length.filter(|l| *l > MAX_STRING) {
             return Err(Fault::TooLong(length));
         }
+
         if flexible {
             self.uvarint(length.map_or(0, |l| l as u32 + 1));
         } else {
             self.put(&length.map_or(-1, |l| l as i16).to_be_bytes());
         }
+
         Ok(())
     }
 
@@ -134,11 +137,13 @@ impl Out {
         if let Some(length) = length.filter(|l| *l > i32::MAX as usize) {
             return Err(Fault::TooLong(length));
         }
+
         if flexible {
             self.uvarint(length.map_or(0, |l| l as u32 + 1));
         } else {
             self.put(&length.map_or(-1, |l| l as i32).to_be_bytes());
         }
+
         Ok(())
     }
 
@@ -158,6 +163,7 @@ impl Out {
             self.spliced.len(),
             "no tagged field of Kafka's protocol carries records"
         );
+
         let end = self.fields.len();
         self.uvarint((end - from) as u32);
         self.fields[from..].rotate_left(end - from);

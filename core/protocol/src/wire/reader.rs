@@ -56,11 +56,13 @@ impl<'a> Reader<'a> {
             if shift == 28 && byte > 0x0f {
                 return Err(Fault::Varint);
             }
+
             value |= u32::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok(value);
             }
         }
+
         Err(Fault::Varint)
     }
 
@@ -72,6 +74,7 @@ impl<'a> Reader<'a> {
         } else {
             i64::from(i16::from_be_bytes(self.array()?))
         };
+
         let length = checked_length(length)?;
         match length {
             Some(length) if length > MAX_STRING => Err(Fault::BadLength(length as i64)),
@@ -118,6 +121,7 @@ impl<'a> Reader<'a> {
                 return Err(Fault::Trailing(inside.left()).into());
             }
         }
+
         Ok(())
     }
 

@@ -23,15 +23,18 @@ pub fn schema_lines() -> Vec<String> {
             lines.extend(response.finish(&format!("{key}Response"), version));
         }
     }
+
     for version in 1..=2 {
         lines.extend(plain::<RequestHeader>("RequestHeader", version));
         lines.extend(plain::<ResponseHeader>("ResponseHeader", version - 1));
     }
+
     for version in 0..=consumer_protocol::NEWEST {
         lines
             .extend(plain::<ConsumerProtocolSubscription>("ConsumerProtocolSubscription", version));
         lines.extend(plain::<ConsumerProtocolAssignment>("ConsumerProtocolAssignment", version));
     }
+
     lines
 }
 

@@ -29,6 +29,7 @@ impl Rows {
             format!("{}{}{brackets}", self.prefix, row.name.strip_prefix("r#").unwrap_or(row.name));
         let null = if row.nullable { "null" } else { "-" };
         let tag = row.tag.map_or("-".to_owned(), |tag| tag.to_string());
+
         self.lines.push(format!("{path} {brackets}{} {null} {tag}", row.kind));
         self.prefix = path + ".";
         inside(self, at);

@@ -33,6 +33,7 @@ impl Response {
             ShareAcknowledge StreamsGroupHeartbeat StreamsGroupDescribe DescribeShareGroupOffsets
             AlterShareGroupOffsets DeleteShareGroupOffsets
         };
+
         *time = ms.max(*time);
         *time
     }

@@ -125,6 +125,7 @@ impl Verifier<'_> {
             (Mechanism::Plain, _) => self.plain(message)?,
             (Mechanism::Bearer, _) => self.bearer(message)?,
         };
+
         Ok((String::new(), Progress::Done(login)))
     }
 
@@ -135,6 +136,7 @@ impl Verifier<'_> {
         if !self.realm.verify_password(user, password) {
             return Err(LoginError::UserOrPassword(user.to_owned()));
         }
+
         check_same(acts_as, user).map(|()| Login {
             user: user.into(),
             has_token: false,
@@ -150,6 +152,7 @@ impl Verifier<'_> {
             .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
             .ok_or(LoginError::Malformed)?;
         let (user, expires) = self.realm.verify_bearer(token.trim(), self.now)?;
+
         check_same(&acts_as, &user).map(|()| Login {
             user,
             has_token: false,
@@ -165,12 +168,14 @@ impl Verifier<'_> {
         };
         let name = unescape(field("n=")?);
         let theirs = field("r=")?;
+
         check_same(&acts_as, &name)?;
         let claimed = ScramName {
             name,
             is_token: fields.any(|field| field.eq_ignore_ascii_case("tokenauth=true")),
             scram,
         };
+
         let (Credential { salt, iterations, .. }, _) = self.credential(&claimed)?;
         let nonce = format!("{theirs}{}", Base64::encode_string(&self.realm.nonce()?));
         let reply = format!("r={nonce},s={},i={iterations}", Base64::encode_string(&salt));
@@ -179,6 +184,7 @@ impl Verifier<'_> {
             Base64::encode_string(&message.as_bytes()[..message.len() - bare.len()])
         );
         let open = Challenge { claimed, binding, nonce, messages: format!("{bare},{reply}") };
+
         Ok((reply, Progress::Challenged(open.into())))
     }
 
@@ -188,10 +194,12 @@ impl Verifier<'_> {
             .strip_prefix(&open.binding)
             .and_then(|rest| rest.split(',').next())
             .ok_or(LoginError::Malformed)?;
+
         // librdkafka before 2.6.1 puts its own nonce in front once more.
         if !nonce.ends_with(&open.nonce) {
             return Err(LoginError::ForeignProof);
         }
+
         // The user may have been deleted since the challenge.
         let (credential, login) = self.credential(&open.claimed)?;
         let proof = Base64::decode_vec(proof).map_err(|_| LoginError::Malformed)?;
@@ -199,6 +207,7 @@ impl Verifier<'_> {
             open.claimed.scram.verify(&credential, &format!("{},{signed}", open.messages), &proof);
         let signature =
             signature.ok_or_else(|| LoginError::WrongPassword(open.claimed.name.clone()))?;
+
         Ok((format!("v={}", Base64::encode_string(&signature)), Progress::Done(login)))
     }
 

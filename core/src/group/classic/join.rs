@@ -42,6 +42,7 @@ impl Join {
     ) -> Join {
         let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let session = request.session_timeout_ms;
+
         // A negative rebalance timeout would make the group rebalance for ever (KAFKA-8653).
         let rebalance = request.rebalance_timeout_ms;
         Join {
@@ -131,6 +132,7 @@ impl ClassicGroup {
         if !in_number {
             return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
+
         let before = known.map_or(0, |(id, m)| member_bytes(id, m));
         // 64 bytes cover the rest of a member id after its prefix, and the group's own fields.
         let own = self.id.len() + member_bytes(&join.client_id, &join.member()) + 64;
@@ -138,6 +140,7 @@ impl ClassicGroup {
         if all <= context.config.max_record_bytes() {
             return Ok(());
         }
+
         context.warn_too_large(&self.id, "its record with the metadata of one more member", all);
         let is_alone = own > context.config.max_record_bytes();
         Err(if is_alone { ErrorCode::MESSAGE_TOO_LARGE } else { ErrorCode::GROUP_MAX_SIZE_REACHED })
@@ -191,6 +194,7 @@ impl ClassicGroup {
         if let Err(error) = self.roster.check(&id, join.instance.as_deref()) {
             return join.refuse(context, &id, error);
         }
+
         let unchanged = self.roster.members[&id].protocols == join.protocols;
         let leads = self.roster.is_leader(&id);
         match self.state {
@@ -221,9 +225,11 @@ impl ClassicGroup {
         if let Some(initial) = &mut self.initial {
             initial.extend = true;
         }
+
         let mut member = join.member();
         member.joining = Some(context.park(join.to, &self.id, &id));
         self.roster.add(id.clone(), member, &join.protocol_type);
+
         // The member does not know its id until it gets the response, so it cannot send heartbeats.
         // A longer timeout applies instead of its session timeout.
         let alarm = Alarm::Session { group: self.id.clone(), member: id.clone() };
@@ -255,6 +261,7 @@ impl ClassicGroup {
         member.protocols.clone_from(&join.protocols);
         member.rebalance_timeout_ms = join.rebalance_timeout_ms;
         member.session_timeout_ms = join.session_timeout_ms;
+
         if let Some(earlier) = member.joining.take() {
             // The client has given up its earlier request and sent a new one, but the earlier one
             // still needs an answer.

@@ -25,6 +25,7 @@ impl ClassicGroup {
         if request.generation_id != self.generation {
             return ErrorCode::ILLEGAL_GENERATION;
         }
+
         self.heard_of(context, &id);
         match self.state {
             State::Empty => ErrorCode::UNKNOWN_MEMBER_ID,
@@ -45,11 +46,13 @@ impl ClassicGroup {
             .into_iter()
             .map(|identity| self.leave_one(context, history, identity))
             .collect();
+
         if self.roster.members.len() < before {
             self.after_removal(context, history, "members left");
         } else if answers.iter().any(|a| a.error_code == ErrorCode::NONE) {
             self.complete_join_if_all_in(context, history);
         }
+
         answers
     }
 
@@ -71,6 +74,7 @@ impl ClassicGroup {
             }
             Err(error) => error,
         };
+
         let MemberIdentity { member_id, group_instance_id, .. } = leaving;
         MemberResponse { member_id, group_instance_id, error_code }
     }
@@ -83,6 +87,7 @@ impl ClassicGroup {
             let of_instance = instance.and_then(|i| self.roster.of_instance(i));
             return of_instance.cloned().ok_or(ErrorCode::UNKNOWN_MEMBER_ID);
         }
+
         let id = Id::from(leaving.member_id.as_str());
         if !self.roster.pending.contains(&id) {
             self.roster.check(&id, instance)?;

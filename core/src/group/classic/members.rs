@@ -71,15 +71,18 @@ impl Roster {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.to_owned());
         }
+
         assert_eq!(
             self.protocol_type.as_deref(),
             Some(protocol_type),
             "checked before a member is let in"
         );
+
         if let Some(instance) = &member.instance {
             let before = self.statics.insert(instance.clone(), id.clone());
             assert!(before.is_none(), "a static member is replaced, not added twice");
         }
+
         self.pending.remove(&id);
         self.leader.get_or_insert_with(|| id.clone());
         let before = self.members.insert(id, member);
@@ -92,6 +95,7 @@ impl Roster {
         if let Some(instance) = &member.instance {
             self.statics.remove(instance);
         }
+
         if self.is_leader(id) {
             self.leader = self.members.keys().next().cloned();
         }
@@ -127,6 +131,7 @@ impl Roster {
                 Some(_) => {}
             }
         }
+
         if self.members.contains_key(id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
     }
 
@@ -144,6 +149,7 @@ impl Roster {
         let shared: BTreeSet<&str> =
             names.filter(|name| self.members.values().all(|m| m.speaks(name))).collect();
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
+
         for member in self.members.values() {
             let best =
                 member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| shared.contains(n));
@@ -151,6 +157,7 @@ impl Roster {
                 *votes.entry(best).or_default() += 1;
             }
         }
+
         let most = votes.values().max()?;
         votes.iter().find(|(_, count)| *count == most).map(|(name, _)| (*name).to_owned())
     }

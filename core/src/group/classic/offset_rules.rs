@@ -24,6 +24,7 @@ impl ClassicGroup {
         if generation < 0 && request.member_id.is_empty() && instance.is_none() {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
+
         self.roster.check(&request.member_id, instance)?;
         if generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
@@ -31,6 +32,7 @@ impl ClassicGroup {
         if self.state == State::CompletingRebalance {
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
+
         Ok(())
     }
 
@@ -70,6 +72,7 @@ impl ClassicGroup {
         if self.roster.protocol_type.as_deref() != Some(subscription::CONSUMER) {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
+
         // If a member's subscription cannot be parsed, it may include any topic.
         let subscribed = subscription::of_group(&self.roster, self.protocol.as_deref());
         Ok(subscribed.map_or(InUse::All, InUse::Topics))
@@ -81,6 +84,7 @@ impl ClassicGroup {
         if self.roster.protocol_type.is_none() {
             return Since::Commit(BTreeSet::new());
         }
+
         match self.state {
             State::Empty => match self.stored.as_ref().and_then(|s| s.since) {
                 Some(moment) => Since::Moment(moment),

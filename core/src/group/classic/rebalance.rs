@@ -36,15 +36,19 @@ impl ClassicGroup {
         if !history.is_rebalancing() {
             history.rebalance_begins(context.now, reason);
         }
+
         if self.state == State::CompletingRebalance {
             self.refuse_syncs(context, ErrorCode::REBALANCE_IN_PROGRESS);
         }
+
         for member in self.roster.members.values_mut() {
             member.owes_sync = false;
         }
+
         context.alarms.cancel(&self.sync_alarm());
         let was_empty = self.state == State::Empty;
         self.state = State::PreparingRebalance;
+
         if was_empty {
             self.begin_initial(context, history);
         } else if self.roster.all_joined() {
@@ -72,6 +76,7 @@ impl ClassicGroup {
         if self.state != State::PreparingRebalance {
             return;
         }
+
         match &mut self.initial {
             Some(initial) if initial.extend && initial.remaining_ms > 0 => {
                 let delay_ms = context.config.initial_rebalance_delay_ms.min(initial.remaining_ms);
@@ -110,9 +115,11 @@ impl ClassicGroup {
             .filter(|(_, m)| absent(m))
             .map(|(id, _)| id.clone())
             .collect();
+
         for id in late {
             self.remove(context, history, &id, "did not rejoin within the rebalance timeout");
         }
+
         if self.roster.members.is_empty() {
             self.become_empty(context, history);
         } else if self.elect() {
@@ -133,6 +140,7 @@ impl ClassicGroup {
             };
             self.roster.leader = Some(leader.clone());
         }
+
         true
     }
 
@@ -153,6 +161,7 @@ impl ClassicGroup {
             "a member is let in only if it shares a protocol with all others"
         );
         self.state = State::CompletingRebalance;
+
         let ids: Vec<Id> = self.roster.members.keys().cloned().collect();
         for id in &ids {
             let member = self.roster.members.get_mut(id).expect("its key was just listed");
@@ -163,6 +172,7 @@ impl ClassicGroup {
                 self.heard_of(context, id);
             }
         }
+
         context.alarm(self.sync_alarm(), self.roster.rebalance_timeout_ms());
     }
 
@@ -178,6 +188,7 @@ impl ClassicGroup {
         if !matches!(self.state, State::CompletingRebalance | State::Stable) {
             return;
         }
+
         let owing = self.roster.members.iter().filter(|(_, m)| m.owes_sync);
         let owing: Vec<Id> = owing.map(|(id, _)| id.clone()).collect();
         if !owing.is_empty() {
@@ -235,10 +246,12 @@ impl ClassicGroup {
         context.alarms.cancel(&Alarm::Session { group: self.id.clone(), member: id.clone() });
         let Some(member) = self.roster.remove(id) else { return };
         history.rebalance_begins(context.now, &format!("member {id} left: {reason}"));
+
         if let Some(parked) = member.joining {
             let answer = join_refused("", ErrorCode::UNKNOWN_MEMBER_ID);
             context.release(parked, answer);
         }
+
         if let Some(parked) = member.syncing {
             context.release(parked, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID));
         }

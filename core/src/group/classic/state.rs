@@ -82,6 +82,7 @@ impl ClassicGroup {
         self.roster = Roster::default();
         self.roster.protocol_type = stored.protocol_type.clone();
         self.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
+
         let protocol = stored.protocol.clone().unwrap_or_default();
         let protocol_type = stored.protocol_type.clone().unwrap_or_default();
         for (id, member) in &stored.members {
@@ -93,6 +94,7 @@ impl ClassicGroup {
                 context.alarm(alarm, member.session_timeout_ms);
             }
         }
+
         // `add` has made the first member the leader. The stored leader takes its place, if it is
         // still a member.
         let leads = stored.leader.clone().filter(|id| self.roster.members.contains_key(id));
@@ -117,8 +119,10 @@ impl ClassicGroup {
                 subscription,
                 assignment: assigned(id),
             };
+
             (id.clone(), stored)
         });
+
         StoredGroup {
             protocol_type: self.roster.protocol_type.clone(),
             generation: self.generation,

@@ -27,12 +27,14 @@ impl ClassicGroup {
         self.fence(context, old);
         self.roster.rename(old, new);
         self.renew_member(context, &join, new);
+
         let member = self.roster.members.get_mut(new).expect("it was renamed a line above");
         member.is_new = false;
         member.client_id.clone_from(&join.client_id);
         member.client_host.clone_from(&join.client_host);
         self.heard_of(context, new);
         history.note(context.now, format!("member {old} came back as {new}: {}", join.reason));
+
         match self.state {
             State::Stable => match self.kept_assignment(context, old, new) {
                 Some(stored) => {
@@ -72,10 +74,12 @@ impl ClassicGroup {
         let member = self.roster.members.get_mut(old).expect("a static member's id names a member");
         let joining = member.joining.take();
         let syncing = member.syncing.take();
+
         if let Some(parked) = joining {
             let answer = join_refused(old, ErrorCode::FENCED_INSTANCE_ID);
             context.release(parked, answer);
         }
+
         if let Some(parked) = syncing {
             context.release(parked, sync_refused(ErrorCode::FENCED_INSTANCE_ID));
         }
@@ -96,6 +100,7 @@ impl ClassicGroup {
         if self.roster.select_protocol() != self.protocol {
             return None;
         }
+
         if self.roster.protocol_type.as_deref() == Some(subscription::CONSUMER) {
             let before = subscription::topics(&stored.members.get(old)?.subscription);
             let after = self.roster.members[new].metadata(self.protocol.as_deref());
@@ -103,6 +108,7 @@ impl ClassicGroup {
                 return None;
             }
         }
+
         let assigned = |id: &str| self.assignment(if *id == **new { old } else { id });
         let kept = self.to_store(stored.since.unwrap_or(context.now.wall), assigned);
         (group_stored(&self.id, &kept).bytes() <= context.config.max_record_bytes()).then_some(kept)

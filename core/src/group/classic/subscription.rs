@@ -21,12 +21,14 @@ pub(crate) fn topics(metadata: &[u8]) -> Option<BTreeSet<&str>> {
     if version < 0 || count > rest.len() {
         return None;
     }
+
     for _ in 0..count {
         let length = usize::try_from(rest.try_get_i16().ok()?).ok()?;
         let (name, after) = rest.split_at_checked(length)?;
         topics.insert(std::str::from_utf8(name).ok()?);
         rest = after;
     }
+
     Some(topics)
 }
 
@@ -40,6 +42,7 @@ pub(crate) fn of_group<'a>(
     if roster.protocol_type.as_deref() != Some(CONSUMER) {
         return None;
     }
+
     let mut all = BTreeSet::new();
     for member in roster.members.values() {
         all.extend(topics(member.metadata(protocol)?)?);

@@ -34,6 +34,7 @@ impl ClassicGroup {
         if let Err(error) = self.check_sync(&id, &request) {
             return context.answer(to, sync_refused(error));
         }
+
         match self.state {
             State::Empty => context.answer(to, sync_refused(ErrorCode::UNKNOWN_MEMBER_ID)),
             State::PreparingRebalance => {
@@ -57,6 +58,7 @@ impl ClassicGroup {
         if request.generation_id != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
+
         let differ = |theirs: &Option<String>, ours: &Option<String>| {
             theirs.is_some() && ours.is_some() && theirs != ours
         };
@@ -65,6 +67,7 @@ impl ClassicGroup {
         {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
+
         Ok(())
     }
 
@@ -72,6 +75,7 @@ impl ClassicGroup {
         self.has_synced(context, id);
         let parked = context.park(to, &self.id, id);
         let member = self.roster.members.get_mut(id).expect("checked by the caller");
+
         if let Some(earlier) = member.syncing.replace(parked) {
             // The client has given up its earlier request and sent a new one, but the earlier one
             // still needs an answer.
@@ -100,12 +104,14 @@ impl ClassicGroup {
             assignments.into_iter().map(|a| (a.member_id, a.assignment)).collect();
         let share = |id: &str| shares.get(id).cloned().unwrap_or_default();
         let record = group_stored(&self.id, &self.to_store(context.now.wall, share));
+
         if record.bytes() > context.config.max_record_bytes() {
             context.warn_too_large(
                 &self.id,
                 "its record with the leader's assignment",
                 record.bytes(),
             );
+
             history.note(
                 context.now,
                 format!("the assignment needs {} bytes, more than a record", record.bytes()),
@@ -117,9 +123,11 @@ impl ClassicGroup {
                 "the assignment is too large to be stored",
             );
         }
+
         context.record(record);
         self.state = State::Stable;
         history.rebalance_ends(context, self.roster.members.len());
+
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {

@@ -31,6 +31,7 @@ pub(super) fn range(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
             out[*member].extend(rest.by_ref().take(share).map(|index| (topic.id, index)));
         }
     }
+
     out
 }
 
@@ -44,6 +45,7 @@ pub(super) fn shared(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
             context += 1;
         }
     }
+
     out
 }
 
@@ -59,6 +61,7 @@ pub(super) fn uniform(
         before.iter().enumerate().flat_map(|(m, own)| own.iter().map(move |p| (*p, m))).collect();
     let mut out = vec![Partitions::new(); before.len()];
     let mut free = vec![Partitions::new(); topics.len()];
+
     for (topic, free) in topics.iter().zip(&mut free) {
         for partition in (0..topic.partitions).map(|index| (topic.id, index)) {
             let owner =
@@ -66,6 +69,7 @@ pub(super) fn uniform(
             owner.map_or(&mut *free, |owner| &mut out[*owner]).insert(partition);
         }
     }
+
     for (topic, mut free) in topics.iter().zip(free).filter(|(_, free)| !free.is_empty()) {
         let mut loads: BTreeSet<_> = topic.members.iter().map(|m| (out[*m].len(), *m)).collect();
         while let Some((load, member)) = loads.pop_first()
@@ -75,11 +79,13 @@ pub(super) fn uniform(
             loads.insert((load + 1, member));
         }
     }
+
     for _ in 0..PASSES {
         if topics.iter().map(|topic| even_out(topic, &mut out, is_near)).sum::<usize>() == 0 {
             break;
         }
     }
+
     out
 }
 
@@ -97,6 +103,7 @@ fn even_out(topic: &Subscribed, out: &mut [Partitions], is_near: IsNear<'_>) -> 
             moved += 1;
         }
     }
+
     moved
 }
 

@@ -40,6 +40,7 @@ pub(super) fn member_metadata(
         }),
         ..MemberMetadata::default()
     };
+
     Some((
         metadata,
         with_ids(
@@ -79,6 +80,7 @@ pub(crate) fn encoded<'a>(
         assigned_partitions: named.collect(),
         user_data: Some(Bytes::new()),
     };
+
     encode_assignment(0, &assignment).expect("topic names are short")
 }
 
@@ -130,12 +132,14 @@ impl ConsumerGroup {
         if assignment.revoking.is_empty() {
             context.alarms.cancel(&self.revocation_alarm(&r.member_id));
         }
+
         self.renew_session(context, &r.member_id);
         let assignment = encoded(&assignment.assigned, |id| {
             topics.name(id).filter(|name| topics.is_visible(name)).map(Into::into)
         });
         let protocol_type = r.protocol_type.clone();
         let protocol_name = r.protocol_name.clone();
+
         Ok(m::sync_group::SyncGroupResponse {
             protocol_type,
             protocol_name,
@@ -160,6 +164,7 @@ impl ConsumerGroup {
         let id = by_instance.unwrap_or(&member_id).clone();
         let error_code =
             self.member(&id, group_instance_id.as_deref()).err().unwrap_or(ErrorCode::NONE);
+
         if error_code.is_none() {
             self.dismiss(
                 context,
@@ -168,6 +173,7 @@ impl ConsumerGroup {
                 &start_of(reason.as_deref().unwrap_or("LeaveGroup")),
             );
         }
+
         m::leave_group::MemberResponse { member_id, group_instance_id, error_code }
     }
 }
@@ -190,6 +196,7 @@ impl Group {
             .zip(member_metadata(&join.member(), topics))
             .ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
         let mut id = join.member_id.clone();
+
         if id.is_empty() {
             id = context.ids.next(&join.client_id, context.now.mono);
             if join.instance.is_none() && join.version_flags.join_needs_member_id {
@@ -199,16 +206,19 @@ impl Group {
             // A member that was removed must learn that it has lost its partitions.
             self.consumer.member(&id, join.instance.as_deref())?;
         }
+
         self.check_room(context, &id, &metadata).map_err(|(code, _)| code)?;
         self.consumer.admit(context, &mut self.history, &id, metadata);
         self.consumer.refresh(context, &mut self.history, &id, topics);
         self.consumer.reconcile(context, &mut self.history, &id, Some(&owned), 0);
         self.consumer.renew_session(context, &id);
+
         // The same timer waits for its SyncGroup.
         self.consumer.await_revocation(context, &id);
         let protocol_type = Some(CONSUMER.into());
         let protocol_name = Some(protocol.clone());
         let generation_id = self.consumer.members[&id].assignment.epoch;
+
         Ok(m::join_group::JoinGroupResponse {
             generation_id,
             protocol_type,
@@ -233,6 +243,7 @@ impl Group {
         } else if !(context.config.consumer.downgrades && self.downgrade(context, topics)) {
             return Ok(());
         }
+
         Err(ErrorCode::REBALANCE_IN_PROGRESS)
     }
 }

@@ -32,6 +32,7 @@ impl ConsumerGroup {
         if !members.iter().all(|m| is_visible(&m.assignment) && is_visible(&m.target_assignment)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
+
         Ok(DescribedGroup {
             group_state: self.state().into(),
             group_epoch: epoch.saturating_add(self.target.is_outdated.into()),
@@ -50,6 +51,7 @@ impl ConsumerGroup {
                 partitions,
             })
         };
+
         let described = |own: &Partitions| Assignment {
             topic_partitions: by_topic(own).into_iter().filter_map(named).collect(),
         };
@@ -90,6 +92,7 @@ impl ConsumerGroup {
                 member_assignment: encoded(assignment.all(), name),
             }
         });
+
         let group_state = self.state().into();
         let protocol_data = self.assignor(config).into();
         classic::DescribedGroup {

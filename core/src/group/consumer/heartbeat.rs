@@ -62,6 +62,7 @@ fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), Refusal> {
         }
         () => return Ok(()),
     };
+
     Err((ErrorCode::INVALID_REQUEST, why.into()))
 }
 
@@ -86,6 +87,7 @@ fn updated(
     if !has_text && r.subscribed_topic_names.is_none() && r.rebalance_timeout_ms < 0 {
         return None;
     }
+
     let old = known.filter(|_| r.member_epoch != JOINS).cloned().unwrap_or_default();
     let new = MemberMetadata {
         instance: known.map_or(r.instance_id, |known| known.instance.clone()),
@@ -103,6 +105,7 @@ fn updated(
         classic: None,
         process: process.or(old.process),
     };
+
     Some(new).filter(|new| known != Some(new))
 }
 
@@ -118,23 +121,28 @@ impl Group {
         let Sender { from, protocol, kind, process } = sender;
         validate(context, &r)?;
         self.check_kind(context, protocol, kind.as_ref())?;
+
         if r.member_id.is_empty() {
             r.member_id = context.ids.next(&from.client_id, context.now.mono);
         }
+
         let each = |t: &TopicPartitions| {
             t.partitions.iter().map(|index| (t.topic_id, *index)).collect::<Vec<_>>()
         };
         let owned: Option<Partitions> =
             r.topic_partitions.as_ref().map(|all| all.iter().flat_map(each).collect());
+
         self.consumer
             .check_member(&r, owned.as_ref())
             .map_err(|code| (code, code.message().into()))?;
+
         let id = r.member_id.clone();
         let epoch = r.member_epoch;
         let is_full = is_full(&r);
         if epoch < JOINS {
             return Ok(self.consumer.take_leave(context, &mut self.history, id, epoch));
         }
+
         let known = self.consumer.members.get(&id).map(|member| &member.metadata);
         if let Some(metadata) = updated(known, from, process, r) {
             let scan = metadata.regex.as_deref().map(RegexScan::new).transpose();
@@ -143,10 +151,12 @@ impl Group {
             kind.map_or(Ok(()), |kind| self.upgrade(context, kind, topics))?;
             self.consumer.admit(context, &mut self.history, &id, metadata);
         }
+
         self.consumer.refresh(context, &mut self.history, &id, topics);
         let records = context.out.records.len();
         self.consumer.reconcile(context, &mut self.history, &id, owned.as_ref(), epoch);
         self.consumer.renew_session(context, &id);
+
         let has_changed = is_full
             || context.out.records.len() > records
             || epoch != self.consumer.members[&id].assignment.epoch;
@@ -167,12 +177,14 @@ impl Group {
             self.consumer.members.contains_key(id)
                 || metadata.instance.iter().any(|i| self.consumer.of_instance(i).is_some())
         };
+
         if members >= most && !is_known() {
             return Err((
                 ErrorCode::GROUP_MAX_SIZE_REACHED,
                 format!("The group has {most} members; raise group.{}.max.size.", protocol.name()),
             ));
         }
+
         match GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()))
             .encode(&self.id)
             .bytes()
@@ -207,9 +219,11 @@ impl ConsumerGroup {
             (None, ..) => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
             (Some(member), ..) => &member.assignment,
         };
+
         let holds = |p| assignment.has(p);
         let has_missed_answer = r.member_epoch == assignment.previous_epoch
             && owned.is_some_and(|owned| owned.iter().all(holds));
+
         if r.member_epoch <= JOINS || r.member_epoch == assignment.epoch || has_missed_answer {
             Ok(())
         } else {
@@ -240,9 +254,11 @@ impl ConsumerGroup {
                     }),
                 ),
             );
+
             history
                 .note(context.now, format!("static member {id} is away, and keeps its partitions"));
         }
+
         Answer { member_id: Some(id), member_epoch, ..Default::default() }
     }
 
@@ -255,6 +271,7 @@ impl ConsumerGroup {
             .as_ref()
             .and_then(|pattern| target.scans.get(pattern))
             .is_some_and(RegexScan::is_under_way);
+
         let waits = scans || target.version.is_none() || !self.has_arrived(&id);
         let usual_ms = context.config.consumer.times_of(&self.id, self.protocol()).heartbeat_ms;
         let topics = || {
@@ -262,6 +279,7 @@ impl ConsumerGroup {
                 .into_iter()
                 .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
         };
+
         Answer {
             member_epoch: member.assignment.epoch,
             heartbeat_interval_ms: if waits { usual_ms.min(WAITING_MS) } else { usual_ms },

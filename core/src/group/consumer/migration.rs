@@ -37,6 +37,7 @@ impl Group {
                 format!("This is a {name} group, not a {} group; {advice}.", protocol.name()),
             ))
         };
+
         let invalid = |why: &str| Err((ErrorCode::STREAMS_INVALID_TOPOLOGY, why.into()));
         match kind.filter(|kind| **kind != self.consumer.kind) {
             _ if own != protocol && !is_new && [own, protocol].contains(&Protocol::Share) => {
@@ -69,6 +70,7 @@ impl Group {
                 format!("This is a classic group, and {why}; stop its members first."),
             )
         };
+
         let members = match self.classic.state {
             State::Empty => Vec::new(),
             _ if !context.config.consumer.upgrades => {
@@ -84,6 +86,7 @@ impl Group {
                 ));
             }
         };
+
         self.become_kind(context, kind, members);
         Ok(())
     }
@@ -98,13 +101,16 @@ impl Group {
         if kind != self.consumer.kind {
             self.consumer.store(context, GroupRecord::Kind(kind));
         }
+
         if self.consumer.is_active() {
             return;
         }
+
         for (id, ConsumerMember { metadata, assignment }) in members {
             self.consumer.store(context, GroupRecord::MemberMetadata(id.clone(), Some(metadata)));
             self.consumer.store(context, GroupRecord::CurrentAssignment(id, Some(assignment)));
         }
+
         self.consumer.store(context, GroupRecord::Epoch(Some(self.classic.generation.max(1))));
         if self.classic.stored.is_some() {
             context.record(group_removed(&self.id));
@@ -113,6 +119,7 @@ impl Group {
                 format!("the group uses the {} protocol now", self.consumer.protocol().name()),
             );
         }
+
         context.alarms.cancel(&self.classic.sync_alarm());
         self.classic.start_over();
     }
@@ -123,6 +130,7 @@ impl Group {
         self.classic.roster.protocol_type.as_ref().filter(|kind| *kind == CONSUMER)?;
         let mut all = Vec::new();
         let mut taken = Partitions::new();
+
         for (id, member) in &self.classic.roster.members {
             let (metadata, revoking) = member_metadata(member, topics)?;
             let bytes = self.classic.assignment(id);
@@ -131,6 +139,7 @@ impl Group {
             } else {
                 decode_assignment(&bytes).ok()?.1
             };
+
             let assigned = with_ids(
                 given.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)),
                 topics,
@@ -140,14 +149,17 @@ impl Group {
             {
                 return None;
             }
+
             let assignment = CurrentAssignment {
                 epoch: self.classic.generation,
                 previous_epoch: 0,
                 assigned,
                 revoking,
             };
+
             all.push((id.to_string(), ConsumerMember { metadata, assignment }));
         }
+
         // A cooperative member may still have what it reported, if its leader gave that to nobody.
         all.iter_mut()
             .for_each(|(_, member)| member.assignment.revoking.retain(|p| taken.insert(*p)));
@@ -166,15 +178,18 @@ impl Group {
         let Some(stored) = is_due.then(|| self.as_classic(context, topics)).flatten() else {
             return false;
         };
+
         let record = group_stored(&self.id, &stored);
         if record.bytes() > context.config.max_record_bytes() {
             return false;
         }
+
         context.record(record);
         self.consumer.store(context, GroupRecord::Epoch(None));
         self.classic.stored = Some(stored);
         self.consumer.target = Target::default();
         self.take_over(context);
+
         if self.classic.state == State::Stable {
             self.classic.prepare_rebalance(
                 context,
@@ -182,6 +197,7 @@ impl Group {
                 "only classic members are left, and their assignor takes over",
             );
         }
+
         true
     }
 
@@ -197,6 +213,7 @@ impl Group {
             .take(1)
             .flat_map(|m| &m.metadata.classic)
             .flat_map(|c| &c.protocols);
+
         let protocol = offered.map(|(name, _)| name).find(|name| self.consumer.all_speak(name));
         let members =
             self.consumer.members.iter().map(|(id, ConsumerMember { metadata, assignment })| {
@@ -215,8 +232,10 @@ impl Group {
                         .clone(),
                     assignment: encoded(&assignment.assigned, |id| topics.name(id).map(Into::into)),
                 };
+
                 Some((Id::from(id.as_str()), member))
             });
+
         let generation = self.consumer.epoch?;
         let members = members.collect::<Option<_>>()?;
         let protocol_type = Some(CONSUMER.into());
@@ -243,9 +262,11 @@ impl Group {
             }
             return self.classic.resume(context);
         }
+
         if self.classic.stored.is_some() {
             context.record(group_removed(&self.id));
         }
+
         for (id, member) in &self.consumer.members {
             self.consumer.renew_session(context, id);
             if !member.assignment.revoking.is_empty() {

@@ -37,11 +37,13 @@ impl ConsumerGroup {
             .and_then(|i| self.of_instance(i))
             .filter(|old| *old != id)
             .cloned();
+
         let before = self.members.get(old.as_deref().unwrap_or(id)).cloned();
         let differs = |a: &MemberMetadata, b: &MemberMetadata| {
             (&a.topics, &a.regex, &a.assignor, &a.rack, &a.process)
                 != (&b.topics, &b.regex, &b.assignor, &b.rack, &b.process)
         };
+
         match &before {
             None => self.outdate(
                 context,
@@ -56,6 +58,7 @@ impl ConsumerGroup {
             }
             Some(_) => {}
         }
+
         if let Some((old, before)) = old.zip(before) {
             let target = self.target.partitions.remove(&old);
             self.target.partitions.extend(target.map(|own| (id.to_owned(), own)));
@@ -63,6 +66,7 @@ impl ConsumerGroup {
             self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(before.assignment)));
             history.note(context.now, format!("member {old} came back as {id}"));
         }
+
         self.delay_first_target(context);
         self.drop_tasks_of_process(context, id, metadata.process_id());
         self.store(context, GroupRecord::MemberMetadata(id.into(), Some(metadata)));
@@ -114,6 +118,7 @@ impl ConsumerGroup {
         if !next.revoking.is_empty() {
             self.await_revocation(context, id);
         }
+
         self.store(context, GroupRecord::CurrentAssignment(id.into(), Some(next)));
         if self.is_stable() {
             history.rebalance_ends(context, self.members.len());
@@ -203,15 +208,18 @@ impl ConsumerGroup {
         if still_has(&now.revoking) || Some(now.epoch) == self.epoch && self.has_arrived(id) {
             return None;
         }
+
         let revoking = &now.assigned - target;
         if still_has(&revoking) && now.epoch > 0 {
             return Some(CurrentAssignment { assigned: &now.assigned & target, revoking, ..*now });
         }
+
         let is_free =
             |partition: &_| now.assigned.contains(partition) || self.is_free(id, *partition);
         let epoch = self.epoch?;
         let assigned = target.iter().copied().filter(is_free).collect();
         let previous_epoch = if epoch == now.epoch { now.previous_epoch } else { known };
+
         Some(CurrentAssignment { epoch, previous_epoch, assigned, revoking: Partitions::new() })
             .filter(|next| next != now)
     }
@@ -257,12 +265,14 @@ impl ConsumerGroup {
         self.check_has_offsets()?;
         let id = &request.member_id;
         let epoch = request.generation_id_or_member_epoch;
+
         if epoch < 0
             && (self.members.is_empty()
                 || in_transaction && id.is_empty() && request.group_instance_id.is_none())
         {
             return Ok(());
         }
+
         let member = self.members.get(id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let has_held = |name: &str, index| {
             let topic =
@@ -272,12 +282,14 @@ impl ConsumerGroup {
                 owner == id && (*since..member.assignment.epoch).contains(&epoch)
             })
         };
+
         let has_held_all = || {
             request
                 .topics
                 .iter()
                 .all(|t| t.partitions.iter().all(|p| has_held(&t.name, p.partition_index)))
         };
+
         match () {
             () if epoch >= 0 && (epoch == member.assignment.epoch || has_held_all()) => Ok(()),
             () if in_transaction || member.metadata.classic.is_some() => {

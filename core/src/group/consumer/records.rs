@@ -131,6 +131,7 @@ impl GroupRecord {
                 assignment.as_ref().map(|h| write_assignment(&mut w, h)),
             ),
         };
+
         let mut key = Writer::new(kind);
         key.string(group);
         member.into_iter().for_each(|id| key.string(id));
@@ -148,6 +149,7 @@ impl GroupRecord {
         else {
             return Ok(None);
         };
+
         let group = key.string()?;
         let value = stored.value.as_ref().map(|bytes| Reader::value(bytes, 0, 0)).transpose()?;
         let mut value = value.map(|(reader, _)| reader);
@@ -165,6 +167,7 @@ impl GroupRecord {
                 value.as_mut().map(read_assignment).transpose()?,
             ),
         };
+
         Ok(Some((group, record)))
     }
 }
@@ -205,6 +208,7 @@ fn write_metadata(w: &mut Writer, metadata: &MemberMetadata) {
     w.i32(metadata.rebalance_timeout_ms);
     write_optional(w, &metadata.assignor);
     w.varint(u32::from(metadata.classic.is_some()) + u32::from(metadata.process.is_some()));
+
     if let Some(classic) = &metadata.classic {
         let mut inner = Writer::new(0);
         // The structure is not null.
@@ -215,9 +219,11 @@ fn write_metadata(w: &mut Writer, metadata: &MemberMetadata) {
             write_list(w, &metadata[..], |w, byte| w.i8(byte.cast_signed()));
             w.varint(0);
         });
+
         inner.varint(0);
         w.tagged(0, &inner.done()[size_of::<i16>()..]);
     }
+
     metadata.process.iter().for_each(|process| w.tagged(PROCESS_TAG, &encoded(process)));
 }
 
@@ -234,6 +240,7 @@ fn read_metadata(r: &mut Reader<'_>) -> Result<MemberMetadata, Unreadable> {
         classic: None,
         process: None,
     };
+
     r.tags(|tag, r| {
         if tag == PROCESS_TAG {
             metadata.process = Some(r.postcard()?);
@@ -246,14 +253,17 @@ fn read_metadata(r: &mut Reader<'_>) -> Result<MemberMetadata, Unreadable> {
             }
             metadata.classic = Some(Classic { session_timeout_ms, protocols });
         }
+
         Ok(())
     })?;
+
     Ok(metadata)
 }
 
 fn write_assignment(w: &mut Writer, assignment: &CurrentAssignment) {
     w.i32(assignment.epoch);
     w.i32(assignment.previous_epoch);
+
     // Kafka's states STABLE and UNREVOKED_PARTITIONS.
     w.i8((!assignment.revoking.is_empty()).into());
     for partitions in [&assignment.assigned, &assignment.revoking] {
@@ -263,6 +273,7 @@ fn write_assignment(w: &mut Writer, assignment: &CurrentAssignment) {
             w.varint(0);
         });
     }
+
     w.varint(0);
 }
 
@@ -272,6 +283,7 @@ fn read_assignment(r: &mut Reader<'_>) -> Result<CurrentAssignment, Unreadable> 
         previous_epoch: r.i32()?,
         ..CurrentAssignment::default()
     };
+
     let _state = r.i8()?;
     for partitions in [&mut assignment.assigned, &mut assignment.revoking] {
         for _ in 0..r.count()? {
@@ -282,5 +294,6 @@ fn read_assignment(r: &mut Reader<'_>) -> Result<CurrentAssignment, Unreadable> 
             r.end_of_struct()?;
         }
     }
+
     Ok(assignment)
 }

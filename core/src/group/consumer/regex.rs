@@ -69,6 +69,7 @@ impl RegexScan {
                 self.pass = Some((name.into(), found));
                 return false;
             }
+
             if self.regex.is_match(name) && topics.is_visible(name) {
                 found.insert(name.into());
             }

@@ -100,6 +100,7 @@ impl ConsumerGroup {
                 self.owners.extract_if(partition..=partition, |_, (owner, _)| *owner == id),
             );
         }
+
         let since = |p: &Partition| {
             (*p, before.remove(p).unwrap_or_else(|| (id.clone(), assignment.epoch)))
         };
@@ -145,6 +146,7 @@ impl ConsumerGroup {
                 .map_or(Some(topics), |pattern| self.target.scans.get(pattern)?.topics.as_ref())?;
             all.extend(topics.union(matched).map(String::as_str));
         }
+
         Some(all)
     }
 

@@ -48,6 +48,7 @@ impl ConsumerGroup {
         {
             target.streams.layout = Layout::new(topology, topics);
         }
+
         if let Some(pattern) = &members[member].metadata.regex {
             if !target.scans.contains_key(pattern) {
                 target.scans.extend(RegexScan::new(pattern).map(|scan| (pattern.clone(), scan)));
@@ -56,6 +57,7 @@ impl ConsumerGroup {
                 target.version = None;
             }
         }
+
         let is_current = target.version == Some(topics.version());
         if !is_current && context.now.mono >= target.not_before {
             self.compute_target(context, history, topics);
@@ -72,15 +74,18 @@ impl ConsumerGroup {
         let longest_ms =
             context.config.consumer.number(&self.id, self.protocol(), "assignment.interval.ms");
         let moves = next.iter().any(|(id, own)| own != self.target_of(id));
+
         if moves && !self.target.is_outdated {
             self.outdate(context, history, &what_changed(&self.target.topics, &sizes));
         }
+
         if self.target.is_outdated {
             self.store(
                 context,
                 GroupRecord::Epoch(self.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1))),
             );
         }
+
         let ConsumerGroup { members, target, .. } = self;
         let patterns: BTreeSet<&String> =
             members.values().flat_map(|member| &member.metadata.regex).collect();
@@ -123,6 +128,7 @@ impl ConsumerGroup {
             }
             None => {}
         }
+
         all
     }
 
@@ -135,18 +141,21 @@ impl ConsumerGroup {
         // A static member keeps its place under a new id.
         let mut members: Vec<_> = self.members.iter().collect();
         members.sort_by_key(|(_, member)| &member.metadata.instance);
+
         let mut readers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, (_, member)) in members.iter().enumerate() {
             self.subscription(member, topics)
                 .into_iter()
                 .for_each(|name| readers.entry(name).or_default().push(at));
         }
+
         let sizes: Sizes = readers
             .keys()
             .filter_map(|name| {
                 Some((name.to_string(), (topics.id(name)?, topics.partitions(name)?)))
             })
             .collect();
+
         let existing = readers.into_iter().filter_map(|(name, members)| {
             sizes.get(name).map(|&(id, partitions)| Subscribed { id, partitions, members })
         });
@@ -160,6 +169,7 @@ impl ConsumerGroup {
                 .as_ref()
                 .is_none_or(|rack| topics.is_in_rack(partition, rack))
         };
+
         let assigned = match self.assignor(config) {
             _ if self.kind == Kind::Share => assignors::shared(&subscribed, members.len()),
             _ if self.topology().is_some() => {
@@ -177,6 +187,7 @@ impl ConsumerGroup {
             "range" => assignors::range(&subscribed, members.len()),
             _ => assignors::uniform(&mut subscribed, &before, &is_near),
         };
+
         (sizes, members.iter().map(|(id, _)| id.to_string()).zip(assigned).collect())
     }
 }

@@ -31,24 +31,29 @@ pub(crate) fn commit(
         if let Err(error) = verdict {
             return error;
         }
+
         let metadata = p.committed_metadata.unwrap_or_default();
         if is_longer(&metadata, context.config.offset_metadata_max_bytes) {
             return ErrorCode::OFFSET_METADATA_TOO_LARGE;
         }
+
         // The size is checked before the record is created.
         let Some(left) =
             room.checked_sub(group.len() + topic.len() + metadata.len() + RECORD_BYTES)
         else {
             return ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
         };
+
         room = left;
         let offset = p.committed_offset;
         let leader_epoch = p.committed_leader_epoch;
         let value =
             Committed { offset, leader_epoch, metadata, committed: context.now.wall, expires };
+
         context.record(offset_committed(&group, topic, p.partition_index, &value));
         ErrorCode::NONE
     };
+
     let answer = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|p| oc::OffsetCommitResponsePartition {
             partition_index: p.partition_index,
@@ -57,6 +62,7 @@ pub(crate) fn commit(
         let partitions = partitions.collect();
         oc::OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions }
     });
+
     oc::OffsetCommitResponse { topics: answer.collect(), ..Default::default() }
 }
 

@@ -47,8 +47,10 @@ pub(crate) fn delete(
         } else if known.contains(&(topic, partition)) {
             context.record(offset_removed(&group, topic, partition));
         }
+
         ErrorCode::NONE
     };
+
     let answer = request.topics.into_iter().map(|topic| od::OffsetDeleteResponseTopic {
         partitions: topic
             .partitions
@@ -60,6 +62,7 @@ pub(crate) fn delete(
             .collect(),
         name: topic.name,
     });
+
     od::OffsetDeleteResponse { topics: answer.collect(), ..Default::default() }
 }
 

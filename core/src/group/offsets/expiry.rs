@@ -31,6 +31,7 @@ pub(crate) fn expire(context: &mut ShardContext<'_>, group: &str, since: &Since<
             }
         }
     }
+
     left
 }
 
@@ -46,6 +47,7 @@ fn has_expired(
         Since::Commit(_) => committed.committed,
         Since::Moment(moment) => *moment,
     };
+
     match committed.expires {
         Some(expires) => context.now.wall >= expires,
         None => context.now.wall.0.saturating_sub(base.0) >= context.config.offsets_retention_ms,

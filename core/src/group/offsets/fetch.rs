@@ -27,6 +27,7 @@ pub(crate) fn fetched(
     let Some(asked) = asked else {
         return offsets.map_or_else(Vec::new, all_offsets);
     };
+
     let topics = asked.into_iter().map(|(name, partitions)| {
         let known = offsets.and_then(|all| all.get(&name));
         let partitions =
@@ -37,6 +38,7 @@ pub(crate) fn fetched(
             ..Default::default()
         }
     });
+
     topics.collect()
 }
 
@@ -49,6 +51,7 @@ fn all_offsets(offsets: &ByTopic) -> Vec<of::OffsetFetchResponseTopics> {
             .collect(),
         ..Default::default()
     });
+
     topics.collect()
 }
 

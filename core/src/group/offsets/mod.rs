@@ -108,6 +108,7 @@ impl Offsets {
             }
             groups.push(group);
         }
+
         groups
     }
 
@@ -122,6 +123,7 @@ impl Offsets {
                 offsets.remove(topic);
             }
         }
+
         if offsets.is_empty() {
             self.committed.remove(group);
         }

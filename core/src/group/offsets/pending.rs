@@ -84,6 +84,7 @@ impl PendingOffsets {
             }
             (group, offsets)
         });
+
         taken.collect()
     }
 
@@ -100,6 +101,7 @@ impl PendingOffsets {
             if offsets.get(&key).is_some_and(|pending| pending.number < number) {
                 offsets.remove(&key);
             }
+
             if offsets.is_empty()
                 && let Some(groups) = self.producers.get_mut(producer)
             {
@@ -108,8 +110,10 @@ impl PendingOffsets {
                     self.producers.remove(producer);
                 }
             }
+
             !offsets.is_empty()
         });
+
         if all.is_empty() {
             self.groups.remove(group);
         }

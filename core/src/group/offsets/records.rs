@@ -37,14 +37,17 @@ pub(crate) fn offset_committed(
     let version = if value.expires.is_some() { OFFSET_VALUE_WITH_EXPIRY } else { OFFSET_VALUE };
     let mut w = Writer::new(version);
     w.i64(value.offset);
+
     if version >= 3 {
         w.i32(value.leader_epoch);
     }
+
     w.string(&value.metadata);
     w.i64(value.committed.0);
     if let Some(expires) = value.expires {
         w.i64(expires.0);
     }
+
     CoordinatorRecord { key: offset_key(group, topic, partition), value: Some(w.done()) }
 }
 

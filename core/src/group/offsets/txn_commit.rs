@@ -10,6 +10,7 @@ pub(crate) fn as_commit(request: tc::TxnOffsetCommitRequest) -> oc::OffsetCommit
         partitions: topic.partitions.into_iter().map(partition).collect(),
         ..Default::default()
     });
+
     oc::OffsetCommitRequest {
         group_id: request.group_id,
         generation_id_or_member_epoch: request.generation_id,
@@ -36,6 +37,7 @@ pub(crate) fn as_txn_response(response: oc::OffsetCommitResponse) -> tc::TxnOffs
             partition_index: decided.partition_index,
             error_code: decided.error_code,
         };
+
     let topics = response.topics.into_iter().map(|topic| tc::TxnOffsetCommitResponseTopic {
         name: topic.name,
         partitions: topic.partitions.into_iter().map(partition).collect(),

@@ -79,6 +79,7 @@ pub(crate) fn group_stored(group: &str, value: &StoredGroup) -> CoordinatorRecor
     w.nullable_string(value.leader.as_deref());
     w.i64(value.since.map_or(-1, |t| t.0));
     w.i32(value.members.len() as i32);
+
     for (id, member) in &value.members {
         w.string(id);
         w.nullable_string(member.instance.as_deref());
@@ -89,6 +90,7 @@ pub(crate) fn group_stored(group: &str, value: &StoredGroup) -> CoordinatorRecor
         w.bytes(&member.subscription);
         w.bytes(&member.assignment);
     }
+
     CoordinatorRecord { key: group_key(group), value: Some(w.done()) }
 }
 
@@ -118,6 +120,7 @@ pub(crate) fn read_group(bytes: &Bytes) -> Result<StoredGroup, Unreadable> {
     let leader = r.nullable_string()?.map(Id::from);
     let since = if version >= 2 { r.timestamp()? } else { None };
     let mut members = BTreeMap::new();
+
     for _ in 0..r.count()? {
         let (id, member) = read_member(&mut r, version)?;
         members.insert(id, member);
@@ -141,6 +144,7 @@ fn read_member(r: &mut Reader, version: i16) -> Result<(Id, StoredMember), Unrea
         subscription: r.bytes()?,
         assignment: r.bytes()?,
     };
+
     r.end_of_struct()?;
     Ok((id, member))
 }

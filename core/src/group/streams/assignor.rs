@@ -30,16 +30,19 @@ pub(crate) fn assign(
         holders: BTreeMap::new(),
         out: vec![BTreeSet::new(); before.len()],
     };
+
     for (member, own) in before.iter().enumerate() {
         all.threads.entry(processes[member]).or_default().push(member);
         own.iter().for_each(|task| all.holders.entry(*task).or_default().push(member));
     }
+
     let mut stateful = Vec::new();
     for (at, (count, has_state)) in tasks.iter().enumerate() {
         let placed =
             all.place_active((0..*count).map(|index| (Role::Active.of(at), index)).collect());
         stateful.extend(placed.into_iter().filter(|_| *has_state));
     }
+
     all.place_standbys(&stateful, standbys.min(all.threads.len().saturating_sub(1)));
     all.out
 }
@@ -55,11 +58,13 @@ impl Assignor<'_> {
         let members = self.out.len();
         let mut quotas = vec![tasks.len() / members; members];
         let mut had = vec![0; members];
+
         // A task without an owner counts for a member that has its state.
         tasks
             .iter()
             .filter_map(|task| both(*task).into_iter().find_map(|role| self.had(role).next()))
             .for_each(|m| had[m] += 1);
+
         let ranked = self.threads.values().flat_map(|own| own.iter().enumerate());
         let mut order: Vec<_> =
             ranked.map(|(rank, &m)| (self.out[m].len(), rank, had[m] <= quotas[m], m)).collect();
@@ -81,12 +86,14 @@ impl Assignor<'_> {
                     warm().flat_map(|member| &self.threads[self.processes[member]]).copied();
                 let taker =
                     self.had(*task).chain(warm()).chain(beside).find(|member| room[*member] > 0);
+
                 placed.extend(
                     taker.inspect(|member| room[*member] -= 1).map(|member| (*task, member)),
                 );
                 taker.is_none()
             });
         }
+
         placed.extend(tasks.into_iter().zip(
             room.iter().enumerate().flat_map(|(member, left)| std::iter::repeat_n(member, *left)),
         ));
@@ -107,6 +114,7 @@ impl Assignor<'_> {
                     .chain(self.had(active))
                     .chain(loads.iter().map(|(_, member)| *member))
                     .find(is_new);
+
                 let member = taker.expect("there are more processes than copies");
                 loads.remove(&(self.out[member].len(), member));
                 self.out[member].insert(standby);

@@ -25,6 +25,7 @@ impl ConsumerGroup {
         if !topology.topics().all(|name| topics.is_visible(name)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
+
         Ok(DescribedGroup {
             group_state: self.state().into(),
             group_epoch: epoch.saturating_add(self.target.is_outdated.into()),
@@ -41,6 +42,7 @@ impl ConsumerGroup {
             standby_tasks: topology.named(own, Role::Standby),
             warmup_tasks: Vec::new(),
         };
+
         let ConsumerMember { metadata, assignment } = self.members[id].clone();
         let process = metadata.process.unwrap_or_default();
         Member {
@@ -72,6 +74,7 @@ fn described(Topology { epoch, parts }: Topology, layout: &Layout) -> wire::Topo
         replication_factor,
         topic_configs: pairs(configs),
     };
+
     let parts = parts.into_iter().map(|part| wire::Subtopology {
         subtopology_id: part.id,
         source_topics: part.sources.into_iter().collect(),
@@ -79,5 +82,6 @@ fn described(Topology { epoch, parts }: Topology, layout: &Layout) -> wire::Topo
         state_changelog_topics: part.changelogs.into_iter().map(info).collect(),
         repartition_source_topics: part.repartitions.into_iter().map(info).collect(),
     });
+
     wire::Topology { epoch, subtopologies: Some(parts.collect()) }
 }

@@ -36,12 +36,14 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
             "MemberId is needed. A join needs ProcessId, and only a join has a Topology.".into(),
         ));
     }
+
     let sent = r
         .topology
         .take()
         .map(Topology::new)
         .transpose()
         .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.to_string()))?;
+
     let endpoint = r.user_endpoint.take().map(|at| (at.host, at.port));
     let tags = by_key(r.client_tags.take().unwrap_or_default());
     let process = r.process_id.take().filter(|_| joins).map(|id| Process { id, endpoint, tags });
@@ -59,6 +61,7 @@ fn as_consumer(
             Some(TopicPartitions { topic_id: role.of(at), partitions })
         })
     };
+
     let topic_partitions = match (r.active_tasks, r.standby_tasks, r.warmup_tasks.as_deref()) {
         (Some(active), Some(standby), Some([])) => {
             Some(owned(Role::Active, active).chain(owned(Role::Standby, standby)).collect())
@@ -71,6 +74,7 @@ fn as_consumer(
             ));
         }
     };
+
     let Heartbeat { member_id, member_epoch, instance_id, rack_id, rebalance_timeout_ms, .. } = r;
     let subscribed_topic_names = (member_epoch == JOINS)
         .then(|| topology.parts.iter().flat_map(Subtopology::inputs).cloned().collect());
@@ -100,12 +104,14 @@ impl Group {
             .as_ref()
             .or(self.consumer.topology())
             .ok_or((ErrorCode::UNKNOWN_MEMBER_ID, "Join the group first.".into()))?;
+
         if r.member_epoch >= JOINS && !topology.topics().all(|name| topics.is_visible(name)) {
             return Err((
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                 "A member needs Describe on all topics of its topology.".into(),
             ));
         }
+
         let member_id = r.member_id.clone();
         let shuts_down = r.shutdown_application;
         let known_endpoints = r.endpoint_information_epoch;
@@ -113,17 +119,20 @@ impl Group {
         let sender =
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
         let beat = self.consumer_heartbeat(context, sender, request, topics)?;
+
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
             self.history
                 .note(context.now, format!("member {member_id} asked all members to shut down"));
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
+
         let mut answer = Answer {
             member_id,
             member_epoch: beat.member_epoch,
             heartbeat_interval_ms: beat.heartbeat_interval_ms,
             ..Default::default()
         };
+
         if answer.member_epoch > JOINS {
             self.consumer.add_tasks(context, &mut answer, known_endpoints);
             self.consumer.add_status(context, &mut answer);
@@ -141,6 +150,7 @@ impl ConsumerGroup {
         answer.active_tasks = own(Role::Active);
         answer.standby_tasks = own(Role::Standby);
         answer.warmup_tasks = Some(Vec::new());
+
         let version =
             mix(context.config.id_seed ^ self.changes) ^ self.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;
@@ -156,6 +166,7 @@ impl ConsumerGroup {
                 all.entry(endpoint).or_default().extend(&member.assignment.assigned)
             });
         }
+
         let each = all.into_iter().map(|((host, port), tasks)| {
             let mut lists = [Vec::new(), Vec::new()];
             for ((role, at), indexes) in
@@ -169,6 +180,7 @@ impl ConsumerGroup {
                     });
                 }
             }
+
             let [active_partitions, standby_partitions] = lists;
             EndpointToPartitions {
                 user_endpoint: Endpoint { host: host.clone(), port: *port },
@@ -176,6 +188,7 @@ impl ConsumerGroup {
                 standby_partitions,
             }
         });
+
         each.collect()
     }
 
@@ -185,6 +198,7 @@ impl ConsumerGroup {
         let usual_ms = context.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
         let streams = &mut target.streams;
         let all = answer.status.insert(Vec::new());
+
         if let Some(mut problem) = streams.layout.problem.clone() {
             // The client gives up on missing source topics after two intervals.
             answer.heartbeat_interval_ms = usual_ms;
@@ -195,6 +209,7 @@ impl ConsumerGroup {
                 }
                 _ => {}
             }
+
             all.push(problem);
         } else if now < target.not_before
             && target.is_outdated
@@ -207,11 +222,13 @@ impl ConsumerGroup {
                 status_detail: "The group waits for more members.".into(),
             });
         }
+
         let shutdown = |by| Status {
             status_code: SHUTDOWN_APPLICATION,
             status_detail: format!("Member {by} has asked the application to shut down."),
         };
         all.extend(streams.shutdown_by.as_ref().map(shutdown));
+
         if !streams.layout.missing.is_empty() && streams.creates_from <= now {
             streams.creates_from = now.after_ms(CREATION_MS.into());
             context.out.missing_topics =

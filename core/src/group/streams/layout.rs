@@ -50,6 +50,7 @@ impl Layout {
                 layout.problem = Some(Status { status_code, status_detail })
             }
         }
+
         layout
     }
 
@@ -67,18 +68,21 @@ impl Layout {
         let sources = parts.iter().flat_map(|part| &part.sources);
         let missing =
             listed(sources.clone().filter(|name| topics.partitions(name).is_none()).cloned());
+
         if !missing.is_empty() {
             return Err((
                 MISSING_SOURCE_TOPICS,
                 format!("Source topics {missing} are missing; create them."),
             ));
         }
+
         self.sizes
             .extend(sources.filter_map(|name| Some((name.clone(), topics.partitions(name)?))));
         let given = parts
             .iter()
             .flat_map(|part| &part.repartitions)
             .filter(|(_, topic)| topic.partitions > 0);
+
         self.sizes.extend(given.map(|(name, topic)| (name.clone(), topic.partitions)));
         let fixed: BTreeSet<String> = self.sizes.keys().cloned().collect();
         for _ in 0..MAX_DEPTH {
@@ -91,24 +95,29 @@ impl Layout {
                 break;
             }
         }
+
         for joined in parts.iter().flat_map(|part| &part.joined) {
             let size = joined
                 .intersection(&fixed)
                 .next()
                 .map_or(self.largest(joined.iter()), |name| self.size_of(name));
+
             if joined.intersection(&fixed).any(|name| self.size_of(name) != size) {
                 let each = listed(
                     joined
                         .intersection(&fixed)
                         .map(|name| format!("{name} has {}", self.size_of(name))),
                 );
+
                 return Err((
                     INCORRECTLY_PARTITIONED_TOPICS,
                     format!("Joined topics need the same number of partitions, but {each}."),
                 ));
             }
+
             self.sizes.extend(joined.iter().map(|name| (name.clone(), size)));
         }
+
         for part in parts {
             self.grow(part, part.changelogs.keys().filter(|name| !fixed.contains(*name)));
         }
@@ -137,6 +146,7 @@ impl Layout {
             .iter()
             .flat_map(|part| part.repartitions.iter().chain(&part.changelogs))
             .collect();
+
         for name in internal.keys() {
             let why = match (topics.partitions(name), self.size_of(name)) {
                 (_, 0) => {
@@ -148,14 +158,17 @@ impl Layout {
                 ),
                 _ => continue,
             };
+
             return Err((INCORRECTLY_PARTITIONED_TOPICS, why));
         }
+
         let missing = internal
             .into_iter()
             .filter(|(name, _)| topics.partitions(name).is_none())
             .take(MAX_NAMED);
         self.missing =
             missing.map(|(name, topic)| creatable(name, topic, self.size_of(name))).collect();
+
         match listed(self.missing.iter().map(|topic| topic.name.clone())) {
             names if names.is_empty() => Ok(()),
             names => {
@@ -176,6 +189,7 @@ fn creatable(name: &str, topic: &Internal, num_partitions: i32) -> CreatableTopi
         .into_iter()
         .map(|(name, value)| CreatableTopicConfig { name, value: Some(value) })
         .collect();
+
     let replication_factor =
         if topic.replication_factor == 0 { -1 } else { topic.replication_factor };
     CreatableTopic {

@@ -82,20 +82,24 @@ impl Topology {
             let internal = part.repartition_source_topics.len()
                 + part.repartition_sink_topics.len()
                 + part.state_changelog_topics.len();
+
             1 + part.source_topics.len() + internal + joined.sum::<usize>()
         };
         if subtopologies.iter().map(entries).sum::<usize>() > MAX_ENTRIES {
             return Err(TopologyError::TooLarge);
         }
+
         let mut parts =
             subtopologies.into_iter().map(Subtopology::new).collect::<Result<Vec<_>, _>>()?;
         parts.sort_by(|a, b| a.id.cmp(&b.id));
+
         let mut read = BTreeSet::new();
         if parts.windows(2).any(|two| two[0].id == two[1].id)
             || !parts.iter().flat_map(Subtopology::inputs).all(|name| read.insert(name))
         {
             return Err(TopologyError::SharedSource);
         }
+
         Ok(Topology { epoch, parts })
     }
 
@@ -123,6 +127,7 @@ impl Topology {
                 partitions: same.iter().map(|task| task.1).collect(),
             })
         });
+
         named.collect()
     }
 }
@@ -134,6 +139,7 @@ impl Subtopology {
         } else if part.state_changelog_topics.iter().any(|topic| topic.partitions != 0) {
             return Err(TopologyError::SizedChangelog);
         }
+
         let joined = part.copartition_groups.iter().map(|group| {
             let sources =
                 group.source_topics.iter().map(|at| part.source_topics.get(*at as usize).cloned());
@@ -143,6 +149,7 @@ impl Subtopology {
                 .map(|at| Some(part.repartition_source_topics.get(*at as usize)?.name.clone()));
             sources.chain(others).collect::<Option<_>>()
         });
+
         let internal = |TopicInfo { name, partitions, replication_factor, topic_configs }| {
             (name, Internal { partitions, replication_factor, configs: by_key(topic_configs) })
         };

@@ -23,9 +23,11 @@ pub(super) fn sole_batch(mut bytes: Bytes) -> Result<Batch, Refused> {
             "a produce request carries one record batch per partition, not none",
         ));
     }
+
     if let Some(magic) = bytes.get(MAGIC_AT).filter(|m| **m != MAGIC) {
         return Err(malformed(&BatchError::Magic(*magic as i8)));
     }
+
     let batch = Batch::take(&mut bytes).map_err(|e| malformed(&e))?;
     if !bytes.is_empty() {
         let message = format!(
@@ -34,6 +36,7 @@ pub(super) fn sole_batch(mut bytes: Bytes) -> Result<Batch, Refused> {
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     Ok(batch)
 }
 
@@ -60,6 +63,7 @@ pub(super) fn check(
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     check_size(batch, rules)?;
     batch.check_crc().map_err(|e| malformed(&e))?;
     check_count(header)?;
@@ -88,11 +92,13 @@ pub(super) fn check_size(batch: &Batch, rules: &TopicRules) -> Result<(), Refuse
     if batch.size() <= rules.max_message_bytes {
         return Ok(());
     }
+
     let message = format!(
         "the record batch has {} bytes; max.message.bytes of the topic allows {}",
         batch.size(),
         rules.max_message_bytes
     );
+
     Err(Refused::batch(MessageTooLarge, message))
 }
 
@@ -101,6 +107,7 @@ fn check_count(header: &BatchHeader) -> Result<(), Refused> {
         let message = format!("the record batch claims to have {} records", header.count);
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.count) {
         let message = format!(
             "the record batch claims {} records, but {} for the offset delta of the last",
@@ -108,6 +115,7 @@ fn check_count(header: &BatchHeader) -> Result<(), Refused> {
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     Ok(())
 }
 
@@ -120,9 +128,11 @@ fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refu
             "the record batch ends a transaction that the request does not name",
         ));
     }
+
     if header.is_control() {
         return Err(Refused::batch(InvalidRecord, "clients may not write control records"));
     }
+
     // With CreateTime, Kafka ignores this flag if the batch has a maximum timestamp.
     if header.is_log_append_time()
         && (rules.timestamp_type == TimestampType::LogAppendTime || header.max_timestamp.0 == -1)
@@ -130,6 +140,7 @@ fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refu
         let message = "the record batch claims LogAppendTime, which only a broker sets";
         return Err(Refused::batch(InvalidTimestamp, message));
     }
+
     Ok(())
 }
 
@@ -149,6 +160,7 @@ fn check_producer(header: &BatchHeader) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
+
     Err(Refused::batch(InvalidRecord, message))
 }
 

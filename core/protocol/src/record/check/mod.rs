@@ -70,11 +70,13 @@ pub fn demand(bytes: &Bytes, rules: &TopicRules) -> Demand {
     if rules.trust && !rules.compacted && target == sent {
         return Demand::default();
     }
+
     let mut demand = compress::demand(sent, &bytes[HEADER_BYTES..]);
     if target != sent {
         demand.memory +=
             compress::encoder_bytes(target, rules.compression.level(), rules.max_message_bytes);
     }
+
     demand
 }
 
@@ -88,6 +90,7 @@ fn trusted(batch: Batch, rules: &TopicRules, now: Timestamp) -> Result<Batch, Re
         let message = header::out_of_bounds(wanted.max_timestamp, rules, now);
         return Err(Refused::batch(RefusedKind::InvalidTimestamp, message));
     }
+
     Ok(under(batch, wanted))
 }
 

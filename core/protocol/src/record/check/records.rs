@@ -40,6 +40,7 @@ pub(super) fn examine(
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
         faults.validate(index, record.has_key, timestamp, rules, now);
     }
+
     faults.verdict().map_or(Ok(seen), Err)
 }
 
@@ -100,6 +101,7 @@ impl Faults {
         } else {
             RefusedKind::InvalidRecord
         };
+
         Some(Refused { kind, message, record_errors: self.first })
     }
 }
@@ -125,6 +127,7 @@ pub(super) fn rebuild(
         );
         Refused::batch(RefusedKind::MessageTooLarge, message)
     })?;
+
     let mut header = BatchHeader { last_offset_delta: header.count - 1, ..header };
     header.set_codec(codec);
     Ok(Batch::assemble(header, &body))

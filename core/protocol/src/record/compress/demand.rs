@@ -35,6 +35,7 @@ pub fn demand(codec: Codec, body: &[u8]) -> Demand {
         Codec::Lz4 => (2 * lz4::block_bytes(body), body.len().saturating_mul(LZ4_RATIO)),
         Codec::Zstd => zstd_frames(body),
     };
+
     Demand { memory: memory + DECODER_BYTES, output }
 }
 
@@ -60,6 +61,7 @@ fn zstd_frames(mut body: &[u8]) -> (usize, usize) {
         window = window.max(frame.memory.min(1 << ZSTD_WINDOW_LOG));
         output = output.saturating_add(frame.output);
     }
+
     (window + CHUNK_BYTES, output)
 }
 
@@ -77,6 +79,7 @@ fn take_frame(body: &mut &[u8]) -> Option<Demand> {
     if magic as u32 != MAGIC {
         return None;
     }
+
     let (window, has_checksum) = take_window(body)?;
     let mut output = 0_usize;
     while let Some(header) = take_number(body, 3) {
@@ -86,11 +89,13 @@ fn take_frame(body: &mut &[u8]) -> Option<Demand> {
             1 => (1, size),
             _ => (size, ZSTD_BLOCK_BYTES),
         };
+
         output = output.saturating_add(decompressed);
         if skip(body, stored).is_none() || header & 1 == 1 {
             break;
         }
     }
+
     if has_checksum {
         skip(body, 4);
     }
@@ -104,6 +109,7 @@ fn take_window(body: &mut &[u8]) -> Option<(usize, bool)> {
     let single_segment = descriptor >> 5 & 1 == 1;
     let declared = if single_segment { 0 } else { take_number(body, 1)? };
     skip(body, [0, 1, 2, 4][descriptor as usize & 3])?;
+
     let content_size = match descriptor >> 6 {
         0 if single_segment => take_number(body, 1)?,
         0 => 0,
@@ -111,6 +117,7 @@ fn take_window(body: &mut &[u8]) -> Option<(usize, bool)> {
         2 => take_number(body, 4)?,
         _ => take_number(body, 8)?,
     };
+
     let base = 1_u64 << (10 + (declared >> 3));
     let window = if single_segment { content_size } else { base + base / 8 * (declared & 7) };
     Some((usize::try_from(window).unwrap_or(usize::MAX), descriptor >> 2 & 1 == 1))

@@ -30,6 +30,7 @@ impl Read for Members<'_> {
             let rest = self.member.take().map_or(&[][..], GzDecoder::into_inner);
             self.member = rest.starts_with(&MAGIC).then(|| GzDecoder::new(rest));
         }
+
         Ok(0)
     }
 }

@@ -62,6 +62,7 @@ fn frame_length(body: &[u8]) -> Result<usize, &'static str> {
     if flags & DICTIONARY != 0 {
         return Err("it needs a dictionary");
     }
+
     let mut at = if flags & CONTENT_SIZE != 0 { 15 } else { 7 };
     let checksum = if flags & BLOCK_CHECKSUMS != 0 { 4 } else { 0 };
     loop {
@@ -72,6 +73,7 @@ fn frame_length(body: &[u8]) -> Result<usize, &'static str> {
             n => at = at.checked_add((n & !STORED) as usize + checksum).ok_or(CUT)?,
         }
     }
+
     at += if flags & CONTENT_CHECKSUM != 0 { 4 } else { 0 };
     if at > body.len() { Err(CUT) } else { Ok(at) }
 }

@@ -95,6 +95,7 @@ impl<'a> Decompressor<'a> {
                 Source::Zstd(BufReader::with_capacity(CHUNK_BYTES, decoder))
             }
         };
+
         Ok(Decompressor { codec, source, limit, left: limit })
     }
 
@@ -116,6 +117,7 @@ impl<'a> Decompressor<'a> {
             Source::Lz4(blocks) => blocks.chunk(),
             Source::Zstd(reader) => reader.fill_buf(),
         };
+
         let chunk = chunk.map_err(|e| corrupt(self.codec, e))?;
         if self.left == 0 && !chunk.is_empty() {
             return Err(too_large);
@@ -143,6 +145,7 @@ pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, Co
     let limit = limit.min(CEILING_BYTES);
     let mut from = Decompressor::new(codec, body, limit)?;
     let mut out = Vec::with_capacity(body.len().saturating_mul(4).min(limit));
+
     loop {
         let chunk = from.chunk()?;
         if chunk.is_empty() {

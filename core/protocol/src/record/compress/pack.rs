@@ -75,6 +75,7 @@ impl Compressor {
             Compressor::Lz4(encoder) => encoder.finish().map_err(io::Error::from),
             Compressor::Zstd(encoder) => encoder.finish(),
         })?;
+
         Ok(out.bytes)
     }
 }

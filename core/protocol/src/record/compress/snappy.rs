@@ -48,11 +48,13 @@ impl<'a> Blocks<'a> {
             if declared > left {
                 return Err(too_large.clone());
             }
+
             self.read = 0;
             self.block.resize(declared, 0);
             let written = Decoder::new().decompress(block, &mut self.block);
             self.block.truncate(written.map_err(|e| corrupt(Snappy, e))?);
         }
+
         Ok(&self.block[self.read..])
     }
 
@@ -68,11 +70,13 @@ pub(super) fn block_bytes(body: &[u8]) -> (usize, usize) {
     let framed = body.starts_with(MAGIC);
     let mut largest = 0;
     let mut all = 0_usize;
+
     while let Ok(Some(block)) = take_block(&mut rest, framed) {
         let Ok(declared) = declared_bytes(block) else { break };
         largest = largest.max(declared);
         all = all.saturating_add(declared);
     }
+
     (largest, all)
 }
 
@@ -82,9 +86,11 @@ fn take_block<'a>(rest: &mut &'a [u8], framed: bool) -> Result<Option<&'a [u8]>,
     if !framed {
         return Ok(Some(std::mem::take(rest)).filter(|block| !block.is_empty()));
     }
+
     while rest.starts_with(MAGIC) {
         *rest = rest.get(HEADER.len()..).ok_or("its header is cut short")?;
     }
+
     // Java ignores a rest that is too short for the length of a block.
     let Some((length, after)) = rest.split_first_chunk::<4>() else { return Ok(None) };
     let length = u32::from_be_bytes(*length) as usize;
@@ -125,6 +131,7 @@ impl<W: Write> Writer<W> {
             }
             bytes = later;
         }
+
         Ok(())
     }
 
