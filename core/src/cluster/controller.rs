@@ -168,7 +168,10 @@ impl Controller {
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
         let votes =
             |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);
-        let voted = |record: &MetadataRecord| matches!(record, MetadataRecord::QuorumFormed { voters, .. } if votes(voters));
+        let voted = |record: &MetadataRecord| match record {
+            MetadataRecord::QuorumFormed { voters, .. } => votes(voters),
+            _ => false,
+        };
         let under_way = || self.under_way.iter().flat_map(|decided| &decided.records).any(voted);
         !votes(self.speculative.voters()) && (votes(self.committed.voters()) || under_way())
     }

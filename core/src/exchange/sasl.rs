@@ -2,7 +2,8 @@
 //! and lets none pass until the client has authenticated.
 //!
 //! ```text
-//! Anonymous ──SaslHandshake──► Chosen ──one or two messages──► Authenticated ──SaslHandshake──► Chosen (KIP-368)
+//! Anonymous ──SaslHandshake──► Chosen ──one or two messages──► Authenticated
+//! Authenticated ──SaslHandshake──► Chosen (KIP-368)
 //! anything else ──► Failed
 //! ```
 

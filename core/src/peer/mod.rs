@@ -9,7 +9,8 @@
 //! dialer    QPEER 1 | length  Hello |                 | frame | frame | keep-alive | frame ...
 //! acceptor                          QPEER 1 | length  Welcome or Refused |      | keep-alive ...
 //!
-//! frame       u32 length of what follows | u32 length of the header | header, postcard | record batches, as they are
+//! frame       u32 length of what follows | u32 length of the header | header, postcard
+//!             | record batches, as they are
 //! keep-alive  u32 0
 //! ```
 //!

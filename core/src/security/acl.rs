@@ -73,16 +73,18 @@ macro_rules! numbered {
 
 numbered! {
     /// What an ACL protects.
-    ResourceType { Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5, DelegationToken = 6, User = 7 }
+    ResourceType {
+        Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5, DelegationToken = 6, User = 7
+    }
     /// Whether an ACL has a whole name or the beginning of names.
     PatternType { Literal = 3, Prefixed = 4 }
     /// What an ACL says. `Deny` takes precedence.
     Permission { Deny = 2, Allow = 3 }
     /// What a principal does with a resource.
     Operation {
-        All = 2, Read = 3, Write = 4, Create = 5, Delete = 6, Alter = 7, Describe = 8, ClusterAction = 9,
-        DescribeConfigs = 10, AlterConfigs = 11, IdempotentWrite = 12, CreateTokens = 13, DescribeTokens = 14,
-        TwoPhaseCommit = 15
+        All = 2, Read = 3, Write = 4, Create = 5, Delete = 6, Alter = 7, Describe = 8,
+        ClusterAction = 9, DescribeConfigs = 10, AlterConfigs = 11, IdempotentWrite = 12,
+        CreateTokens = 13, DescribeTokens = 14, TwoPhaseCommit = 15
     }
 }
 

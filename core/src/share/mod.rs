@@ -2,7 +2,8 @@
 //! each of the others.
 //!
 //! ```text
-//! member ──ShareFetch──► leader of the partition ──state──► share coordinator ──► __share_group_state
+//! member ──ShareFetch──► leader of the partition ──state──► share coordinator
+//!                                                         └─► __share_group_state
 //! ```
 //!
 //! The leader has the locks. It claims the stored state, which fences all earlier leaders, and

@@ -28,11 +28,11 @@ const WAITING_MS: i32 = 200;
 /// The most bytes of a member id, which is copied for each of its partitions.
 pub(crate) const MAX_ID_BYTES: usize = 300;
 
-/// Who sends a heartbeat, and what the request of a consumer has no field for.
+/// The client that sends a heartbeat, and the fields that only share and streams groups have.
 pub(crate) struct Sender<'a> {
     pub from: &'a Client,
     pub protocol: Protocol,
-    /// What the group must be. A join has it.
+    /// The kind that the group must have. It is always set for a join.
     pub kind: Option<Kind>,
     pub process: Option<Process>,
 }
@@ -185,17 +185,13 @@ impl Group {
             ));
         }
 
-        match GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()))
-            .encode(&self.id)
-            .bytes()
-            <= context.config.max_record_bytes()
-        {
-            true => Ok(()),
-            false => Err((
-                ErrorCode::INVALID_REQUEST,
-                "The subscription exceeds max.message.bytes of __consumer_offsets.".into(),
-            )),
+        let record = GroupRecord::MemberMetadata(id.into(), Some(metadata.clone()));
+        if record.encode(&self.id).bytes() > context.config.max_record_bytes() {
+            let why = "The subscription exceeds max.message.bytes of __consumer_offsets.";
+            return Err((ErrorCode::INVALID_REQUEST, why.into()));
         }
+
+        Ok(())
     }
 }
 
@@ -242,21 +238,12 @@ impl ConsumerGroup {
             self.dismiss(context, history, &id, "it closed or unsubscribed");
         } else {
             let assigned = self.members[&id].assignment.assigned.clone();
+            let away = CurrentAssignment { epoch: AWAY, assigned, ..CurrentAssignment::default() };
             context.alarms.cancel(&self.revocation_alarm(&id));
-            self.store(
-                context,
-                GroupRecord::CurrentAssignment(
-                    id.clone(),
-                    Some(CurrentAssignment {
-                        epoch: AWAY,
-                        assigned,
-                        ..CurrentAssignment::default()
-                    }),
-                ),
-            );
+            self.store(context, GroupRecord::CurrentAssignment(id.clone(), Some(away)));
 
-            history
-                .note(context.now, format!("static member {id} is away, and keeps its partitions"));
+            let event = format!("static member {id} is away, and keeps its partitions");
+            history.note(context.now, event);
         }
 
         Answer { member_id: Some(id), member_epoch, ..Default::default() }

@@ -2,7 +2,8 @@
 //! one member at a time.
 //!
 //! ```text
-//! a member or topic changes ──► new epoch and target ──► the old owner revokes ──► it reports that ──► the new owner gets it
+//! a member or topic changes ──► new epoch and target ──► the old owner revokes
+//!                           ──► it reports that ──► the new owner gets it
 //! ```
 //!
 //! The epoch, the members and their current assignments are stored as records. The target is not:

@@ -80,10 +80,8 @@ impl ConsumerGroup {
         }
 
         if self.target.is_outdated {
-            self.store(
-                context,
-                GroupRecord::Epoch(self.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1))),
-            );
+            let epoch = self.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1));
+            self.store(context, GroupRecord::Epoch(epoch));
         }
 
         let ConsumerGroup { members, target, .. } = self;
@@ -94,10 +92,9 @@ impl ConsumerGroup {
         target.partitions = next;
         target.version = Some(topics.version());
         target.is_outdated = false;
-        target.not_before = context
-            .now
-            .mono
-            .after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
+
+        let pause_ms = members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize);
+        target.not_before = context.now.mono.after_ms(pause_ms as i64);
     }
 
     /// Returns the assignor that most members ask for.
