@@ -14,7 +14,7 @@ use quipu_protocol::wire::{ErrorCode, Request, Response};
 use super::address::Address;
 use super::connections::Net;
 use super::interface::{Failure, TopicPartition};
-use super::requests::{AskId, Done, Owner, Peer};
+use super::requests::{Done, Owner, Peer, RequestId};
 
 /// The cluster's metadata.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Cluster {
     controller: Option<BrokerId>,
     topics: BTreeMap<Arc<str>, Topic>,
     wanted: BTreeMap<Arc<str>, Want>,
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     stale: bool,
     /// The number of recent metadata requests. It determines the back-off before the next one.
     attempts: u32,
@@ -98,7 +98,7 @@ impl Cluster {
 
     /// Fetches metadata if the brokers are not known yet, even if no topic is needed.
     pub(crate) fn need(&mut self, net: &mut Net) {
-        self.stale |= !self.is_known() && self.asking.is_none();
+        self.stale |= !self.is_known() && self.pending_request.is_none();
         self.pump(net);
     }
 
@@ -123,6 +123,7 @@ impl Cluster {
         let waited =
             self.wanted.get(topic).map_or(0, |w| net.now.mono.since(w.since).as_millis() as i64);
         let patient = waited < net.settings.unknown_topic_timeout_ms;
+
         match self.topics.get(topic) {
             Some(t) if !t.leaders.is_empty() => {
                 Known::Partitions(t.leaders.keys().next_back().map_or(0, |last| last + 1))
@@ -157,11 +158,14 @@ impl Cluster {
         if broker.0 < 0 || epoch < 0 {
             return;
         }
+
         if let Some(addr) = addr {
             net.add_address(broker, addr);
         }
-        let place = self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
-        if let Some(known) = place
+
+        let position =
+            self.topics.get_mut(&of.topic).and_then(|t| t.leaders.get_mut(&of.partition));
+        if let Some(known) = position
             && known.epoch < epoch
             && net.knows(broker)
         {
@@ -171,15 +175,17 @@ impl Cluster {
 
     /// Sends a metadata request if one is due.
     pub(crate) fn pump(&mut self, net: &mut Net) {
-        if self.asking.is_some() {
+        if self.pending_request.is_some() {
             return;
         }
+
         let leaderless = self.wanted.keys().any(|t| self.lacks_leader(t));
         let fresh_until = self.fetched.map(|at| at.after_ms(net.settings.metadata_max_age_ms));
         let old = !self.wanted.is_empty() && fresh_until.is_some_and(|at| net.due(at));
         if !(self.stale || leaderless || old) {
             return;
         }
+
         if net.due(self.not_before) {
             let topics = self
                 .wanted
@@ -190,9 +196,10 @@ impl Cluster {
                 allow_auto_topic_creation: net.settings.auto_create_topics,
                 ..Default::default()
             };
+
             let peer = net.any();
             self.stale = false;
-            self.asking = Some(net.ask_main(peer, Owner::Cluster, request.into()));
+            self.pending_request = Some(net.send_on_main(peer, Owner::Cluster, request.into()));
         }
     }
 
@@ -205,10 +212,11 @@ impl Cluster {
 
     /// Handles the response to a metadata request, or its loss.
     pub(crate) fn answered(&mut self, net: &mut Net, done: Done) {
-        if self.asking != Some(done.ask) {
+        if self.pending_request != Some(done.request_id) {
             return;
         }
-        self.asking = None;
+
+        self.pending_request = None;
         match done.result {
             Ok(Response::Metadata(r)) if r.error_code.is_none() => {
                 self.trouble = None;
@@ -219,12 +227,14 @@ impl Cluster {
                 .failed(Failure::local("a broker sent the wrong response to a metadata request")),
             Err(lost) => self.failed(Failure::local(lost.text())),
         }
+
         // Each request waits longer than the one before. A period without requests resets the
         // back-off.
         let wait = net.backoff().wait_ms(self.attempts);
         let peace = self.fetched.is_some_and(|at| {
             net.now.mono.since(at).as_millis() as i64 > 10 * net.settings.retry_backoff_max_ms
         });
+
         self.attempts = if peace { 0 } else { self.attempts.saturating_add(1) };
         self.fetched = Some(net.now.mono);
         self.not_before = net.now.mono.after_ms(wait);
@@ -243,16 +253,19 @@ impl Cluster {
             .into_iter()
             .filter_map(|b| Some((BrokerId(b.node_id), address(b.host, b.port)?)))
             .collect();
+
         self.controller = (r.controller_id >= 0).then_some(BrokerId(r.controller_id));
         if !brokers.is_empty() {
             net.set_addresses(brokers);
         }
+
         for topic in r.topics {
             if let Some(name) = topic.name.clone().filter(|n| self.wanted.contains_key(n.as_str()))
             {
                 self.learn_topic(net, name.into(), topic);
             }
         }
+
         self.attempts =
             if self.wanted.keys().any(|t| self.lacks_leader(t)) { self.attempts } else { 0 };
     }
@@ -264,6 +277,7 @@ impl Cluster {
                 want.since = net.now.mono;
             }
         }
+
         let old = self.topics.remove(&name).filter(|t| t.id == found.topic_id);
         // While a topic is being created or its leaders are elected, responses may carry an error
         // for a moment. The previous metadata stays in use.
@@ -274,10 +288,12 @@ impl Cluster {
             self.topics.insert(name, Topic { error: found.error_code, ..topic });
             return;
         }
+
         let leaders = found.partitions.iter().filter(|p| p.partition_index >= 0).map(|p| {
             let broker =
                 (p.leader_id >= 0).then_some(BrokerId(p.leader_id)).filter(|b| net.knows(*b));
             let new = Leader { broker, epoch: p.leader_epoch };
+
             // Brokers may send outdated metadata. Within the same topic, a leader epoch never goes
             // back.
             let known = old.as_ref().and_then(|t| t.leaders.get(&p.partition_index));
@@ -286,6 +302,7 @@ impl Cluster {
                 known.filter(|k| k.epoch > new.epoch && new.epoch >= 0).copied().unwrap_or(new),
             )
         });
+
         let topic =
             Topic { id: found.topic_id, error: found.error_code, leaders: leaders.collect() };
         self.topics.insert(name, topic);

@@ -15,7 +15,7 @@ use super::connection::{Heard, Link, Sent, State, negotiated, negotiation};
 use super::frame;
 use super::interface::{ClientEffect, Event};
 use super::random::{Backoff, draw};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::ClientSettings;
 
 /// The connections, and what all parts of the client share: settings, time, and effects.
@@ -30,7 +30,7 @@ pub(crate) struct Net {
     routes: BTreeMap<(Peer, Line), ConnId>,
     addresses: BTreeMap<BrokerId, Address>,
     next_conn: u64,
-    next_ask: u64,
+    next_request_id: u64,
     /// The next broker in turn, for requests that any broker can answer.
     turn: usize,
 }
@@ -49,7 +49,7 @@ impl Net {
             routes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             next_conn: 0,
-            next_ask: 0,
+            next_request_id: 0,
             turn,
         }
     }
@@ -99,40 +99,41 @@ impl Net {
     }
 
     /// Sends a request on the main connection, with the usual timeout.
-    pub(crate) fn ask_main(&mut self, peer: Peer, owner: Owner, request: Request) -> AskId {
+    pub(crate) fn send_on_main(&mut self, peer: Peer, owner: Owner, request: Request) -> RequestId {
         let timeout_ms = self.settings.request_timeout_ms;
-        self.ask(Ask::new(peer, Line::Main, owner, request, timeout_ms))
+        self.send_request(OutboundRequest::new(peer, Line::Main, owner, request, timeout_ms))
     }
 
     /// Sends a request, or keeps it until its connection is ready. Each request is answered by one
     /// [`Done`]. A Produce request with acks=0 is done once it has been handed to the connection.
-    pub(crate) fn ask(&mut self, ask: Ask) -> AskId {
-        let id = AskId(self.next_ask);
-        self.next_ask += 1;
-        match self.route(ask.peer, ask.line) {
-            Some(conn) => self.enqueue(conn, id, ask),
+    pub(crate) fn send_request(&mut self, outbound: OutboundRequest) -> RequestId {
+        let id = RequestId(self.next_request_id);
+        self.next_request_id += 1;
+        match self.route(outbound.peer, outbound.line) {
+            Some(conn) => self.enqueue(conn, id, outbound),
             None => {
-                let text = match ask.peer {
+                let text = match outbound.peer {
                     Peer::Broker(id) => format!("broker {id} is not in the cluster's metadata"),
                     Peer::Bootstrap(_) => "there is no such bootstrap server".to_string(),
                 };
                 self.done.push_back(Done {
-                    ask: id,
-                    owner: ask.owner,
+                    request_id: id,
+                    owner: outbound.owner,
                     result: Err(Lost::NotSent(text)),
                 });
             }
         }
+
         id
     }
 
-    fn enqueue(&mut self, conn: ConnId, id: AskId, ask: Ask) {
+    fn enqueue(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         if link.is_ready() {
-            self.send(conn, id, ask);
+            self.send(conn, id, outbound);
         } else {
-            let until = self.now.mono.after_ms(ask.patience_ms);
-            link.waiting.push_back((id, ask, until));
+            let until = self.now.mono.after_ms(outbound.patience_ms);
+            link.waiting.push_back((id, outbound, until));
         }
     }
 
@@ -145,6 +146,7 @@ impl Net {
             }
             self.close(conn, "the broker has moved to another address");
         }
+
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let link = Link {
@@ -157,6 +159,7 @@ impl Net {
             next_correlation: 0,
             used: self.now.mono,
         };
+
         self.links.insert(conn, link);
         self.routes.insert((peer, line), conn);
         self.out.push(ClientEffect::Connect { conn, addr });
@@ -193,6 +196,7 @@ impl Net {
         if let Some(link) = ready {
             return link.peer;
         }
+
         let bootstraps = self.settings.bootstrap.len();
         let nth = self.turn % (bootstraps + self.addresses.len());
         match self.addresses.keys().nth(nth.wrapping_sub(bootstraps)) {
@@ -201,26 +205,28 @@ impl Net {
         }
     }
 
-    fn send(&mut self, conn: ConnId, id: AskId, ask: Ask) {
+    fn send(&mut self, conn: ConnId, id: RequestId, outbound: OutboundRequest) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         let State::Ready(versions) = &link.state else { return };
-        let key = ask.request.key();
-        let owner = ask.owner;
-        let silent = matches!(&ask.request, Request::Produce(p) if p.acks == 0);
+        let key = outbound.request.key();
+        let owner = outbound.owner;
+        let silent = matches!(&outbound.request, Request::Produce(p) if p.acks == 0);
         let newest = self.settings.newest_versions.get(&key).copied().unwrap_or(i16::MAX);
-        let version = match versions.choose(key, newest_version(&ask.request).min(newest)) {
+        let version = match versions.choose(key, newest_version(&outbound.request).min(newest)) {
             Ok(version) => version,
-            Err(text) => {
+            Err(error) => {
+                let text = error.to_string();
                 return self.done.push_back(Done {
-                    ask: id,
+                    request_id: id,
                     owner,
                     result: Err(Lost::Unsupported(text)),
                 });
             }
         };
+
         let correlation = link.take_correlation();
         let chunks = match frame::encode(
-            &ask.request,
+            &outbound.request,
             version,
             correlation,
             &self.settings.client_id,
@@ -232,20 +238,29 @@ impl Net {
                      client support"
                 );
                 return self.done.push_back(Done {
-                    ask: id,
+                    request_id: id,
                     owner,
                     result: Err(Lost::Unsupported(text)),
                 });
             }
         };
+
         link.used = self.now.mono;
         self.out.push(ClientEffect::Send { conn, chunks });
         if silent {
             let nothing = Response::Produce(Default::default());
-            return self.done.push_back(Done { ask: id, owner, result: Ok(nothing) });
+            return self.done.push_back(Done { request_id: id, owner, result: Ok(nothing) });
         }
-        let deadline = self.now.mono.after_ms(ask.timeout_ms);
-        link.in_flight.push_back(Sent { ask: id, owner, key, version, correlation, deadline });
+
+        let deadline = self.now.mono.after_ms(outbound.timeout_ms);
+        link.in_flight.push_back(Sent {
+            request_id: id,
+            owner,
+            key,
+            version,
+            correlation,
+            deadline,
+        });
     }
 
     /// Handles an open connection: versions are negotiated first.
@@ -257,22 +272,24 @@ impl Net {
 
     fn negotiate(&mut self, conn: ConnId, version: i16) {
         let Some(link) = self.links.get_mut(&conn) else { return };
-        let id = AskId(self.next_ask);
+        let id = RequestId(self.next_request_id);
         let correlation = link.take_correlation();
-        self.next_ask += 1;
+        self.next_request_id += 1;
+
         let request = negotiation();
         match frame::encode(&request, version, correlation, &self.settings.client_id) {
             Ok(chunks) => {
                 link.state = State::Negotiating;
                 let deadline = self.now.mono.after_ms(self.settings.request_timeout_ms);
                 let sent = Sent {
-                    ask: id,
+                    request_id: id,
                     owner: Owner::Link,
                     key: request.key(),
                     version,
                     correlation,
                     deadline,
                 };
+
                 link.in_flight.push_back(sent);
                 self.out.push(ClientEffect::Send { conn, chunks });
             }
@@ -285,6 +302,7 @@ impl Net {
         // A response on a closed connection is too late: its request has already failed.
         let Some(link) = self.links.get_mut(&conn) else { return };
         link.used = self.now.mono;
+
         match link.hear(&frame) {
             Heard::Answer(sent) if sent.owner == Owner::Link => {
                 self.heard_versions(conn, &sent, frame)
@@ -300,7 +318,8 @@ impl Net {
             |error| Lost::Unknown(format!("the broker's response cannot be read: {error}"));
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
-        self.done.push_back(Done { ask: sent.ask, owner: sent.owner, result });
+        self.done.push_back(Done { request_id: sent.request_id, owner: sent.owner, result });
+
         if broken {
             self.astray(conn, "the broker sent a response that cannot be read");
         }
@@ -348,8 +367,8 @@ impl Net {
     fn ready(&mut self, conn: ConnId, state: State) {
         let Some(link) = self.links.get_mut(&conn) else { return };
         link.state = state;
-        for (id, ask, _) in std::mem::take(&mut link.waiting) {
-            self.send(conn, id, ask);
+        for (id, outbound, _) in std::mem::take(&mut link.waiting) {
+            self.send(conn, id, outbound);
         }
     }
 
@@ -359,22 +378,30 @@ impl Net {
         if self.routes.get(&(link.peer, link.line)) == Some(&conn) {
             self.routes.remove(&(link.peer, link.line));
         }
+
         let addr = link.addr.clone();
         // A broker may accept connections and close them at each request, as while its disk is
         // stalled.
         if !link.is_ready() || !link.in_flight.is_empty() {
             self.turn = self.turn.wrapping_add(1);
         }
+
         if !link.is_ready() {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
+
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {
             let lost = Lost::Unknown(format!("{addr}: {why}"));
-            self.done.push_back(Done { ask: sent.ask, owner: sent.owner, result: Err(lost) });
+            self.done.push_back(Done {
+                request_id: sent.request_id,
+                owner: sent.owner,
+                result: Err(lost),
+            });
         }
-        for (id, ask, _) in link.waiting {
+
+        for (id, outbound, _) in link.waiting {
             let lost = Lost::NotSent(format!("{addr}: {why}"));
-            self.done.push_back(Done { ask: id, owner: ask.owner, result: Err(lost) });
+            self.done.push_back(Done { request_id: id, owner: outbound.owner, result: Err(lost) });
         }
     }
 
@@ -388,11 +415,16 @@ impl Net {
     pub(crate) fn expire(&mut self) {
         let now = self.now.mono;
         for link in self.links.values_mut() {
-            for (id, ask) in link.take_overdue(now) {
+            for (id, outbound) in link.take_overdue(now) {
                 let lost = Lost::NotSent(format!("{}: no connection in time", link.addr));
-                self.done.push_back(Done { ask: id, owner: ask.owner, result: Err(lost) });
+                self.done.push_back(Done {
+                    request_id: id,
+                    owner: outbound.owner,
+                    result: Err(lost),
+                });
             }
         }
+
         let idle = |l: &Link| {
             l.is_ready() && l.in_flight.is_empty() && l.used.after_ms(self.settings.idle_ms) <= now
         };
@@ -403,6 +435,7 @@ impl Net {
             .filter(|(_, l)| late(l) || idle(l))
             .map(|(c, l)| (*c, l.is_ready()))
             .collect();
+
         for (conn, ready) in over {
             let why = if ready {
                 "no answer within the request timeout"

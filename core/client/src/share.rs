@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::describe_share_group_offsets::{
-    AnsweredTopic, AskedGroup, DescribeShareGroupOffsetsRequest,
+    AnsweredTopic, DescribeShareGroupOffsetsRequest, RequestedGroup,
 };
 use quipu_protocol::wire::messages::fetch;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
@@ -103,23 +103,29 @@ impl ShareConsumer {
         let Some(leaders) = &self.leaders else {
             return Some((Target::Any, metadata_of(self.beat.subscribed_topic_names.as_deref())));
         };
+
         let led = self.assigned.iter().filter_map(|log| Some((leaders.get(log)?.0, *log)));
         let owed = self
             .sessions
             .iter()
             .filter(|(_, session)| !session.unsent.is_empty())
             .map(|(id, _)| *id);
+
         let all: BTreeSet<BrokerId> = led.clone().map(|(id, _)| id).chain(owed).collect();
         let next = *all.iter().find(|id| Some(**id) > self.asked.0).or(all.first())?;
         let mut request =
             self.fetch(next, led.filter(|(id, _)| *id == next).map(|(_, log)| log).collect());
+
         if !request.is_renew_ack {
             // A leader without records must not hold up those that have some.
             request.max_wait_ms =
                 if self.idle + 1 < all.len() { 1 } else { WAIT_MS / all.len() as i32 };
-            (request.max_records, request.batch_size, request.min_bytes, request.max_bytes) =
-                (room, room, 1, 1 << 20);
+            request.max_records = room;
+            request.batch_size = room;
+            request.min_bytes = 1;
+            request.max_bytes = 1 << 20;
         }
+
         Some((Target::Broker(next), request.into()))
     }
 
@@ -134,6 +140,7 @@ impl ShareConsumer {
             self.sessions.remove(&leader);
             return Some((Target::Broker(leader), request.into()));
         }
+
         let was_member = std::mem::replace(&mut self.beat.member_epoch, -1) > 0;
         was_member.then(|| (Target::Group(self.beat.group_id.clone()), self.beat.clone().into()))
     }
@@ -142,10 +149,12 @@ impl ShareConsumer {
         let session = self.sessions.entry(leader).or_default();
         let mut unsent = std::mem::take(&mut session.unsent);
         self.asked = (Some(leader), Some(!unsent.is_empty()));
+
         let is_renew_ack = unsent.values().flatten().any(|(_, how)| *how == Acknowledgement::Renew);
         let known: BTreeSet<LogId> =
             session.partitions.iter().chain(unsent.keys()).copied().collect();
         unsent.extend(wanted.difference(&known).map(|log| (*log, BTreeMap::new())));
+
         let forgotten = known
             .difference(&wanted)
             .map(|log| ForgottenTopic { topic_id: log.topic, partitions: vec![log.partition] });
@@ -153,8 +162,9 @@ impl ShareConsumer {
         let forgotten_topics_data = forgotten.collect();
         let topics = named.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| FetchTopic {
             topic_id: same[0].0.topic,
-            partitions: same.iter().map(batched).collect(),
+            partitions: same.iter().map(|(log, each)| batched(*log, each)).collect(),
         });
+
         session.partitions = wanted;
         ShareFetchRequest {
             group_id: Some(self.beat.group_id.clone()),
@@ -171,10 +181,11 @@ impl ShareConsumer {
 
     /// Notes what has become of a record. Its leader is told with the next request.
     pub fn acknowledge(&mut self, delivery: &Delivery, how: Acknowledgement) {
-        self.note(delivery.from, delivery.fetched.record.offset.0, how);
+        let (leader, log) = delivery.from;
+        self.note(leader, log, delivery.fetched.record.offset.0, how);
     }
 
-    fn note(&mut self, (leader, log): (BrokerId, LogId), offset: i64, how: Acknowledgement) {
+    fn note(&mut self, leader: BrokerId, log: LogId, offset: i64, how: Acknowledgement) {
         match self.sessions.get_mut(&leader) {
             Some(session) => session.unsent.entry(log).or_default().extend([(offset, how)]),
             None => self.has_lost_acknowledgements = true,
@@ -200,18 +211,20 @@ impl ShareConsumer {
                 return self.fetched(leader, r);
             }
             (failed, _) => {
-                (self.leaders, self.pauses_until) = (None, now.after_ms(WAIT_MS.into()));
+                self.leaders = None;
+                self.pauses_until = now.after_ms(WAIT_MS.into());
                 if let Some((leader, acknowledges)) = asked {
                     self.sessions.remove(&leader);
                     self.has_lost_acknowledgements |= acknowledges;
                 }
-                self.judge(failed)?;
+                self.handle_failure(failed)?;
             }
         }
+
         Ok(Vec::new())
     }
 
-    fn judge(&mut self, failed: Result<Response, CallError>) -> Result<(), Failure> {
+    fn handle_failure(&mut self, failed: Result<Response, CallError>) -> Result<(), Failure> {
         let (code, why) = match failed {
             Ok(Response::ShareGroupHeartbeat(r)) => (r.error_code, r.error_message),
             Ok(Response::ShareFetch(r)) => (r.error_code, r.error_message),
@@ -219,6 +232,7 @@ impl ShareConsumer {
             Err(CallError::Failed(Failure { code, text })) => (code, Some(text)),
             Ok(_) | Err(CallError::Unknown(_)) => return Ok(()),
         };
+
         match code {
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => {
                 self.beat.member_epoch = 0
@@ -231,18 +245,20 @@ impl ShareConsumer {
                 });
             }
         }
+
         Ok(())
     }
 
     fn joined(&mut self, now: Instant, r: ShareGroupHeartbeatResponse) {
-        (self.beat.member_epoch, self.beats_at) =
-            (r.member_epoch, now.after_ms(r.heartbeat_interval_ms.into()));
+        self.beat.member_epoch = r.member_epoch;
+        self.beats_at = now.after_ms(r.heartbeat_interval_ms.into());
         if let Some(all) = r.assignment {
             let each = all.topic_partitions.iter().flat_map(|t| {
                 t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
             });
             self.assigned = each.collect();
         }
+
         self.leaders.take_if(|known| !self.assigned.iter().all(|log| known.contains_key(log)));
     }
 
@@ -254,6 +270,7 @@ impl ShareConsumer {
         self.sessions
             .entry(leader)
             .and_modify(|session| session.epoch = session.epoch.checked_add(1).unwrap_or(1));
+
         let mut all = Vec::new();
         let mut has_moved = false;
         for topic in r.responses {
@@ -266,6 +283,7 @@ impl ShareConsumer {
                 )?);
             }
         }
+
         self.leaders.take_if(|_| has_moved);
         self.idle = if all.is_empty() { self.idle + 1 } else { 0 };
         Ok(all)
@@ -299,7 +317,11 @@ impl ShareConsumer {
         let held = records.into_iter().filter(|fetched| acquired.remove(&fetched.record.offset.0));
         let held =
             held.map(|fetched| Delivery { partition: partition.clone(), fetched, from }).collect();
-        acquired.into_iter().for_each(|offset| self.note(from, offset, Acknowledgement::Gap));
+
+        let (leader, log) = from;
+        for offset in acquired {
+            self.note(leader, log, offset, Acknowledgement::Gap);
+        }
         Ok(held)
     }
 }
@@ -307,7 +329,7 @@ impl ShareConsumer {
 /// Returns the request for all offsets of a share group.
 pub fn offsets_of(group: &str) -> DescribeShareGroupOffsetsRequest {
     DescribeShareGroupOffsetsRequest {
-        groups: vec![AskedGroup { group_id: group.into(), topics: None }],
+        groups: vec![RequestedGroup { group_id: group.into(), topics: None }],
     }
 }
 
@@ -332,10 +354,11 @@ fn leaders(r: &MetadataResponse) -> BTreeMap<LogId, (BrokerId, TopicPartition)> 
             );
         }
     }
+
     all
 }
 
-fn batched((log, each): &(LogId, BTreeMap<i64, Acknowledgement>)) -> FetchPartition {
+fn batched(log: LogId, each: &BTreeMap<i64, Acknowledgement>) -> FetchPartition {
     let each = Vec::from_iter(each);
     let batches = each.chunk_by(|a, b| a.0 + 1 == *b.0).map(|run| AcknowledgementBatch {
         first_offset: *run[0].0,

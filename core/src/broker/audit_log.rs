@@ -213,13 +213,13 @@ impl Allowance {
 
         self.lines += 1;
         if self.lines <= MAX_LINES {
-            out.push(Effect::Note(Note::Audit(line)));
+            out.push(Effect::Note(Note::Audit(line.into())));
         } else if self.lines == MAX_LINES + 1 {
             let seconds = WHILE.as_secs();
             out.push(Effect::Note(Note::Info(format!(
                 "clients make more than {MAX_LINES} {kind} in {seconds} s: further {kind} are not \
                  logged"
-            ))));
+            ).into())));
         }
     }
 }

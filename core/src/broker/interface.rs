@@ -22,6 +22,7 @@ use crate::storage::reader::Chunks;
 use crate::wire;
 use crate::wire::version_flags::VersionFlags;
 
+use crate::broker::log_line::LogLine;
 pub use crate::caller::{Caller, Client};
 
 /// An input of the state machine.
@@ -272,17 +273,17 @@ pub enum Note {
     /// The broker has loaded its state and answers clients from now on.
     Ready,
     /// A warning that the operator should read.
-    Warn(String),
+    Warn(LogLine),
     /// A warning that a partition was taken offline, because its leader lacks records that this
     /// broker knows to be committed.
-    LeaderLacksCommitted(String),
+    LeaderLacksCommitted(LogLine),
     /// A message that helps to investigate a problem.
-    Info(String),
+    Info(LogLine),
     /// A message about a change of the quorum or its brokers. `Broker::quorum` and the metadata
     /// show the same change.
-    ClusterChanged(String),
+    ClusterChanged(LogLine),
     /// A line of the audit log: a change that a client has made, or what it was denied.
-    Audit(String),
+    Audit(LogLine),
     /// The high watermark of a log has advanced.
     Committed {
         /// The log.

@@ -10,6 +10,7 @@ mod counters;
 pub mod interface;
 mod lifecycle;
 mod listener_stores;
+pub mod log_line;
 mod metadata;
 mod metadata_log;
 pub mod metrics;

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use crate::broker::audit_log::{Audit, AuditLog};
 use crate::broker::interface::{Effect, Note};
+use crate::broker::log_line::LogLine;
 use crate::broker::pending_replies::PendingReplies;
 use crate::broker::warning_limits::WarningLimits;
 use crate::caller::ReplyTo;
@@ -123,17 +124,17 @@ impl<'a> StepContext<'a> {
     }
 
     /// Logs a warning for the operator.
-    pub(crate) fn warn(&mut self, text: impl Into<String>) {
+    pub(crate) fn warn(&mut self, text: impl Into<LogLine>) {
         self.note(Note::Warn(text.into()));
     }
 
     /// Logs a message that helps to investigate a problem.
-    pub(crate) fn info(&mut self, text: impl Into<String>) {
+    pub(crate) fn info(&mut self, text: impl Into<LogLine>) {
         self.note(Note::Info(text.into()));
     }
 
     /// Logs a change of the quorum or its brokers.
-    pub(crate) fn cluster_changed(&mut self, text: impl Into<String>) {
+    pub(crate) fn cluster_changed(&mut self, text: impl Into<LogLine>) {
         self.note(Note::ClusterChanged(text.into()));
     }
 

@@ -81,6 +81,7 @@ impl Clocks {
     ) {
         let reports: Option<Vec<ClockReading>> =
             live.map(|id| self.reports.get(&id).copied()).collect();
+
         // What each clock shows now, if it runs correctly. A report that was delayed makes its
         // clock look slightly behind.
         let zero = ClockReading { wall: Timestamp(0), at: now };
@@ -89,6 +90,7 @@ impl Clocks {
         if shown.len() < brokers.min(2) {
             return;
         }
+
         shown.sort_unstable();
         let Some(median) = shown.get(shown.len().saturating_sub(1) / 2).copied() else { return };
         let agrees = |ms: &&i64| ms.saturating_sub(median).saturating_abs() <= most_ms;
@@ -99,7 +101,7 @@ impl Clocks {
 
     /// Compares the clock of a broker with the median. Returns `None` if the broker has not
     /// reported its clock, or nothing was compared yet.
-    pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
+    pub fn validate(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
         let median = self.median?;
         let report = self.reports.get(&broker)?;
         let ahead_ms = report.ahead_of(median.clock);
@@ -108,6 +110,12 @@ impl Clocks {
             true if ahead_ms.saturating_abs() <= most_ms => ClockVerdict::Right { ahead_ms },
             true => ClockVerdict::Wrong { ahead_ms },
         })
+    }
+
+    /// The former name of [`Self::validate`].
+    #[deprecated(note = "renamed to `validate`")]
+    pub fn judge(&self, broker: BrokerId, most_ms: i64) -> Option<ClockVerdict> {
+        self.validate(broker, most_ms)
     }
 }
 
@@ -122,7 +130,7 @@ mod tests {
         let live = || (0..ahead.len()).map(|id| BrokerId(id as i32));
         for (id, ms) in live().zip(ahead) {
             clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
-            assert_eq!(clocks.judge(BrokerId(0), 60_000), None, "some have not reported yet");
+            assert_eq!(clocks.validate(BrokerId(0), 60_000), None, "some have not reported yet");
             let at_ms = 4000 + i64::from(id.0) * 100;
             clocks.reported(
                 id,
@@ -130,8 +138,9 @@ mod tests {
                 Instant(at_ms as u64 * 1000),
             );
         }
+
         clocks.compare(live(), ahead.len(), Instant(5_000_000), 60_000);
-        live().map(|id| clocks.judge(id, 60_000).expect("it has reported")).collect()
+        live().map(|id| clocks.validate(id, 60_000).expect("it has reported")).collect()
     }
 
     const DAYS: i64 = 864_000_000;
@@ -159,12 +168,14 @@ mod tests {
         let mut clocks = Clocks::default();
         clocks.reported(BrokerId(1), Timestamp(1_000_000), Instant(0));
         clocks.reported(BrokerId(2), Timestamp(1_300_000), Instant(300_000_000));
+
         let live = [BrokerId(1), BrokerId(2)].into_iter();
         clocks.compare(live.clone().take(1), 3, Instant(300_000_000), 1_000);
-        assert_eq!(clocks.judge(BrokerId(1), 1_000), None, "one of three");
+        assert_eq!(clocks.validate(BrokerId(1), 1_000), None, "one of three");
         clocks.compare(live, 3, Instant(300_000_000), 1_000);
-        let verdict = clocks.judge(BrokerId(1), 1_000);
+
+        let verdict = clocks.validate(BrokerId(1), 1_000);
         assert_eq!(verdict, Some(ClockVerdict::Right { ahead_ms: 0 }));
-        assert_eq!(clocks.judge(BrokerId(3), 1_000), None);
+        assert_eq!(clocks.validate(BrokerId(3), 1_000), None);
     }
 }

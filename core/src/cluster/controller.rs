@@ -10,7 +10,7 @@ use crate::cluster::registration::DirectoryId;
 use crate::ids::TopicId;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 
-/// Both images and the records that lie between them.
+/// The committed image, the latest image, and the uncommitted records by which they differ.
 #[derive(Debug, Default)]
 pub struct Controller {
     /// The image of all committed records. Clients see this one.
@@ -126,6 +126,7 @@ impl Controller {
             }
             _ => None,
         });
+
         self.deleted = deleted.collect();
         decided.records.iter().for_each(|f| self.committed.apply(f));
         self.position = (decided.end, decided.epoch);
@@ -167,7 +168,10 @@ impl Controller {
     pub fn is_losing_vote(&self, voter: BrokerId, directory: DirectoryId) -> bool {
         let votes =
             |voters: &BTreeMap<BrokerId, DirectoryId>| voters.get(&voter) == Some(&directory);
-        let voted = |record: &MetadataRecord| matches!(record, MetadataRecord::QuorumFormed { voters, .. } if votes(voters));
+        let voted = |record: &MetadataRecord| match record {
+            MetadataRecord::QuorumFormed { voters, .. } => votes(voters),
+            _ => false,
+        };
         let under_way = || self.under_way.iter().flat_map(|decided| &decided.records).any(voted);
         !votes(self.speculative.voters()) && (votes(self.committed.voters()) || under_way())
     }
@@ -214,11 +218,13 @@ mod tests {
             Offset(1),
             LeaderEpoch(0),
         );
+
         c.decided(
             vec![MetadataRecord::ProducerIdsAllocated { next: 20 }],
             Offset(2),
             LeaderEpoch(0),
         );
+
         assert_eq!((c.image().next_producer_id(), c.draft().next_producer_id()), (0, 20));
         assert!(c.commit(Offset(1)).is_some() && c.commit(Offset(1)).is_none());
         assert_eq!(c.image().next_producer_id(), 10);

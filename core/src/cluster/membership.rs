@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::leader_selection::Lost;
 use crate::cluster::liveness::Liveness;
-use crate::cluster::partition_change::Lost;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registration::{DirectoryId, Endpoint, PeerAddress, Registration};
 use crate::cluster::view::ControllerView;
@@ -61,6 +61,7 @@ pub fn register(
             liveness.touch(request.broker, request.incarnation, Offset(0), now);
             return Ok(Vec::new());
         }
+
         let other_disk = before.directory.is_some_and(|d| d != request.directory);
         if other_disk && liveness.lives(request.broker, before.incarnation, now) {
             let why = format!(
@@ -71,6 +72,7 @@ pub fn register(
             return Err((ErrorCode::DUPLICATE_BROKER_REGISTRATION, why));
         }
     }
+
     let mut records = view.leave(request.broker, lost(before, request));
     records.push(MetadataRecord::BrokerRegistered {
         broker: request.broker,
@@ -81,6 +83,7 @@ pub fn register(
         peer: request.peer.clone(),
         rack: request.rack.clone(),
     });
+
     liveness.touch(request.broker, request.incarnation, Offset(0), now);
     Ok(records)
 }
@@ -114,14 +117,16 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
         );
         return Err((ErrorCode::INCONSISTENT_CLUSTER_ID, why));
     }
+
     let names: BTreeSet<&str> = request.endpoints.iter().map(|e| e.listener.as_str()).collect();
     if names.is_empty() {
         check_controller(view, request.broker)
-            .map_err(|why| (ErrorCode::INVALID_REGISTRATION, why))?;
+            .map_err(|why| (ErrorCode::INVALID_REGISTRATION, why.to_string()))?;
     } else if names.len() != request.endpoints.len() {
         let why = "Each listener of a broker needs its own name.";
         return Err((ErrorCode::INVALID_REGISTRATION, why.into()));
     }
+
     let mut others = view.image.brokers().iter().filter(|(id, _)| **id != request.broker);
     match others.find(|(_, r)| r.directory == Some(request.directory)) {
         Some((other, _)) => Err((
@@ -132,8 +137,23 @@ fn check(view: &ControllerView<'_>, request: &RegistrationRequest) -> Result<(),
     }
 }
 
+/// The reason why a node may not register as a dedicated controller.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum ControllerRoleError {
+    #[error(
+        "Node {node} has process.roles=controller, but it holds a replica of {topic}-{index}; \
+         start it as a broker, and run `quipu cluster reassign --from {node}` first."
+    )]
+    HoldsReplica { node: BrokerId, topic: String, index: i32 },
+    #[error(
+        "A node with process.roles=controller waits until all brokers run a release that supports \
+         it."
+    )]
+    NotSupportedYet,
+}
+
 /// Checks that a node may register as a dedicated controller.
-fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), String> {
+fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), ControllerRoleError> {
     let nodes = view.image.brokers();
     if nodes.get(&node).is_some_and(Registration::is_controller_only) {
         return Ok(());
@@ -141,21 +161,15 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Str
     if let Some((topic, index, _)) =
         view.image.partitions().find(|(.., state)| state.replicas.contains(&node))
     {
-        return Err(format!(
-            "Node {node} has process.roles=controller, but it holds a replica of {}-{index}; \
-             start it as a broker, and run `quipu cluster reassign --from {node}` first.",
-            topic.name
-        ));
+        return Err(ControllerRoleError::HoldsReplica { node, topic: topic.name.clone(), index });
     }
+
     if view.image.level() < FeatureLevel::ROLES
         && !nodes.values().all(Registration::is_controller_only)
     {
-        return Err(
-            "A node with process.roles=controller waits until all brokers run a release that \
-             supports it."
-                .into(),
-        );
+        return Err(ControllerRoleError::NotSupportedYet);
     }
+
     Ok(())
 }
 
@@ -175,6 +189,7 @@ pub fn unregister(
         let why = format!("Broker ID {broker} is not currently registered.");
         return Err((ErrorCode::BROKER_ID_NOT_REGISTERED, why));
     };
+
     if let Some((topic, partition)) = only_here(view, broker) {
         let why = match registration.fenced {
             false => format!(
@@ -188,8 +203,10 @@ pub fn unregister(
                  reassign --from {broker}`, then `quipu cluster elect --unclean -t {topic}`."
             ),
         };
+
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
+
     let mut records = view.leave(broker, Some(Lost::All(broker)));
     records
         .push(MetadataRecord::BrokerUnregistered { broker, incarnation: registration.incarnation });
@@ -205,6 +222,7 @@ fn only_here<'a>(view: &ControllerView<'a>, broker: BrokerId) -> Option<(&'a str
             && !others(&state.isr)
             && !others(&state.elr)
     });
+
     found.map(|(topic, partition, _)| (topic.name.as_str(), partition))
 }
 

@@ -1,5 +1,5 @@
-//! The records about the cluster. Each is a record in the metadata log, encoded with postcard after
-//! a format byte.
+//! The records of the metadata log. Each describes one change of the cluster, and is encoded with
+//! postcard after a format byte.
 
 use std::collections::BTreeMap;
 
@@ -208,21 +208,34 @@ pub enum ConfigOwner {
     Cluster,
 }
 
+/// The reason why bytes are not a metadata record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MetadataRecordError {
+    /// There are no bytes.
+    #[error("a metadata record is empty")]
+    Empty,
+    /// Another version has written the record, in this format.
+    #[error("a metadata record has format {0}, this version reads format {FORMAT}")]
+    UnknownFormat(u8),
+    /// The bytes do not fit their format.
+    #[error("a metadata record cannot be read: {0}")]
+    Malformed(postcard::Error),
+}
+
 impl MetadataRecord {
-    /// Encodes the record as the value of a record.
+    /// Encodes the change as the value of a record in the metadata log.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![FORMAT]).expect("a record has a postcard form")
     }
 
-    /// Decodes the value of a record.
-    pub fn decode(value: &[u8]) -> Result<MetadataRecord, String> {
+    /// Decodes a change from the value of a record in the metadata log.
+    pub fn decode(value: &[u8]) -> Result<MetadataRecord, MetadataRecordError> {
         match value.split_first() {
-            Some((&FORMAT, body)) => postcard::from_bytes(body)
-                .map_err(|e| format!("a metadata record cannot be read: {e}")),
-            Some((format, _)) => Err(format!(
-                "a metadata record has format {format}, this version reads format {FORMAT}"
-            )),
-            None => Err("a metadata record is empty".into()),
+            Some((&FORMAT, body)) => {
+                postcard::from_bytes(body).map_err(MetadataRecordError::Malformed)
+            }
+            Some((format, _)) => Err(MetadataRecordError::UnknownFormat(*format)),
+            None => Err(MetadataRecordError::Empty),
         }
     }
 }
@@ -241,7 +254,7 @@ mod tests {
         let mut bytes = record.encode();
         assert_eq!(MetadataRecord::decode(&bytes), Ok(record));
         bytes[0] = 9;
-        assert!(MetadataRecord::decode(&bytes).unwrap_err().contains("format 9"));
+        assert!(MetadataRecord::decode(&bytes).unwrap_err().to_string().contains("format 9"));
         assert!(MetadataRecord::decode(&[FORMAT, 200]).is_err());
     }
 
@@ -259,6 +272,7 @@ mod tests {
             ),
             ("0105d00f", MetadataRecord::ProducerIdsAllocated { next: 1000 }),
         ];
+
         for (hex, record) in golden {
             let bytes: Vec<u8> = (0..hex.len())
                 .step_by(2)
@@ -293,6 +307,7 @@ mod tests {
             MetadataRecord::VoterRemoved { broker },
             MetadataRecord::VoterAllowed { broker },
         ];
+
         for (at, record) in records.iter().enumerate() {
             let bytes = record.encode();
             assert_eq!(usize::from(bytes[1]), at + 7, "{record:?}");

@@ -3,8 +3,8 @@
 
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
+use crate::cluster::leader_selection::{self, ChangeContext, Election, Lost, Target};
 use crate::cluster::partition::{PartitionChange, PartitionState};
-use crate::cluster::partition_change::{self, ChangeTerms, Election, Lost, Target};
 use crate::cluster::records::MetadataRecord;
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
@@ -40,25 +40,27 @@ impl<'a> ControllerView<'a> {
     /// `ReplicationControlManager.generateLeaderAndIsrUpdates`).
     pub fn change(
         &self,
-        (topic, partition, state): PartitionPlace<'_>,
+        place: PartitionPlace<'_>,
         target: Target,
         election: Option<Election>,
         movement: Movement<'_>,
     ) -> Option<MetadataRecord> {
+        let (topic, partition, state) = place;
         let (min_isr, unclean) = self.rules_of(topic);
         let online = if unclean { Election::Unclean } else { Election::Online };
         let acceptable = |broker: BrokerId| {
             !movement.leaves.contains(&broker)
                 && (movement.joins == Some(broker) || self.image.is_active(broker))
         };
-        let terms = ChangeTerms {
+        let context = ChangeContext {
             acceptable: &acceptable,
             min_isr,
             election: election.unwrap_or(online),
             lost: movement.lost,
             compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
-        let change = partition_change::change(state, target, &terms)?;
+
+        let change = leader_selection::change(state, target, &context)?;
         Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
     }
 
@@ -102,6 +104,7 @@ impl<'a> ControllerView<'a> {
             };
             brokers.iter().any(one)
         };
+
         let touched = self.image.partitions().filter(|(.., state)| touched(state));
         let without = |state: &PartitionState| {
             brokers.iter().fold(Target::of(state), |target, broker| target.without(*broker))

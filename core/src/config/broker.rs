@@ -224,6 +224,7 @@ impl BrokerConfig {
                 g.min_session_timeout_ms, g.max_session_timeout_ms
             ));
         }
+
         if self
             .settings
             .text("max.connections.per.ip.overrides")
@@ -234,13 +235,15 @@ impl BrokerConfig {
                 "max.connections.per.ip.overrides must be a list of address:limit".to_string(),
             );
         }
+
         wrong.extend(self.cluster.check());
         wrong.extend(peers::check(Peers {
             settings: &self.settings,
             node: self.node_id,
             voters: &self.voters,
         }));
-        wrong.extend(self.topics.check().err());
+
+        wrong.extend(self.topics.check().err().map(|error| error.to_string()));
         wrong
     }
 
@@ -391,7 +394,7 @@ mod tests {
 
     #[test]
     fn acknowledging_from_memory_of_others_is_refused_with_the_reason() {
-        let told = Settings::new().set("quipu.durability", "replicated").unwrap_err();
+        let told = Settings::new().set("quipu.durability", "replicated").unwrap_err().to_string();
         assert!(told.contains("replication factor of at least 2"), "{told}");
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::definition::Kind;
+use super::error::ExpectedGroupValue;
 use super::settings::Settings;
 
 /// The configs whose default and bounds are broker configs: `group.share.X`, `group.share.min.X`
@@ -69,6 +70,7 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
             ),
         )
     };
+
     let up_to = |name, most| (name, numbers(of_broker(name, "."), 0..=most));
     let others = [
         ("consumer.assignment.interval.ms", numbers(1_000, 0..=15_000)),
@@ -83,6 +85,7 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
         up_to("streams.num.standby.replicas", s.number("group.streams.max.standby.replicas")),
         up_to("streams.initial.rebalance.delay.ms", i32::MAX),
     ];
+
     BOUNDED.map(bounded).into_iter().chain(others).collect()
 }
 
@@ -97,24 +100,18 @@ impl GroupDef {
     }
 
     /// Returns a value in its shortest form, or what is allowed instead.
-    pub(super) fn check(&self, value: &str) -> Result<String, String> {
+    pub(super) fn check(&self, value: &str) -> Result<String, ExpectedGroupValue> {
         match &self.allowed {
             Allowed::Numbers(range) => match value.parse::<i32>() {
                 Ok(number) if range.contains(&number) => Ok(number.to_string()),
-                _ => Err(format!(
-                    "from {} to {} (see the broker's group.*.min.* and max.*)",
-                    range.start(),
-                    range.end()
-                )),
+                _ => Err(ExpectedGroupValue::Between(*range.start(), *range.end())),
             },
             Allowed::Words(words) if words.contains(&&*value.to_lowercase()) => {
                 Ok(value.to_lowercase())
             }
-            Allowed::Words(words) => Err(words.join(" or ")),
+            Allowed::Words([one, other]) => Err(ExpectedGroupValue::Either(one, other)),
             Allowed::Resets if OffsetReset::parse(value).is_some() => Ok(value.into()),
-            Allowed::Resets => {
-                Err("earliest, latest, or a duration such as by_duration:P1DT12H".into())
-            }
+            Allowed::Resets => Err(ExpectedGroupValue::OffsetReset),
         }
     }
 }
@@ -139,6 +136,7 @@ fn duration_ms(text: &str) -> Option<i64> {
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
     let mut parts = [date, time];
     let mut seconds = 0.0;
+
     for (at, letter, unit) in [(0, 'D', 86_400.0), (1, 'H', 3_600.0), (1, 'M', 60.0), (1, 'S', 1.0)]
     {
         if let Some((number, rest)) = parts[at].split_once(letter) {
@@ -146,6 +144,7 @@ fn duration_ms(text: &str) -> Option<i64> {
             parts[at] = rest;
         }
     }
+
     (parts == ["", ""]).then_some((seconds * 1_000.0) as i64)
 }
 

@@ -9,6 +9,37 @@ use crate::ids::BrokerId;
 const ADVERTISED: &str = "quipu.peer.advertised";
 const LISTEN: &str = "quipu.peer.listen";
 
+/// The reason why other brokers could not reach this one. `name` is the config with the address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum AddressError {
+    #[error(
+        "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the voters: \
+         others look for broker {0} where quipu.voters (--voters) says"
+    )]
+    AdvertisedByVoter(BrokerId),
+    #[error(
+        "quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name those \
+         that elect the controller in quipu.voters (--voters)"
+    )]
+    AdvertisedAlone,
+    #[error(
+        "broker {id} (node.id) is not among the voters ({}), so the others must be told where to \
+         reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters \
+         (--voters) must name it",
+        .voters.join(", ")
+    )]
+    NoListener { id: BrokerId, voters: Vec<String> },
+    #[error(
+        "{name}: {address} is no address that other brokers can connect to: set --peer-advertise \
+         (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
+    )]
+    AnyHost { name: &'static str, address: String, id: BrokerId },
+    #[error("{name}: {address} must be HOST:PORT, where other brokers reach broker {id}")]
+    Malformed { name: &'static str, address: String, id: BrokerId },
+    #[error("{name}: {address} is the address of broker {voter} in quipu.voters (--voters)")]
+    OfVoter { name: &'static str, address: String, voter: BrokerId },
+}
+
 /// Parses `id@host:port`.
 pub(super) fn voter(word: &str) -> Option<(BrokerId, String)> {
     let (id, address) = word.split_once('@')?;
@@ -44,9 +75,9 @@ pub(super) fn peer_address(
     if voters.is_empty() {
         return None;
     }
-    let told =
+    let configured =
         || given(settings, ADVERTISED).or_else(|| given(settings, LISTEN)).map(str::to_string);
-    voters.get(&node).cloned().or_else(told)
+    voters.get(&node).cloned().or_else(configured)
 }
 
 /// The configs about the other brokers and about how they reach this one.
@@ -67,7 +98,8 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
             "quipu.voters (--voters) must be a list of id@host:port, each id once".to_string(),
         ];
     }
-    wrong.extend(check_own(peers).err());
+
+    wrong.extend(check_own(peers).err().map(|error| error.to_string()));
     let mut addresses = BTreeMap::new();
     for (id, address) in peers.voters {
         if let Some(other) = addresses.insert(address, id) {
@@ -76,61 +108,48 @@ pub(super) fn check(peers: Peers<'_>) -> Vec<String> {
             ));
         }
     }
+
     wrong
 }
 
 /// Checks that other brokers can reach this one, and that its address is configured in only one
 /// place.
-fn check_own(peers: Peers<'_>) -> Result<(), String> {
+fn check_own(peers: Peers<'_>) -> Result<(), AddressError> {
     let id = peers.node;
     let is_alone = peers.voters.is_empty();
     let is_voter = peers.voters.contains_key(&id);
+
     match given(peers.settings, ADVERTISED) {
-        Some(_) if is_voter => Err(format!(
-            "quipu.peer.advertised (--peer-advertise) is for a broker that is not among the \
-             voters: others look for broker {id} where quipu.voters (--voters) says"
-        )),
-        Some(_) if is_alone => {
-            Err("quipu.peer.advertised (--peer-advertise) is for a broker that joins others: name \
-                 those that elect the controller in quipu.voters (--voters)"
-                .to_string())
-        }
+        Some(_) if is_voter => Err(AddressError::AdvertisedByVoter(id)),
+        Some(_) if is_alone => Err(AddressError::AdvertisedAlone),
         _ if is_alone || is_voter => Ok(()),
         advertised => check_observer(peers, advertised),
     }
 }
 
 /// Checks that other brokers can reach this one, which is not a voter.
-fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), String> {
+fn check_observer(peers: Peers<'_>, advertised: Option<&str>) -> Result<(), AddressError> {
     let id = peers.node;
     let Some(listen) = given(peers.settings, LISTEN) else {
-        let voters: Vec<String> = peers.voters.keys().map(ToString::to_string).collect();
-        return Err(format!(
-            "broker {id} (node.id) is not among the voters ({}), so the others must be told where \
-             to reach it: set --peer-listen (quipu.peer.listen); if it is to vote, quipu.voters \
-             (--voters) must name it",
-            voters.join(", ")
-        ));
+        let voters = peers.voters.keys().map(ToString::to_string).collect();
+        return Err(AddressError::NoListener { id, voters });
     };
+
     let (name, reached) = match advertised {
         Some(address) => ("quipu.peer.advertised (--peer-advertise)", address),
         None => ("quipu.peer.listen (--peer-listen)", listen),
     };
     if is_any_host(reached) {
-        return Err(format!(
-            "{name}: {reached} is no address that other brokers can connect to: set \
-             --peer-advertise (quipu.peer.advertised) to HOST:PORT where they reach broker {id}"
-        ));
+        return Err(AddressError::AnyHost { name, address: reached.to_owned(), id });
     }
     if !is_address(reached) {
-        return Err(format!(
-            "{name}: {reached} must be HOST:PORT, where other brokers reach broker {id}"
-        ));
+        return Err(AddressError::Malformed { name, address: reached.to_owned(), id });
     }
+
     match peers.voters.iter().find(|(_, address)| *address == reached) {
-        Some((other, _)) => Err(format!(
-            "{name}: {reached} is the address of broker {other} in quipu.voters (--voters)"
-        )),
+        Some((other, _)) => {
+            Err(AddressError::OfVoter { name, address: reached.to_owned(), voter: *other })
+        }
         None => Ok(()),
     }
 }
@@ -147,24 +166,26 @@ mod tests {
         BrokerConfig::new(settings)
     }
 
-    fn told(id: &str, voters: &str) -> String {
+    fn errors(id: &str, voters: &str) -> String {
         config(&[("node.id", id), ("quipu.voters", voters)]).check().join("; ")
     }
 
     #[test]
     fn voters_need_unique_ids_and_addresses() {
         for good in ["", "2@a:9192", "1@a:9192,2@b:9192,3@[::1]:9192", " 1@a:9192, 2@a:9193 "] {
-            assert_eq!(told("2", good), "", "{good}");
+            assert_eq!(errors("2", good), "", "{good}");
         }
+
         for no_list in
             ["2", "2@a", "2@:9192", "2@a:0", "2@a:99999", "-2@a:9192", "x@a:9192", "2@a:1,2@b:1"]
         {
             assert!(
-                told("2", no_list).contains("a list of id@host:port, each id once"),
+                errors("2", no_list).contains("a list of id@host:port, each id once"),
                 "{no_list}"
             );
         }
-        let same = told("2", "1@a:9192,2@b:9192,3@b:9192");
+
+        let same = errors("2", "1@a:9192,2@b:9192,3@b:9192");
         assert!(same.contains("brokers 2 and 3 the same address, b:9192"), "{same}");
     }
 
@@ -173,19 +194,23 @@ mod tests {
         let four = |more: &[(&str, &str)]| {
             config(&[&[("node.id", "4"), ("quipu.voters", THREE)], more].concat())
         };
-        let why = told("4", THREE);
+        let why = errors("4", THREE);
         assert!(why.contains("broker 4 (node.id) is not among the voters (1, 2, 3)"), "{why}");
         assert!(why.contains("--peer-listen") && why.contains("must name it"), "{why}");
+
         let listens = four(&[("quipu.peer.listen", "d:9192")]);
         assert_eq!((listens.check().join("; "), listens.is_voter()), (String::new(), false));
         assert_eq!(listens.peer_address.as_deref(), Some("d:9192"));
+
         for any in ["0.0.0.0:9192", ":9192", "[::]:9192"] {
             let why = four(&[("quipu.peer.listen", any)]).check().join("; ");
             assert!(why.contains("--peer-advertise"), "{why}");
         }
+
         let both = [("quipu.peer.listen", "0.0.0.0:9192"), ("quipu.peer.advertised", "d:9292")];
         assert_eq!(four(&both).check(), Vec::<String>::new());
         assert_eq!(four(&both).peer_address.as_deref(), Some("d:9292"));
+
         let why = four(&[("quipu.peer.listen", "d:0")]).check().join("; ");
         assert!(why.contains("must be HOST:PORT"), "{why}");
         let why = four(&[("quipu.peer.listen", "b:9192")]).check().join("; ");
@@ -199,9 +224,11 @@ mod tests {
         let voter = config(&voter);
         assert_eq!((voter.check(), voter.is_voter()), (vec![], true));
         assert_eq!(voter.peer_address.as_deref(), Some("b:9192"));
+
         let twice =
             [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "x:9192")];
         assert!(config(&twice).check().join("; ").contains("not among the voters"));
+
         let alone = config(&[("quipu.peer.advertised", "x:9192")]);
         assert!(alone.check().join("; ").contains("joins others") && alone.peer_address.is_none());
         assert!(alone.is_alone() && !config(&[("quipu.voters", "1@a:9192")]).is_alone());

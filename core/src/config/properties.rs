@@ -38,6 +38,7 @@ fn accepts(def: &ConfigDef, number: i64) -> bool {
         Kind::Int => i32::try_from(number).is_ok(),
         _ => true,
     };
+
     fits && match def.valid {
         Valid::AtLeast(low) => number >= low,
         Valid::Between(low, high) => low <= number && number <= high,
@@ -65,7 +66,7 @@ proptest! {
         match settings.set(def.name, &text) {
             Ok(()) => prop_assert_eq!(settings.effective(def), Some(text.trim().to_string())),
             Err(why) => {
-                prop_assert!(why.contains(def.name), "{why}");
+                prop_assert!(why.to_string().contains(def.name), "{why}");
                 prop_assert_eq!(&settings, &Settings::new());
             }
         }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::nearest::unknown;
+use super::definition::ConfigDef;
+use super::error::ConfigError;
+use super::nearest::UnknownName;
 use super::settings::Settings;
 use super::throttle::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
@@ -119,6 +121,7 @@ impl TopicConfig {
                 config.set(def.name, value.trim());
             }
         }
+
         config.settle_levels();
         config
     }
@@ -127,6 +130,7 @@ impl TopicConfig {
         // `internal.segment.bytes` has priority over `segment.bytes`, as in Kafka, although it
         // comes first in the order of names.
         let mut internal = None;
+
         for (name, value) in overrides {
             if topic_def(name).is_some_and(|def| validate(def, value).is_ok()) {
                 self.set(name, value.trim());
@@ -137,6 +141,7 @@ impl TopicConfig {
                 };
             }
         }
+
         self.segment_bytes = internal.unwrap_or(self.segment_bytes);
         self.settle_levels();
     }
@@ -175,6 +180,7 @@ impl TopicConfig {
         let level = || {
             i32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"))
         };
+
         match name {
             "cleanup.policy" => {
                 self.compacts = words(value).any(|word| word == "compact");
@@ -213,12 +219,12 @@ impl TopicConfig {
     }
 
     /// Returns an error if the configs contradict each other (Kafka: `LogConfig.validateValues`).
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
         if self.min_compaction_lag_ms > self.max_compaction_lag_ms {
-            return Err(format!(
-                "min.compaction.lag.ms ({}) must not be greater than max.compaction.lag.ms ({})",
-                self.min_compaction_lag_ms, self.max_compaction_lag_ms
-            ));
+            return Err(ConfigError::CompactionLags {
+                min_ms: self.min_compaction_lag_ms,
+                max_ms: self.max_compaction_lag_ms,
+            });
         }
         Ok(())
     }
@@ -244,13 +250,13 @@ fn throttled(value: &str) -> ThrottledReplicas {
 }
 
 /// Checks one config of a topic. The error is for the client's `error_message` (INVALID_CONFIG).
-pub fn validate_topic(name: &str, value: &str) -> Result<(), String> {
+pub fn validate_topic(name: &str, value: &str) -> Result<(), ConfigError> {
     validate(known(name)?, value)
 }
 
-pub(super) fn known(name: &str) -> Result<&'static super::ConfigDef, String> {
-    topic_def(name)
-        .ok_or_else(|| unknown("topic config", name, TOPIC_CONFIGS.iter().map(|def| def.name)))
+pub(super) fn known(name: &str) -> Result<&'static ConfigDef, ConfigError> {
+    let names = TOPIC_CONFIGS.iter().map(|def| def.name);
+    topic_def(name).ok_or_else(|| UnknownName::new("topic config", name, names).into())
 }
 
 #[cfg(test)]
@@ -282,6 +288,7 @@ mod tests {
             None
         );
         assert_eq!(resolve(&[("log.retention.hours", "-1")], &[]).retention_ms, None);
+
         let logged = resolve(&[("log.message.timestamp.type", "LogAppendTime")], &[]);
         assert_eq!(logged.timestamp_type, TimestampType::LogAppendTime);
         assert_eq!(resolve(&[("message.max.bytes", "9")], &[]).max_message_bytes, 9);
@@ -302,6 +309,7 @@ mod tests {
                 ("segment.bytes", "2000000"),
             ],
         );
+
         assert!(config.compacts && config.deletes && config.unclean_leader_election);
         assert_eq!(config.compression, CompressionType::Zstd { level: -7 });
         assert_eq!(config.retention_bytes, Some(77));
@@ -332,7 +340,12 @@ mod tests {
         let config =
             resolve(&[], &[("segment.bytes", "2000000"), ("internal.segment.bytes", "1000")]);
         assert_eq!(config.segment_bytes, 1000);
-        assert!(validate_topic("segment.bytes", "1000").unwrap_err().contains("at least 1048576"));
+        assert!(
+            validate_topic("segment.bytes", "1000")
+                .unwrap_err()
+                .to_string()
+                .contains("at least 1048576")
+        );
     }
 
     #[test]
@@ -344,7 +357,7 @@ mod tests {
     fn known_names_without_meaning_are_accepted_and_unknown_ones_refused() {
         assert_eq!(validate_topic("flush.messages", "1"), Ok(()));
         assert_eq!(validate_topic("message.format.version", "2.8"), Ok(()));
-        let told = validate_topic("retension.ms", "1").unwrap_err();
+        let told = validate_topic("retension.ms", "1").unwrap_err().to_string();
         assert_eq!(told, "Unknown topic config 'retension.ms'; did you mean 'retention.ms'?");
     }
 
@@ -353,8 +366,12 @@ mod tests {
         let broker = BrokerConfig::default();
         let wrong = overrides(&[("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")]);
         assert!(
-            validate_overrides(&broker, &wrong).unwrap_err().contains("min.compaction.lag.ms (10)")
+            validate_overrides(&broker, &wrong)
+                .unwrap_err()
+                .to_string()
+                .contains("min.compaction.lag.ms (10)")
         );
+
         assert_eq!(
             validate_overrides(&broker, &overrides(&[("max.compaction.lag.ms", "5")])),
             Ok(())

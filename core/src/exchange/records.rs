@@ -44,8 +44,9 @@ fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
         }
         Err(error) => {
             partition.records = Some(Records::default());
-            (partition.high_watermark, partition.last_stable_offset, partition.log_start_offset) =
-                (-1, -1, -1);
+            partition.high_watermark = -1;
+            partition.last_stable_offset = -1;
+            partition.log_start_offset = -1;
             partition.error_code = match error {
                 // Retention or a deletion has removed the records meanwhile.
                 ReadError::Gone(_) => ErrorCode::OFFSET_OUT_OF_RANGE,
@@ -117,12 +118,15 @@ mod tests {
             };
             let mut answer =
                 Response::from(FetchResponse { responses: vec![topic], ..Default::default() });
+
             fill(&mut answer, |range| first(range, error));
             assert!(!is_on_disk(&answer));
             let Response::Fetch(fetch) = answer else { panic!("another answer") };
+
             let marks =
                 |p: &PartitionData| (p.high_watermark, p.last_stable_offset, p.log_start_offset);
             let [good, bad] = &fetch.responses[0].partitions[..] else { panic!("two partitions") };
+
             assert_eq!((good.error_code, marks(good)), (ErrorCode::NONE, (9, 9, 1)));
             assert_eq!(good.records.as_ref().map(Records::held_bytes), Some(7));
             assert_eq!((bad.error_code, marks(bad)), (code, (-1, -1, -1)));

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::broker::interface::Request;
 use crate::exchange::batch_checks::Unchecked;
-use crate::exchange::replies::Ask;
+use crate::exchange::replies::RequestInfo;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
@@ -22,7 +22,7 @@ pub enum Entry {
     /// A request for the machine.
     Ask {
         /// The data for writing the response.
-        ask: Ask,
+        ask: RequestInfo,
         /// `client.id`, empty if the client sent none.
         client_id: String,
         /// The differences of this version of the request from the newest.
@@ -33,7 +33,7 @@ pub enum Entry {
     /// A request that is answered without the machine: ApiVersions.
     Answer {
         /// The data for writing the response.
-        ask: Ask,
+        ask: RequestInfo,
         /// The response.
         response: Response,
         /// The name and version of the client software.
@@ -44,7 +44,7 @@ pub enum Entry {
 /// A decoded frame whose record batches are still being checked, one after the other.
 #[derive(Debug)]
 pub struct Decoded {
-    ask: Ask,
+    ask: RequestInfo,
     client_id: String,
     version_flags: VersionFlags,
     asked: RequestKind,
@@ -79,7 +79,13 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
     let (header, request) = match wire::decode_request(frame) {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
-            let ask = Ask { version: 0, correlation: correlation_id, bytes, ..Ask::default() };
+            let ask = RequestInfo {
+                version: 0,
+                correlation: correlation_id,
+                bytes,
+                ..RequestInfo::default()
+            };
+
             let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded {
                 ask,
@@ -90,7 +96,8 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         }
         Err(unreadable) => return Err(unreadable),
     };
-    let ask = Ask {
+
+    let ask = RequestInfo {
         version: header.version,
         correlation: header.correlation_id,
         bytes,
@@ -98,6 +105,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         silent: matches!(&request, wire::Request::Produce(produce) if produce.acks == 0),
         arrived: None,
     };
+
     let version_flags = VersionFlags::of(header.api_key, header.version);
     let asked = match request {
         wire::Request::Produce(produce) => {
@@ -105,6 +113,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         }
         other => RequestKind::Api(other),
     };
+
     Ok(Decoded { ask, client_id: header.client_id.unwrap_or_default(), version_flags, asked })
 }
 
@@ -150,6 +159,7 @@ impl Decoded {
                     &request,
                     &rules.itself,
                 ));
+
                 let software =
                     format!("{} {}", request.client_software_name, request.client_software_version);
                 return Entry::Answer { ask, response, software: Some(software) };
@@ -157,6 +167,7 @@ impl Decoded {
             RequestKind::Api(other) => Request::Api(other),
             RequestKind::Produce(unchecked) => Request::Produce(unchecked.finish()),
         };
+
         Entry::Ask { ask, client_id, version_flags, request }
     }
 }
@@ -173,11 +184,11 @@ mod tests {
     const ID: TopicId = TopicId([7; 16]);
 
     /// Returns the result of checking a batch without keys in a produce request of this version.
-    fn judged(version: i16, codec: Codec) -> Result<(), i16> {
-        judged_by(&Rules::default(), version, codec)
+    fn validated(version: i16, codec: Codec) -> Result<(), i16> {
+        validated_by(&Rules::default(), version, codec)
     }
 
-    fn judged_by(rules: &Rules, version: i16, codec: Codec) -> Result<(), i16> {
+    fn validated_by(rules: &Rules, version: i16, codec: Codec) -> Result<(), i16> {
         let mut batch = BatchBuilder::new().compression(codec, None);
         batch.push(Timestamp(1_000), None, Some(b"value"));
         let partition = PartitionProduceData { index: 0, records: Some(batch.build().to_bytes()) };
@@ -186,18 +197,21 @@ mod tests {
             topic_id: ID,
             partition_data: vec![partition],
         };
+
         let request = ProduceRequest { acks: 1, topic_data: vec![topic], ..Default::default() };
         let header =
             RequestHeader { api_key: ApiKey::Produce, version, correlation_id: 1, client_id: None };
         let mut out = Out::new();
         wire::encode_request(&mut out, &header, &request.into()).unwrap();
+
         let frame = out.take_joined().slice(4..);
         let parsed = read(&frame, frame.len(), rules, Timestamp(1_000)).unwrap();
         let Entry::Ask { request: Request::Produce(mut produce), .. } = parsed else {
             panic!("{parsed:?}")
         };
-        let (_, judged) = produce.topics.remove(0).partitions.remove(0);
-        judged.map(drop).map_err(|refused| refused.code())
+
+        let (_, validated) = produce.topics.remove(0).partitions.remove(0);
+        validated.map(drop).map_err(|refused| refused.code())
     }
 
     #[test]
@@ -205,9 +219,9 @@ mod tests {
         for version in ApiKey::Produce.accepted() {
             let expected =
                 if version < 7 { Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.0) } else { Ok(()) };
-            assert_eq!(judged(version, Codec::Zstd), expected, "version {version}");
+            assert_eq!(validated(version, Codec::Zstd), expected, "version {version}");
             for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
-                assert_eq!(judged(version, codec), Ok(()), "{codec:?} in version {version}");
+                assert_eq!(validated(version, codec), Ok(()), "{codec:?} in version {version}");
             }
         }
     }
@@ -219,10 +233,11 @@ mod tests {
         let mut by_id = Rules::default();
         by_name.topics.insert("t".to_owned(), compacted.clone());
         by_id.by_id.insert(ID, compacted);
+
         let refused = Err(ErrorCode::INVALID_RECORD.0);
         for (version, named, identified) in [(12, refused, Ok(())), (13, Ok(()), refused)] {
-            assert_eq!(judged_by(&by_name, version, Codec::None), named, "version {version}");
-            assert_eq!(judged_by(&by_id, version, Codec::None), identified, "version {version}");
+            assert_eq!(validated_by(&by_name, version, Codec::None), named, "version {version}");
+            assert_eq!(validated_by(&by_id, version, Codec::None), identified, "version {version}");
         }
     }
 }

@@ -2,19 +2,23 @@
 //! and lets none pass until the client has authenticated.
 //!
 //! ```text
-//! Anonymous ──SaslHandshake──► Chosen ──one or two messages──► Authenticated ──SaslHandshake──► Chosen (KIP-368)
+//! Anonymous ──SaslHandshake──► Chosen ──one or two messages──► Authenticated
+//! Authenticated ──SaslHandshake──► Chosen (KIP-368)
 //! anything else ──► Failed
 //! ```
 
+mod error;
 pub mod mechanisms;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::error::LoginError;
+pub use self::error::RealmError;
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
 use crate::broker::interface::Request;
-use crate::exchange::replies::Ask;
+use crate::exchange::replies::RequestInfo;
 use crate::exchange::request_decoding::{self, Entry};
 use crate::quoted::quoted;
 use crate::record::check::Rules;
@@ -66,15 +70,15 @@ struct Chosen {
 
 /// What the connection does with a frame.
 #[derive(Debug)]
-pub enum Step {
+pub enum FrameAction {
     /// Handle it as a request of the user.
     Pass,
     /// Send this response.
-    Reply(Ask, Response),
+    Reply(RequestInfo, Response),
     /// Send this frame, which has no header.
     ReplyBare(Bytes),
     /// Log the reason, wait, send the response if there is one, and close the connection.
-    Fail(String, Option<(Ask, Response)>),
+    Fail(String, Option<(RequestInfo, Response)>),
 }
 
 impl Session {
@@ -89,24 +93,26 @@ impl Session {
     }
 
     /// Handles the next frame.
-    pub fn receive(&mut self, context: &Context<'_>, frame: &Bytes) -> Step {
+    pub fn receive(&mut self, context: &Context<'_>, frame: &Bytes) -> FrameAction {
         let key = frame.first_chunk().and_then(|key| ApiKey::from_number(i16::from_be_bytes(*key)));
         let is_sasl = matches!(key, Some(ApiKey::SaslHandshake | ApiKey::SaslAuthenticate));
+
         // The session has failed unless a step sets another state.
         let why = match std::mem::replace(&mut self.state, State::Failed) {
             State::Authenticated { until }
                 if !is_sasl && until.is_none_or(|until| context.now.mono <= until) =>
             {
                 self.state = State::Authenticated { until };
-                return Step::Pass;
+                return FrameAction::Pass;
             }
             State::Authenticated { .. } if !is_sasl => {
                 "its token or connections.max.reauth.ms has expired, and it did not log in again"
             }
             State::Chosen(chosen) if chosen.is_bare => {
-                return self
-                    .exchange(context, chosen, frame)
-                    .map_or_else(|why| Step::Fail(why, None), |r| Step::ReplyBare(r.auth_bytes));
+                return self.exchange(context, chosen, frame).map_or_else(
+                    |why| FrameAction::Fail(why.to_string(), None),
+                    |r| FrameAction::ReplyBare(r.auth_bytes),
+                );
             }
             state
                 if (is_sasl || key == Some(ApiKey::ApiVersions)) && frame.len() <= FRAME_BYTES =>
@@ -118,10 +124,11 @@ impl Session {
                  security.protocol"
             }
         };
-        Step::Fail(why.into(), None)
+
+        FrameAction::Fail(why.into(), None)
     }
 
-    fn answer(&mut self, context: &Context<'_>, state: State, frame: &Bytes) -> Step {
+    fn answer(&mut self, context: &Context<'_>, state: State, frame: &Bytes) -> FrameAction {
         use wire::Request::{SaslAuthenticate, SaslHandshake};
         match (state, request_decoding::read(frame, 0, context.rules, context.now.wall)) {
             (
@@ -129,7 +136,7 @@ impl Session {
                 Ok(Entry::Answer { ask, response, .. }),
             ) => {
                 self.state = State::Anonymous { version_requests: seen + 1 };
-                Step::Reply(ask, response)
+                FrameAction::Reply(ask, response)
             }
             (
                 State::Anonymous { .. } | State::Authenticated { .. },
@@ -141,18 +148,18 @@ impl Session {
             ) => {
                 let mechanism = chosen.mechanism;
                 match self.exchange(context, chosen, &r.auth_bytes) {
-                    Ok(response) => Step::Reply(ask, response.into()),
-                    Err(why) => Step::Fail(why, Some((ask, denied(mechanism)))),
+                    Ok(response) => FrameAction::Reply(ask, response.into()),
+                    Err(why) => FrameAction::Fail(why.to_string(), Some((ask, denied(mechanism)))),
                 }
             }
-            _ => Step::Fail(
+            _ => FrameAction::Fail(
                 "it sent a request of its login out of turn, or one that cannot be read".into(),
                 None,
             ),
         }
     }
 
-    fn handshake(&mut self, ask: Ask, name: &str) -> Step {
+    fn handshake(&mut self, ask: RequestInfo, name: &str) -> FrameAction {
         let offered = self.realm.mechanisms();
         let mechanisms: Vec<String> =
             offered.iter().map(|(mechanism, _)| mechanism.name().into()).collect();
@@ -164,19 +171,25 @@ impl Session {
                 quoted(name),
                 mechanisms.join(" or ")
             );
+
             let response = SaslHandshakeResponse {
                 error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
                 mechanisms,
             };
-            return Step::Fail(why, Some((ask, response.into())));
+            return FrameAction::Fail(why, Some((ask, response.into())));
         };
+
         self.state = State::Chosen(Chosen {
             mechanism,
             lifetime_ms,
             is_bare: ask.version == 0 && self.login.is_none(),
             open: None,
         });
-        Step::Reply(ask, SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms }.into())
+
+        FrameAction::Reply(
+            ask,
+            SaslHandshakeResponse { error_code: ErrorCode::NONE, mechanisms }.into(),
+        )
     }
 
     fn exchange(
@@ -184,7 +197,7 @@ impl Session {
         context: &Context<'_>,
         chosen: Chosen,
         message: &[u8],
-    ) -> Result<SaslAuthenticateResponse, String> {
+    ) -> Result<SaslAuthenticateResponse, LoginError> {
         let verifier =
             Verifier { realm: &*self.realm, secrets: context.secrets, now: context.now.wall };
         let (reply, progress) =
@@ -194,23 +207,23 @@ impl Session {
             auth_bytes: reply.into(),
             ..Default::default()
         };
+
         self.state = match progress {
             Progress::Challenged(open) => State::Chosen(Chosen { open: Some(open), ..chosen }),
             Progress::Done(new) => {
                 let left_ms = new.expires.map(|at| at.0.saturating_sub(context.now.wall.0).max(1));
                 let first = self.login.get_or_insert_with(|| new.clone());
                 if (&first.user, first.has_token) != (&new.user, new.has_token) {
-                    return Err(format!(
-                        "the user '{}' cannot continue the connection of another login",
-                        quoted(&new.user)
-                    ));
+                    return Err(LoginError::ChangedUser(new.user));
                 }
+
                 let lasts_ms =
                     left_ms.into_iter().chain([chosen.lifetime_ms]).filter(|ms| *ms > 0).min();
                 response.session_lifetime_ms = lasts_ms.unwrap_or(0);
                 State::Authenticated { until: lasts_ms.map(|ms| context.now.mono.after_ms(ms)) }
             }
         };
+
         Ok(response)
     }
 }
@@ -226,6 +239,7 @@ fn denied(mechanism: Mechanism) -> Response {
             scram.name()
         ),
     };
+
     SaslAuthenticateResponse {
         error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
         error_message: Some(why),
@@ -233,6 +247,10 @@ fn denied(mechanism: Mechanism) -> Response {
     }
     .into()
 }
+
+/// The former name of [`FrameAction`].
+#[deprecated(note = "renamed to `FrameAction`")]
+pub type Step = FrameAction;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Error responses for whole requests. Each API has its own place for an error of the coordinator.
 
-use super::answers::{join_refused, sync_refused};
+use super::classic::answers::{join_refused, sync_refused};
 use crate::wire::messages as m;
 use crate::wire::{ApiKey, ErrorCode, Request, Response};
 
@@ -39,6 +39,7 @@ pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Resp
         Response::StreamsGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         _ => panic!("{key} is no heartbeat"),
     }
+
     response
 }
 
@@ -58,6 +59,7 @@ fn refused_offsets(
                 })
                 .collect(),
         });
+
     m::txn_offset_commit::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
@@ -98,9 +100,10 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
         Response::TxnOffsetCommit(r) => {
             r.topics.iter_mut().flat_map(|t| &mut t.partitions).for_each(|p| p.error_code = error);
         }
-        Response::ConsumerGroupDescribe(r) => {
-            r.groups.iter_mut().for_each(|g| (g.error_code, g.members) = (error, Vec::new()))
-        }
+        Response::ConsumerGroupDescribe(r) => r.groups.iter_mut().for_each(|g| {
+            g.error_code = error;
+            g.members = Vec::new();
+        }),
         Response::ShareGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::StreamsGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::AlterShareGroupOffsets(r) => r.error_code = error,
@@ -118,10 +121,12 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
             // The partitions stay in the response, because version 1 has no other place for the
             // error (KAFKA-19439).
             group.topics.iter_mut().flat_map(|t| &mut t.partitions).for_each(|p| {
-                (p.committed_offset, p.committed_leader_epoch) = (-1, -1);
+                p.committed_offset = -1;
+                p.committed_leader_epoch = -1;
             });
         }),
         _ => return None,
     }
+
     Some(answer)
 }

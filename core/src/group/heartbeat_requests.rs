@@ -48,7 +48,8 @@ impl Groups {
     /// Handles one of the three heartbeats in a shard that is led here.
     pub(super) fn heartbeat_by_kind(
         &mut self,
-        (shard, now): (i32, Now),
+        shard: i32,
+        now: Now,
         from: &Client,
         request: Request,
         topics: &dyn GroupTopics,
@@ -56,8 +57,9 @@ impl Groups {
     ) -> Response {
         let id = Id::from(group_of(&request));
         let key = request.key();
-        let (groups, mut turn) = self.turn(shard, now, out);
-        let is_full = groups.len() >= turn.config.max_groups_per_shard && !groups.contains_key(&id);
+        let (groups, mut context) = self.context(shard, now, out);
+        let is_full =
+            groups.len() >= context.config.max_groups_per_shard && !groups.contains_key(&id);
         let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
         let answer = match request {
             _ if is_full => Err((
@@ -71,16 +73,17 @@ impl Groups {
                     kind: Some(Kind::Consumer),
                     process: None,
                 };
-                group.consumer_heartbeat(&mut turn, sender, r, topics).map(Response::from)
+                group.consumer_heartbeat(&mut context, sender, r, topics).map(Response::from)
             }
             Request::ShareGroupHeartbeat(r) => {
-                group.share_heartbeat(&mut turn, from, r, topics).map(Response::from)
+                group.share_heartbeat(&mut context, from, r, topics).map(Response::from)
             }
             Request::StreamsGroupHeartbeat(r) => {
-                group.streams_heartbeat(&mut turn, from, r, topics).map(Response::from)
+                group.streams_heartbeat(&mut context, from, r, topics).map(Response::from)
             }
             _ => panic!("{key} is no heartbeat"),
         };
+
         self.shards.state_mut(shard).tidy(&id);
         answer.unwrap_or_else(|(code, why)| heartbeat_refused(key, code, &why))
     }
@@ -99,6 +102,7 @@ impl Groups {
             group.filter(|group| group.protocol() == protocol).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
         };
         let plain = |group: &ConsumerGroup| group.describe(&self.config, topics);
+
         match (request, &mut response) {
             (Request::ConsumerGroupDescribe(r), Response::ConsumerGroupDescribe(out)) => {
                 out.groups.extend(each!(
@@ -125,6 +129,7 @@ impl Groups {
             }
             (other, _) => panic!("{} describes no groups", other.key()),
         }
+
         Answer { to, response, after }
     }
 }

@@ -60,7 +60,7 @@ impl Groups {
 }
 
 fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
-    let stored = group.stored.as_ref().filter(|s| s.generation == group.generation);
+    let stored = group.classic.stored.as_ref().filter(|s| s.generation == group.classic.generation);
     let assignment = |id: &str| {
         let member = stored.and_then(|s| s.members.get(id));
         member.map(|m| m.assignment.clone()).unwrap_or_default()
@@ -69,12 +69,18 @@ fn view(group: &Group, offsets: Option<&ByTopic>) -> GroupView {
         of.iter()
             .map(|(partition, committed)| (topic.clone(), *partition, Offset(committed.offset)))
     });
+
     GroupView {
         id: group.id.to_string(),
-        state: if group.consumer.is_active() { group.consumer.state() } else { group.state.name() },
+        state: if group.consumer.is_active() {
+            group.consumer.state()
+        } else {
+            group.classic.state.name()
+        },
         is_shared: group.consumer.protocol() == Protocol::Share,
-        generation: group.generation,
+        generation: group.classic.generation,
         members: group
+            .classic
             .roster
             .members
             .iter()
@@ -99,11 +105,12 @@ fn consumers(group: &ConsumerGroup) -> impl Iterator<Item = MemberView> {
             Some(format!("standby {}", topology.parts.get(at)?.id))
         }
     };
+
     group.members.iter().map(move |(id, member)| MemberView {
         id: id.clone(),
-        instance: member.profile.instance.clone(),
-        assignment: encoded(member.holding.all(), name),
-        epoch: Some(member.holding.epoch),
-        process: member.profile.process_id().into(),
+        instance: member.metadata.instance.clone(),
+        assignment: encoded(member.assignment.all(), name),
+        epoch: Some(member.assignment.epoch),
+        process: member.metadata.process_id().into(),
     })
 }

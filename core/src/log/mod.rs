@@ -12,6 +12,20 @@ mod properties;
 pub mod segments;
 pub mod tail;
 mod tail_memory;
+/// The error for a replicated batch that does not continue the log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{log:?} ends at {end} in epoch {epoch}; a batch at {batch_offset} of epoch {batch_epoch} \
+     does not follow that"
+)]
+pub struct OutOfSequence {
+    log: LogId,
+    end: Offset,
+    epoch: LeaderEpoch,
+    batch_offset: Offset,
+    batch_epoch: LeaderEpoch,
+}
+
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -21,7 +35,7 @@ pub mod transactions;
 use crate::ids::LogRange;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::log::epochs::Epochs;
-use crate::log::segments::{Segments, Shape};
+use crate::log::segments::{RollParams, Segments};
 use crate::log::tail::{Tail, TailSpace};
 use crate::log::transactions::Transactions;
 use crate::producer_state::ProducerTable;
@@ -44,7 +58,7 @@ pub struct Log {
     tail: Tail,
     /// The number of truncations and restarts. A disk operation that was sent before a truncation
     /// says nothing about records appended after it.
-    cuts: u64,
+    truncations: u64,
     /// The durable log start offset. After a crash, the log starts at this offset or a later one.
     kept_start: Offset,
     /// The first offset that was not compacted yet.
@@ -99,7 +113,7 @@ impl Log {
             producers: ProducerTable::default(),
             transactions: Transactions::default(),
             tail: Tail::new(Offset(0)),
-            cuts: 0,
+            truncations: 0,
             kept_start: Offset(0),
             compacted_to: Offset(0),
             kept_compacted_to: Offset(0),
@@ -134,11 +148,12 @@ impl Log {
             producers: found.producers.clone(),
             transactions: Transactions::recovered(&found.producers),
             tail: Tail::new(found.end),
-            cuts: 0,
+            truncations: 0,
             kept_start: found.start,
             compacted_to: found.compacted_to,
             kept_compacted_to: found.compacted_to,
         };
+
         log.assert_marks();
         log
     }
@@ -159,6 +174,7 @@ impl Log {
             "an empty batch reached the log {:?}",
             self.id
         );
+
         self.take_in(batch, context, space)
     }
 
@@ -167,24 +183,31 @@ impl Log {
     /// compaction on the leader has removed them.
     ///
     /// # Errors
-    /// The batch does not follow the end of this log. Nothing has changed, and the message is for
-    /// people.
+    /// The batch does not follow the end of this log. Nothing has changed.
     pub fn follow(
         &mut self,
         batch: &Batch,
-        shape: Shape,
+        roll_params: RollParams,
         at: Timestamp,
         space: &mut TailSpace,
-    ) -> Result<Appended, String> {
+    ) -> Result<Appended, OutOfSequence> {
         let header = batch.header();
         let newest = self.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
         if !header.follows(self.end, newest) || header.count < 0 || header.last_offset_delta < 0 {
-            return Err(format!(
-                "{:?} ends at {} in epoch {newest}; a batch at {} of epoch {} does not follow that",
-                self.id, self.end, header.base_offset, header.leader_epoch
-            ));
+            return Err(OutOfSequence {
+                log: self.id,
+                end: self.end,
+                epoch: newest,
+                batch_offset: header.base_offset,
+                batch_epoch: header.leader_epoch,
+            });
         }
-        Ok(self.take_in(batch, &AppendContext { epoch: header.leader_epoch, shape, at }, space))
+
+        Ok(self.take_in(
+            batch,
+            &AppendContext { epoch: header.leader_epoch, shape: roll_params, at },
+            space,
+        ))
     }
 
     fn take_in(
@@ -196,13 +219,15 @@ impl Log {
         let base = self.end;
         let header = *batch.header();
         let roll =
-            self.segments.append(base, (&header, batch.size() as u64), context.shape, context.at);
+            self.segments.append(base, &header, batch.size() as u64, context.shape, context.at);
+
         // After all records were deleted, the active segment remained. If this append has rolled a
         // new segment, the old one can be removed.
         self.segments.trim(self.start);
         self.epochs.assign(context.epoch, base);
         self.producers.append(&header, context.at);
         self.note_transaction(batch, context.at);
+
         // Batches above the high watermark may be truncated, whether flushed or not.
         self.producers.settle(header.producer_id, self.high.min(self.flushed));
         self.tail.push(self.id, batch, space);
@@ -218,6 +243,7 @@ impl Log {
             // The restart of the log is now on disk.
             self.kept_start = self.start;
         }
+
         self.flushed = self.flushed.max(to);
         self.segments.flushed(to);
         self.assert_marks();
@@ -243,6 +269,7 @@ impl Log {
             self.id,
             self.high
         );
+
         self.end = to;
         self.flushed = self.flushed.min(to);
         self.limit_compacted(to);
@@ -251,7 +278,7 @@ impl Log {
         self.producers.truncate(to);
         self.transactions.truncate(to, &self.producers, self.high);
         self.tail.truncate(to, space);
-        self.cuts += 1;
+        self.truncations += 1;
         self.assert_marks();
     }
 
@@ -266,9 +293,10 @@ impl Log {
     pub fn restart(&mut self, at: Offset, epoch: Option<LeaderEpoch>, space: &mut TailSpace) {
         self.tail.clear(at, space);
         // After a crash, the disk has either the old log or the new one.
-        let cuts = self.cuts + 1;
+        let truncations = self.truncations + 1;
         let kept_start = self.kept_start.min(at);
-        *self = Log { cuts, kept_start, ..Log::begun_at(self.id, at) };
+        *self = Log { truncations, kept_start, ..Log::begun_at(self.id, at) };
+
         if let Some(epoch) = epoch {
             self.epochs.assign(epoch, at);
         }
@@ -287,6 +315,7 @@ impl Log {
         if to <= self.start {
             return false;
         }
+
         self.start = to;
         self.epochs.trim(to);
         self.segments.trim(to);
@@ -312,9 +341,11 @@ impl Log {
         if range.from >= range.below {
             return Slice::Empty;
         }
+
         if range.from < self.tail.start() {
             return Slice::OnDisk(LogRange { below: range.below.min(self.tail.start()), ..range });
         }
+
         match self.tail.read(&range) {
             chunks if chunks.is_empty() => Slice::Empty,
             chunks => Slice::Held(chunks),
@@ -340,6 +371,7 @@ impl Log {
         if from >= self.tail.start() {
             return ForReplica::Held(self.tail.batches(&range));
         }
+
         // Unflushed batches that have left the tail can be read once they are flushed.
         let below = self.flushed.min(self.tail.start());
         if from >= below {
@@ -406,7 +438,7 @@ impl Log {
 
     /// Returns the number of truncations and restarts.
     pub fn truncations(&self) -> u64 {
-        self.cuts
+        self.truncations
     }
 
     /// The former name of [`Self::truncations`].
@@ -446,6 +478,7 @@ impl Log {
         let high = self.high;
         let flushed = self.flushed;
         let end = self.end;
+
         assert!(
             start <= stable && stable <= high && high <= end && flushed <= end,
             "{:?}: start {start}, stable {stable}, high {high}, flushed {flushed}, end {end}",
@@ -460,7 +493,7 @@ pub struct AppendContext {
     /// The leader epoch.
     pub epoch: LeaderEpoch,
     /// The limits at which a new segment is rolled.
-    pub shape: Shape,
+    pub shape: RollParams,
     /// The wall clock time.
     pub at: Timestamp,
 }

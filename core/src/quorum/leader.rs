@@ -8,7 +8,7 @@ use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::election_state::ElectionState;
 use crate::quorum::leader_state::{NodeProgress, ParkedFetch};
-use crate::quorum::messages::{Fetch, Question, QuorumAnswer, QuorumRefusal};
+use crate::quorum::messages::{Fetch, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::{Output, ServingRecords};
 use crate::quorum::role::QuorumRole;
 use crate::quorum::voters::Voter;
@@ -38,11 +38,13 @@ impl Quorum {
         let far = |id: &BrokerId| leading.progress.get(id).map_or(Offset(0), |p| p.flushed);
         let mut successors = self.voters.others(me);
         successors.sort_by_key(|id| std::cmp::Reverse(far(id)));
+
         // Observers are told as well, so that they look for the next leader at once.
         let observers = leading.progress.keys().filter(|id| !successors.contains(id)).copied();
-        let told: Vec<BrokerId> = successors.iter().copied().chain(observers).collect();
-        for id in told {
-            self.ask(id, Question::End { successors: successors.clone() }, out);
+        let recipients: Vec<BrokerId> = successors.iter().copied().chain(observers).collect();
+
+        for id in recipients {
+            self.ask(id, QuorumRequest::End { successors: successors.clone() }, out);
         }
         self.step_down(now, out);
     }
@@ -84,9 +86,11 @@ impl Quorum {
             leading.listens(from, fetch.by.directory, now);
             return self.reply(from, correlation, QuorumAnswer::Snapshot(of), out);
         }
+
         if let Some(agreed) = diverging_epoch(fetch.tip, epoch, log) {
             return self.reply(from, correlation, QuorumAnswer::Diverging(agreed), out);
         }
+
         let before = leading.progress.get(&from).filter(|p| p.directory == fetch.by.directory);
         let caught_up = caught_up(before, fetch.tip.end, log.end(), now);
         let progress = NodeProgress {
@@ -96,9 +100,10 @@ impl Quorum {
             fetched: now,
             caught_up,
             leader_end: log.end(),
-            told: before.and_then(|p| p.told_already(correlation)),
+            sent_high_watermark: before.and_then(|p| p.known_high_watermark(correlation)),
             parked: Some(ParkedFetch { correlation, until: parks }),
         };
+
         leading.progress.insert(from, progress);
         let voters = self.voters.ids();
         let me = self.config.me.id;
@@ -125,6 +130,7 @@ impl Quorum {
         let kept = self.is_kept();
         let voters = &self.voters;
         let QuorumRole::Leading(leading) = &mut self.role else { return };
+
         let flushed = |id: BrokerId| {
             let progress = leading.progress.get(&id);
             let holds = |p: &&NodeProgress| voters.holds(Voter { id, directory: p.directory });
@@ -134,6 +140,7 @@ impl Quorum {
                 progress.filter(holds).map_or(Offset(0), |p| p.flushed)
             }
         };
+
         let majority = voters.majority(flushed).min(log.end());
         // Records of earlier epochs are committed together with the first record of this one, not
         // before.
@@ -141,22 +148,27 @@ impl Quorum {
             leading.high = majority;
             out.push(Output::Commit(majority));
         }
+
         if !kept {
             return;
         }
+
         let high = leading.high.max(log.high_watermark());
         for (id, progress) in &mut leading.progress {
             let Some(parked) = progress.parked else { continue };
-            let has_news =
-                log.has_for_replica(progress.end) || progress.told.is_none_or(|told| told < high);
-            if has_news || parked.until <= now {
-                (progress.parked, progress.told) = (None, Some(high));
+            let has_update = log.has_for_replica(progress.end)
+                || progress.sent_high_watermark.is_none_or(|sent| sent < high);
+
+            if has_update || parked.until <= now {
+                progress.parked = None;
+                progress.sent_high_watermark = Some(high);
                 let to = *id;
                 let correlation = parked.correlation;
                 let from = progress.end;
                 out.push(Output::Serve(ServingRecords { to, correlation, epoch, from, high }));
             }
         }
+
         self.tell_who_leads(now, out);
     }
 
@@ -166,10 +178,11 @@ impl Quorum {
         if now < leading.next_begin {
             return;
         }
+
         leading.next_begin = now + self.config.times.request;
         let unheard: Vec<BrokerId> = leading.unheard(&self.voters, me).collect();
         for id in unheard {
-            self.ask(id, Question::Begin, out);
+            self.ask(id, QuorumRequest::Begin, out);
         }
     }
 }
@@ -192,7 +205,7 @@ fn caught_up(
 /// Returns whether a log with this end can no longer be compared with this one, which continues
 /// after a snapshot. It ends before this log starts, or in an epoch of which this log has no
 /// records left (Kafka: `ReplicatedLog.validateOffsetAndEpoch`).
-fn has_lost_touch(tip: OffsetAndEpoch, snapshot: OffsetAndEpoch, log: &Log) -> bool {
-    let before_first = log.epochs().first().is_some_and(|first| tip.epoch < first.epoch);
-    log.start() > Offset(0) && tip != snapshot && (tip.end < log.start() || before_first)
+fn has_lost_touch(log_end: OffsetAndEpoch, snapshot: OffsetAndEpoch, log: &Log) -> bool {
+    let before_first = log.epochs().first().is_some_and(|first| log_end.epoch < first.epoch);
+    log.start() > Offset(0) && log_end != snapshot && (log_end.end < log.start() || before_first)
 }

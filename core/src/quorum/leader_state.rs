@@ -37,7 +37,7 @@ pub struct NodeProgress {
     /// The leader's log end offset at its last fetch.
     pub(super) leader_end: Offset,
     /// The high watermark that it was last sent.
-    pub(super) told: Option<Offset>,
+    pub(super) sent_high_watermark: Option<Offset>,
     /// Its fetch that is parked until there is news.
     pub(super) parked: Option<ParkedFetch>,
 }
@@ -53,6 +53,7 @@ impl NodeProgress {
         let end = Offset(0);
         let flushed = Offset(0);
         let fetched = now;
+
         // Its next fetch does not prove that it had all records that exist now.
         let leader_end = Offset(i64::MAX);
         NodeProgress {
@@ -62,17 +63,17 @@ impl NodeProgress {
             fetched,
             caught_up,
             leader_end,
-            told: None,
+            sent_high_watermark: None,
             parked: None,
         }
     }
 
-    /// Returns the high watermark that a node was last sent, for its question with this number. If
-    /// another question is still parked, the node has given it up and may not know that the leader
-    /// is alive. Then this returns `None`, so the new question is answered at once.
-    pub(super) fn told_already(&self, correlation: u64) -> Option<Offset> {
-        let asks_again = self.parked.is_some_and(|parked| parked.correlation != correlation);
-        self.told.filter(|_| !asks_again)
+    /// Returns the high watermark that a node was last sent, for its request with this number. If
+    /// another request is still parked, the node has given it up and may not know that the leader
+    /// is alive. Then this returns `None`, so the new request is answered at once.
+    pub(super) fn known_high_watermark(&self, correlation: u64) -> Option<Offset> {
+        let is_retry = self.parked.is_some_and(|parked| parked.correlation != correlation);
+        self.sent_high_watermark.filter(|_| !is_retry)
     }
 }
 
@@ -136,6 +137,7 @@ impl LeaderState {
             self.progress.get(id).filter(votes).map_or(self.since, |p| p.fetched.max(self.since))
         };
         let mut last: Vec<Instant> = voters.others(me.id).iter().map(heard).collect();
+
         last.sort_unstable_by(|a, b| b.cmp(a));
         let own = usize::from(voters.holds(me));
         let others =

@@ -8,7 +8,7 @@
 //! - No message of an epoch is sent before the epoch, and the vote in it, are durable.
 //! - A voter's records count up to its flushed offset. Nothing is committed in an epoch before the
 //!   epoch's own first record.
-//! - An answer is used only if it belongs to the question in flight: a stale "diverging" must not
+//! - An answer is used only if it belongs to the request in flight: a stale "diverging" must not
 //!   truncate a log.
 //! - A node that led an epoch and has restarted never leads in that epoch again.
 
@@ -40,9 +40,9 @@ use crate::ids::{BrokerId, LeaderEpoch};
 use crate::log::Log;
 pub use crate::quorum::config::{Config, QuorumTimeouts};
 use crate::quorum::distrusted_log::DistrustedLog;
-pub use crate::quorum::election_state::{ElectionState, WriteId};
+pub use crate::quorum::election_state::{ElectionState, ElectionStateError, WriteId};
 pub use crate::quorum::leader_state::NodeProgress;
-use crate::quorum::messages::{Body, Message, Question, QuorumRefusal};
+use crate::quorum::messages::{Body, Message, QuorumRefusal, QuorumRequest};
 use crate::quorum::outgoing::Outgoing;
 pub use crate::quorum::outputs::{Output, ServingPiece, ServingRecords};
 use crate::quorum::role::{FollowerState, QuorumRole};
@@ -67,8 +67,8 @@ pub struct Quorum {
     election: ElectionState,
     role: QuorumRole,
     outgoing: Outgoing,
-    /// The number of the last question. Numbers are unique.
-    asked: u64,
+    /// The correlation id of the last request that this node sent. No id is used twice.
+    last_correlation: u64,
     /// How many times this node has stood for election or asked for the leader since it last had
     /// one.
     attempts: u32,
@@ -96,8 +96,8 @@ impl Quorum {
         let mut quorum = Quorum {
             role: QuorumRole::Unattached { until: now, named: false },
             outgoing: Outgoing::default(),
-            // An answer to the previous run must not match a question of this one.
-            asked: config.seed >> 1,
+            // An answer to the previous run must not match a request of this one.
+            last_correlation: config.seed >> 1,
             attempts: 0,
             snapshot: None,
             is_leaving: false,
@@ -108,9 +108,11 @@ impl Quorum {
             voters,
             election: found,
         };
+
         if found.leader == Some(quorum.config.me.id) {
             quorum.election.leader = None;
         }
+
         quorum.role = match quorum.election.leader {
             Some(leader) => {
                 QuorumRole::Following(FollowerState::new(leader, now + quorum.config.times.fetch))
@@ -120,6 +122,7 @@ impl Quorum {
             }
             None => quorum.unattached(now),
         };
+
         quorum
     }
 
@@ -149,6 +152,7 @@ impl Quorum {
             QuorumRole::Leading(_) => self.check_majority(now, out),
             _ => {}
         }
+
         self.go_on(now, log, out);
     }
 
@@ -174,19 +178,21 @@ impl Quorum {
         if message.epoch > self.election.epoch {
             self.adopt(now, message.epoch, out);
         }
+
         let stale = message.epoch < self.election.epoch;
         match message.body {
             Body::Question(_) if stale => {
                 self.answer(from, message.correlation, QuorumRefusal::Epoch, out)
             }
-            Body::Question(question) => {
-                self.question(now, from, message.correlation, question, log, out)
+            Body::Question(request) => {
+                self.request(now, from, message.correlation, request, log, out)
             }
             Body::Answer(_) if stale => {}
             Body::Answer(answer) => self.answered(now, from, message.correlation, answer, log, out),
             Body::Flushed(_) if stale => {}
             Body::Flushed(to) => self.acknowledged(from, to),
         }
+
         self.go_on(now, log, out);
     }
 
@@ -197,6 +203,7 @@ impl Quorum {
         if !matches!(&self.role, QuorumRole::Following(following) if following.leader() == node) {
             return;
         }
+
         let others = self.voters.others(node);
         self.role = match others.iter().position(|id| *id == self.config.me.id) {
             Some(place) => {
@@ -228,6 +235,7 @@ impl Quorum {
         if self.log_changes {
             return;
         }
+
         match &self.role {
             QuorumRole::Leading(_) => self.lead_on(now, log, out),
             QuorumRole::Following(_) => self.follow_on(now, log, out),
@@ -250,7 +258,7 @@ impl Quorum {
 
     /// Notes that another broker has completed its handshake. If this node is a majority by itself,
     /// it then needs to wait only a little longer for objections.
-    pub fn greeted(&mut self, now: Instant) {
+    pub fn handshake_completed(&mut self, now: Instant) {
         let soon = now + OBJECTS_WITHIN;
         if let QuorumRole::Unattached { until, .. } = &mut self.role
             && self.voters.holds(self.config.me)
@@ -259,6 +267,12 @@ impl Quorum {
         {
             *until = soon.min(*until);
         }
+    }
+
+    /// The former name of [`Self::handshake_completed`].
+    #[deprecated(note = "renamed to `handshake_completed`")]
+    pub fn greeted(&mut self, now: Instant) {
+        self.handshake_completed(now)
     }
 
     /// Sets the data directory. The new directory has no vote yet.
@@ -308,28 +322,30 @@ impl Quorum {
         matches!(self.role, QuorumRole::Leading(_))
     }
 
-    fn question(
+    fn request(
         &mut self,
         now: Instant,
         from: BrokerId,
         correlation: u64,
-        question: Question,
+        request: QuorumRequest,
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        match question {
+        match request {
             // A node may only ask in its own name.
-            Question::Vote(vote) if vote.candidate.id != from => {}
-            Question::Fetch(fetch) if fetch.by.id != from => {}
-            Question::Piece(wanted) if wanted.by.id != from => {}
-            Question::Vote(vote) => self.asked_for_vote(now, from, correlation, &vote, log, out),
-            Question::Begin => self.begun(now, from, correlation, out),
-            Question::End { successors } => self.ended(now, from, &successors, out),
-            Question::Fetch(fetch) => {
+            QuorumRequest::Vote(vote) if vote.candidate.id != from => {}
+            QuorumRequest::Fetch(fetch) if fetch.by.id != from => {}
+            QuorumRequest::Piece(wanted) if wanted.by.id != from => {}
+            QuorumRequest::Vote(vote) => {
+                self.asked_for_vote(now, from, correlation, &vote, log, out)
+            }
+            QuorumRequest::Begin => self.begun(now, from, correlation, out),
+            QuorumRequest::End { successors } => self.ended(now, from, &successors, out),
+            QuorumRequest::Fetch(fetch) => {
                 self.saw_fetch(now, &fetch);
                 self.fetched_by(now, from, correlation, &fetch, log, out);
             }
-            Question::Piece(wanted) => self.piece_wanted(now, from, correlation, &wanted, out),
+            QuorumRequest::Piece(wanted) => self.piece_wanted(now, from, correlation, &wanted, out),
         }
     }
 
@@ -348,10 +364,10 @@ impl Quorum {
         self.voters.holds(self.config.me)
     }
 
-    /// Returns the number for the next question.
+    /// Returns the number for the next request.
     fn next_correlation(&mut self) -> u64 {
-        self.asked += 1;
-        self.asked
+        self.last_correlation += 1;
+        self.last_correlation
     }
 
     /// Returns the role of a node without a leader. An observer soon asks the other nodes for the

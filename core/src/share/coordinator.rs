@@ -20,7 +20,7 @@ const MAX_SNAPSHOTS: usize = 100_000;
 
 /// What a broker asks the share coordinator about a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
+pub enum ShareStateRequest {
     /// The leader of a partition takes over its state, in this leader epoch.
     Claim(LogId, i32),
     /// It stores a later version.
@@ -117,16 +117,18 @@ impl ShareCoordinator {
         &mut self,
         context: &Context<'_>,
         group: &str,
-        question: Question,
+        request: ShareStateRequest,
     ) -> (Decision, Verdict) {
         let mut out = Decision::default();
         let mut changes = Changes::new();
         let none = Snapshots::new();
         let Ok(shard) = self.0.check(group) else { return (out, Verdict::Unavailable) };
+
         let own = self.0.state(shard).groups.get(group).unwrap_or(&none);
-        let Some(verdict) = context.decide(own, question, &mut changes) else {
+        let Some(verdict) = context.decide(own, request, &mut changes) else {
             return (out, Verdict::Unavailable);
         };
+
         let more = changes.keys().filter(|log| !own.contains_key(log)).count();
         if more > 0 && self.0.state(shard).snapshots + more > MAX_SNAPSHOTS {
             out.warnings.push(format!(
@@ -135,12 +137,14 @@ impl ShareCoordinator {
             ));
             return (out, Verdict::Unavailable);
         }
+
         // A failover may keep only the first records. With the last partition among them, no other
         // counts as added later.
         let records = changes
             .iter()
             .rev()
             .map(|(log, new)| snapshot::record(group, *log, new.as_ref().zip(Some(context.now))));
+
         out.records.extend(records.map(|record| (shard, record)));
         (self.0.decided(out), verdict)
     }
@@ -158,6 +162,7 @@ impl ShareCoordinator {
                 out.records.extend(gone.map(|log| (shard, snapshot::record(group, *log, None))));
             }
         }
+
         self.0.decided(out)
     }
 }
@@ -166,21 +171,22 @@ impl Context<'_> {
     fn decide(
         &self,
         own: &Snapshots,
-        question: Question,
+        request: ShareStateRequest,
         changes: &mut Changes,
     ) -> Option<Verdict> {
-        Some(match question {
-            Question::Claim(log, leader_epoch) => {
+        Some(match request {
+            ShareStateRequest::Claim(log, leader_epoch) => {
                 let known = self.known(own, log, changes)?;
                 if leader_epoch < known.leader_epoch.max((self.leader_epoch)(log)?) {
                     return None;
                 }
+
                 let claimed =
                     Snapshot { leader_epoch, progress: known.progress, ..self.unclaimed(-1) };
                 changes.insert(log, Some(claimed.clone()));
                 Verdict::Claimed(claimed)
             }
-            Question::Write(log, new) => {
+            ShareStateRequest::Write(log, new) => {
                 match own.get(&log).filter(|old| old.state_epoch == new.state_epoch) {
                     None => Verdict::Fenced,
                     Some(old) if new.version.wrapping_sub(old.version) < 0 => Verdict::Stored,
@@ -190,20 +196,22 @@ impl Context<'_> {
                     }
                 }
             }
-            Question::Describe => Verdict::Partitions(own.iter().map(summary).collect()),
-            Question::Reset(starts) => {
+            ShareStateRequest::Describe => Verdict::Partitions(
+                own.iter().map(|(log, snapshot)| summary(*log, snapshot)).collect(),
+            ),
+            ShareStateRequest::Reset(starts) => {
                 for (log, start) in starts {
                     self.known(own, log, changes)?;
                     changes.insert(log, Some(self.unclaimed(start)));
                 }
                 Verdict::Stored
             }
-            Question::Delete(topics) => {
+            ShareStateRequest::Delete(topics) => {
                 let gone = own.iter().filter(|(log, _)| {
                     topics.as_ref().is_none_or(|topics| topics.contains(&log.topic))
                 });
                 changes.extend(gone.clone().map(|(log, _)| (*log, None)));
-                Verdict::Partitions(gone.map(summary).collect())
+                Verdict::Partitions(gone.map(|(log, snapshot)| summary(*log, snapshot)).collect())
             }
         })
     }
@@ -222,6 +230,7 @@ impl Context<'_> {
                     .map(|log| (log, Some(self.unclaimed(start(log))))),
             );
         }
+
         own.get(&log).or_else(|| changes.get(&log)?.as_ref()).cloned()
     }
 
@@ -235,9 +244,10 @@ impl Context<'_> {
     }
 }
 
-fn summary((log, Snapshot { leader_epoch, progress, .. }): (&LogId, &Snapshot)) -> Summary {
+fn summary(log: LogId, snapshot: &Snapshot) -> Summary {
+    let Snapshot { leader_epoch, progress, .. } = snapshot;
     Summary {
-        log: *log,
+        log,
         leader_epoch: *leader_epoch,
         start: progress.start(),
         finished: progress.finished(),
@@ -259,3 +269,7 @@ impl Coordinator for ShareCoordinator {
         Vec::new()
     }
 }
+
+/// The former name of [`ShareStateRequest`].
+#[deprecated(note = "renamed to `ShareStateRequest`")]
+pub type Question = ShareStateRequest;

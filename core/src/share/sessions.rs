@@ -43,7 +43,7 @@ impl Session {
 
     /// Notes the error of a partition, and returns whether it differs from the last one.
     pub(crate) fn is_news(&mut self, log: LogId, error: ErrorCode) -> bool {
-        self.partitions.get_mut(&log).is_some_and(|told| std::mem::replace(told, error) != error)
+        self.partitions.get_mut(&log).is_some_and(|sent| std::mem::replace(sent, error) != error)
     }
 }
 
@@ -62,7 +62,8 @@ impl Sessions {
     pub(crate) fn take_up(
         &mut self,
         conn: ConnId,
-        (group, member): (&str, &str),
+        group: &str,
+        member: &str,
         epoch: i32,
         most: usize,
     ) -> Result<SessionId, ErrorCode> {
@@ -76,6 +77,7 @@ impl Sessions {
                 *self.by_member.entry(name.clone()).or_insert(SessionId(self.last))
             }
         };
+
         let (group, member) = name;
         let (partitions, locked, request) = Default::default();
         let session = self.by_id.entry(id).or_insert(Session {
@@ -87,12 +89,14 @@ impl Sessions {
             locked,
             request,
         });
+
         if epoch == OPENS {
             self.partitions -= std::mem::take(&mut session.partitions).len();
             session.conn = conn;
         } else if epoch != CLOSES && epoch != session.epoch {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
+
         session.epoch = epoch.checked_add(1).unwrap_or(1);
         Ok(id)
     }
@@ -110,6 +114,7 @@ impl Sessions {
         if self.partitions + new.len() > MAX_PARTITIONS {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
+
         own.extend(new.iter().map(|log| (*log, ErrorCode::NONE)));
         self.partitions =
             self.partitions + new.len() - forgotten.filter(|log| own.remove(log).is_some()).count();

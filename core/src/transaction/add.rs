@@ -1,9 +1,9 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn: a transaction begins with its first partition. Until a
 //! partition is stored here, no record of the transaction may be written to it.
 
+use super::context::ShardContext;
 use super::records::{Id, stored};
 use super::state::{Partitions, Producer, Status};
-use super::turn::Turn;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
 use crate::quoted::quoted;
@@ -23,7 +23,7 @@ pub(crate) struct Addition<'a> {
     pub version: i16,
 }
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Adds partitions to the transaction of an id of this shard, and begins it if necessary
     /// (`TransactionCoordinator.handleAddPartitionsToTransaction`).
     pub(crate) fn add(&mut self, addition: &Addition<'_>) -> Result<(), ErrorCode> {
@@ -31,21 +31,25 @@ impl Turn<'_> {
         let Some((id, known)) = transactions.get_key_value(addition.transactional_id) else {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         };
+
         known.check_owner(addition.sender)?;
         if matches!(known.status, Status::Prepared(_)) {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         let contains = |(topic, indexes): (&String, _)| {
             known.partitions.get(topic).is_some_and(|present| present.is_superset(indexes))
         };
         if known.status == Status::Ongoing && addition.partitions.iter().all(contains) {
             return Ok(());
         }
+
         let next = known.with_partitions(&addition.partitions, self.now.wall, addition.version);
         let bytes = stored(id, &next).bytes();
         if bytes > self.config.max_record_bytes() {
             return Err(self.too_large(id, bytes));
         }
+
         self.store(id, &next);
         Ok(())
     }
@@ -58,6 +62,7 @@ impl Turn<'_> {
             quoted(id),
             self.config.max_message_bytes
         ));
+
         ErrorCode::MESSAGE_TOO_LARGE
     }
 
@@ -75,7 +80,7 @@ impl Turn<'_> {
 
 /// Adds the partitions of a request to its transaction, or checks that they are in it.
 pub(crate) fn add_or_verify(
-    turn: &mut Turn<'_>,
+    context: &mut ShardContext<'_>,
     version_flags: VersionFlags,
     asked: &AddPartitionsToTxnTransaction,
     known: &dyn TopicView,
@@ -83,9 +88,10 @@ pub(crate) fn add_or_verify(
     if let Some(errors) = missing(&asked.topics, known) {
         return errors;
     }
+
     let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
     if asked.verify_only {
-        return match turn.verify(&asked.transactional_id, sender) {
+        return match context.verify(&asked.transactional_id, sender) {
             Ok(present) => results(&asked.topics, |topic, index| {
                 match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
                     true => ErrorCode::NONE,
@@ -95,6 +101,7 @@ pub(crate) fn add_or_verify(
             Err(error) => same_for_all(&asked.topics, version_flags, error),
         };
     }
+
     let addition = Addition {
         transactional_id: &asked.transactional_id,
         sender,
@@ -103,7 +110,8 @@ pub(crate) fn add_or_verify(
         // version 2.
         version: if version_flags.txn_from_broker { 2 } else { 0 },
     };
-    let result = if addition.partitions.is_empty() { Ok(()) } else { turn.add(&addition) };
+
+    let result = if addition.partitions.is_empty() { Ok(()) } else { context.add(&addition) };
     same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
 }
 
@@ -139,6 +147,7 @@ fn missing(
         true => ErrorCode::OPERATION_NOT_ATTEMPTED,
         false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     };
+
     (!all_exist).then(|| results(topics, error))
 }
 
@@ -158,5 +167,6 @@ fn results(
             })
             .collect(),
     });
+
     topics.collect()
 }

@@ -1,12 +1,12 @@
 //! Markers: each partition of a transaction is told how it has ended. The transaction is complete
 //! when all have written their marker.
 
+use super::context::ShardContext;
 use super::records::Id;
 use super::shard::{Alarm, Ending, Markers};
 use super::state::{Partitions, Status, Transaction};
-use super::turn::Turn;
 
-impl Turn<'_> {
+impl ShardContext<'_> {
     /// Sends the markers to all partitions of a transaction that ends.
     pub(crate) fn begin_markers(&mut self, id: &Id, known: &Transaction) {
         self.alarms.cancel(&Alarm::Id(id.clone()));
@@ -32,6 +32,7 @@ impl Turn<'_> {
         let Status::Prepared(verdict) = known.status else {
             panic!("{id} needs no markers: {known:?}")
         };
+
         self.out.markers.push(Markers {
             shard: self.shard,
             transactional_id: id.clone(),
@@ -50,6 +51,7 @@ impl Turn<'_> {
         else {
             return;
         };
+
         for (topic, indexes) in &sent.partitions {
             let of_topic = failed.get(topic);
             for index in indexes {
@@ -60,6 +62,7 @@ impl Turn<'_> {
                 }
             }
         }
+
         if ending.unwritten.is_empty() {
             let next = self.transactions[id].completed(self.now.wall);
             self.store(id, &next);

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::add::{self, Addition};
+use super::context::Outcome;
 use super::coordinator::Transactions;
 use super::id_pattern::IdPattern;
 use super::init;
 use super::list;
 use super::state::{Partitions, Producer};
-use super::turn::Outcome;
-use super::waiting::{Request, Waiting};
+use super::waiting::{Request, WaitingRequest};
 use crate::caller::ReplyTo;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
@@ -34,14 +34,15 @@ impl Transactions {
         version_flags: VersionFlags,
         request: InitProducerIdRequest,
     ) -> Outcome {
-        let to = to.into();
+let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
-            Waiting { to, version_flags, request: Request::Init(request) },
+            WaitingRequest { to, version_flags, request: Request::Init(request) },
             None,
             &mut out,
         );
+
         self.decided(out)
     }
 
@@ -53,14 +54,15 @@ impl Transactions {
         version_flags: VersionFlags,
         request: EndTxnRequest,
     ) -> Outcome {
-        let to = to.into();
+let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
-            Waiting { to, version_flags, request: Request::End(request) },
+            WaitingRequest { to, version_flags, request: Request::End(request) },
             None,
             &mut out,
         );
+
         self.decided(out)
     }
 
@@ -68,7 +70,7 @@ impl Transactions {
     pub(super) fn decide(
         &mut self,
         now: Now,
-        asked: Waiting,
+        asked: WaitingRequest,
         given: Option<ProducerId>,
         out: &mut Outcome,
     ) {
@@ -76,15 +78,16 @@ impl Transactions {
             Ok(shard) => shard,
             Err(error) => return out.decision.replies.push(asked.refused(error)),
         };
-        let mut turn = self.turn(shard, now, out);
+        let mut context = self.context(shard, now, out);
         let response: Option<Response> = match &asked.request {
             Request::Init(request) => {
-                turn.init(request, asked.version_flags, given).map(Response::from)
+                context.init(request, asked.version_flags, given).map(Response::from)
             }
             Request::End(request) => {
-                turn.end_txn(request, asked.version_flags, given).map(Response::from)
+                context.end_txn(request, asked.version_flags, given).map(Response::from)
             }
         };
+
         if let Some(response) = response {
             out.answer(asked.to, response, [shard]);
         } else if self.waiting.len() < self.config.max_waiting {
@@ -95,7 +98,7 @@ impl Transactions {
     }
 
     /// Validates a request, and returns its shard if this broker leads it.
-    fn admit(&self, asked: &Waiting) -> Result<i32, ErrorCode> {
+    fn admit(&self, asked: &WaitingRequest) -> Result<i32, ErrorCode> {
         if let Request::Init(request) = &asked.request {
             init::check(request, self.config.max_timeout_ms)?;
         }
@@ -111,7 +114,7 @@ impl Transactions {
         request: ap::AddPartitionsToTxnRequest,
         topics: &dyn TopicView,
     ) -> Outcome {
-        let to = to.into();
+let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -120,6 +123,7 @@ impl Transactions {
         } else {
             vec![single(request)]
         };
+
         let mut results = Vec::new();
         for asked in transactions {
             // A second entry for an id would not see the partitions that the first one adds.
@@ -129,11 +133,12 @@ impl Transactions {
             } else {
                 Err(ErrorCode::INVALID_REQUEST)
             };
+
             let topic_results = match shard {
                 Ok(shard) => {
                     after.insert(shard);
                     add::add_or_verify(
-                        &mut self.turn(shard, now, &mut out),
+                        &mut self.context(shard, now, &mut out),
                         version_flags,
                         &asked,
                         topics,
@@ -141,9 +146,11 @@ impl Transactions {
                 }
                 Err(error) => add::same_for_all(&asked.topics, version_flags, error),
             };
+
             let transactional_id = asked.transactional_id;
             results.push(ap::AddPartitionsToTxnResult { transactional_id, topic_results });
         }
+
         let mut response = ap::AddPartitionsToTxnResponse::default();
         if version_flags.txn_from_broker {
             response.results_by_transaction = results;
@@ -151,6 +158,7 @@ impl Transactions {
             response.results_by_topic_v3_and_below =
                 results.into_iter().flat_map(|r| r.topic_results).collect();
         }
+
         out.answer(to, response, after);
         self.decided(out)
     }
@@ -165,7 +173,7 @@ impl Transactions {
         request: &AddOffsetsToTxnRequest,
         stored_in: (&str, i32),
     ) -> Outcome {
-        let to = to.into();
+let to = to.into();
         let mut out = Outcome::default();
         let mut after = None;
         let addition = Addition {
@@ -174,23 +182,21 @@ impl Transactions {
             partitions: Partitions::from([(stored_in.0.to_owned(), [stored_in.1].into())]),
             version: 0,
         };
+
         let result = self.check(&request.transactional_id).and_then(|shard| {
             after = Some(shard);
-            self.turn(shard, now, &mut out).add(&addition)
+            self.context(shard, now, &mut out).add(&addition)
         });
         let error_code =
             result.map_or_else(|error| version_flags.txn_error(error), |()| ErrorCode::NONE);
+
         out.answer(to, AddOffsetsToTxnResponse { error_code, ..Default::default() }, after);
         self.decided(out)
     }
 
     /// Handles DescribeTransactions.
-    pub fn describe(
-        &self,
-        to: impl Into<ReplyTo>,
-        request: DescribeTransactionsRequest,
-    ) -> Outcome {
-        let to = to.into();
+    pub fn describe(&self, to: impl Into<ReplyTo>, request: DescribeTransactionsRequest) -> Outcome {
+let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let states = request.transactional_ids.into_iter().map(|id| match self.check(&id) {
@@ -200,23 +206,20 @@ impl Transactions {
             }
             Err(error) => list::refused(id, error),
         });
+
         let transaction_states = states.collect();
         out.answer(
             to,
             DescribeTransactionsResponse { transaction_states, ..Default::default() },
             after,
         );
+
         out
     }
 
     /// Handles ListTransactions. While a shard is loading, the list would be incomplete.
-    pub fn list(
-        &self,
-        now: Now,
-        to: impl Into<ReplyTo>,
-        request: &ListTransactionsRequest,
-    ) -> Outcome {
-        let to = to.into();
+    pub fn list(&self, now: Now, to: impl Into<ReplyTo>, request: &ListTransactionsRequest) -> Outcome {
+let to = to.into();
         let mut response = ListTransactionsResponse::default();
         let pattern = IdPattern::parse(request.transactional_id_pattern.as_deref().unwrap_or(".*"));
         if self.shards.any_loading() {
@@ -232,6 +235,7 @@ impl Transactions {
         } else {
             response.error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
         }
+
         let mut out = Outcome::default();
         out.answer(to, response, self.shards.led());
         out

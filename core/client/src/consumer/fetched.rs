@@ -4,67 +4,83 @@
 use bytes::{Bytes, BytesMut};
 
 use quipu_protocol::ids::{BrokerId, Offset, ProducerId};
-use quipu_protocol::record::{Batch, BatchError, Records};
+use quipu_protocol::record::{Batch, BatchError, RecordError, Records};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{FetchResponse, PartitionData};
 use quipu_protocol::wire::records::Records as RecordBytes;
 
-use super::partition_state::Place;
-use super::{Consumer, FetchQuestion};
+use super::partition_state::Position;
+use super::{Consumer, PendingFetch};
 use crate::aborted::Aborted;
 use crate::address::Address;
 use crate::cluster::Cluster;
 use crate::connections::Net;
 use crate::interface::{Event, Failure, Fetched, TopicPartition};
-use crate::requests::AskId;
+use crate::requests::RequestId;
 
 /// The size limit of a decompressed batch. Brokers accept nothing near it by default.
 const UNFOLDED_MAX_BYTES: usize = 256 << 20;
+
+/// The reason why the records in a fetch response cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnreadableRecords {
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Record(#[from] RecordError),
+}
 
 impl Consumer {
     pub(super) fn fetched(
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        ask: AskId,
-        question: &FetchQuestion,
+        request_id: RequestId,
+        pending: &PendingFetch,
         mut r: FetchResponse,
     ) {
         let says_anew =
-            self.sessions.entry(question.leader).or_default().answered(&r) && question.goes_on;
-        let goes_on = question.goes_on && r.error_code == ErrorCode::NONE;
+            self.sessions.entry(pending.leader).or_default().answered(&r) && pending.goes_on;
+        let goes_on = pending.goes_on && r.error_code == ErrorCode::NONE;
         let endpoints = std::mem::take(&mut r.node_endpoints);
         let mut any = false;
+
         for topic in r.responses {
-            let by_id = question.names.get(&topic.topic_id).cloned();
+            let by_id = pending.names.get(&topic.topic_id).cloned();
             let by_name = (!topic.topic.is_empty()).then(|| topic.topic.as_str().into());
             let Some(name) = by_name.or(by_id) else { continue };
+
             for part in topic.partitions {
                 let of = TopicPartition { topic: name.clone(), partition: part.partition_index };
-                let Some((_, asked_at)) = question.parts.iter().find(|(p, _)| *p == of) else {
+                let Some((_, asked_at)) = pending.parts.iter().find(|(p, _)| *p == of) else {
                     continue;
                 };
+
                 let leader = (part.current_leader.leader_id, part.current_leader.leader_epoch);
                 let addr = endpoints.iter().find(|n| n.node_id == leader.0);
                 cluster.hint(net, &of, leader, addr.and_then(|n| Address::of(&n.host, n.port)));
+
                 let end = self.end_in(&part);
-                self.sessions.entry(question.leader).or_default().ends_at(&of, end);
+                self.sessions.entry(pending.leader).or_default().ends_at(&of, end);
+
                 // Ignore partitions that have been assigned or sought again since the request.
-                let released = self.release(&of, ask).is_some();
-                if released && self.spots.get(&of).is_some_and(|s| s.place == Place::At(*asked_at))
+                let released = self.release(&of, request_id).is_some();
+                if released
+                    && self.spots.get(&of).is_some_and(|s| s.position == Position::At(*asked_at))
                 {
-                    any |=
-                        self.part_fetched(net, cluster, (&of, question.leader), (*asked_at, part));
+                    any |= self.part_fetched(net, cluster, &of, pending.leader, *asked_at, part);
                 }
             }
         }
-        for (of, at) in &question.parts {
-            if self.release(of, ask).is_some() && !says_anew {
-                self.left_out(net, (of, question.leader), *at, goes_on);
+
+        for (of, at) in &pending.parts {
+            if self.release(of, request_id).is_some() && !says_anew {
+                self.left_out(net, of, pending.leader, *at, goes_on);
             }
         }
+
         if any {
-            self.served.insert(question.leader);
+            self.served.insert(pending.leader);
         }
     }
 
@@ -75,7 +91,8 @@ impl Consumer {
     fn left_out(
         &mut self,
         net: &mut Net,
-        (of, leader): (&TopicPartition, BrokerId),
+        of: &TopicPartition,
+        leader: BrokerId,
         at: Offset,
         goes_on: bool,
     ) {
@@ -83,8 +100,8 @@ impl Consumer {
             return self.retry(net, of);
         }
         let end = self.sessions.get(&leader).and_then(|session| session.end(of));
-        if self.spots.get(of).is_some_and(|spot| spot.place == Place::At(at)) {
-            self.deliver(net, of, Vec::new(), (at, end));
+        if self.spots.get(of).is_some_and(|spot| spot.position == Position::At(at)) {
+            self.deliver(net, of, Vec::new(), at, end);
         }
     }
 
@@ -93,33 +110,36 @@ impl Consumer {
         &mut self,
         net: &mut Net,
         cluster: &mut Cluster,
-        (of, asked): (&TopicPartition, BrokerId),
-        (at, part): (Offset, PartitionData),
+        of: &TopicPartition,
+        asked: BrokerId,
+        at: Offset,
+        part: PartitionData,
     ) -> bool {
         match part.error_code {
             ErrorCode::NONE if part.preferred_read_replica >= 0 => {
-                self.is_nearer(net, (of, asked), BrokerId(part.preferred_read_replica));
+                self.is_nearer(net, of, asked, BrokerId(part.preferred_read_replica));
                 return false;
             }
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 let leads = cluster.leader(of).is_none_or(|(leads, _)| leads == asked);
-                self.out_of_range(net, (of, at), leads);
+                self.out_of_range(net, of, at, leads);
                 return false;
             }
             code => {
-                self.failed(net, cluster, (of, asked), code);
+                self.failed(net, cluster, of, asked, code);
                 return false;
             }
         }
+
         let end = self.end_in(&part);
         match open(at, part, self.reads_committed()) {
-            Ok((records, next)) => self.deliver(net, of, records, (next, end)),
-            Err(text) => {
+            Ok((records, next)) => self.deliver(net, of, records, next, end),
+            Err(error) => {
                 self.lose(
                     net,
                     of,
-                    Failure { code: ErrorCode::CORRUPT_MESSAGE, text: format!("{of}: {text}") },
+                    Failure { code: ErrorCode::CORRUPT_MESSAGE, text: format!("{of}: {error}") },
                 );
                 false
             }
@@ -135,7 +155,7 @@ impl Consumer {
     }
 
     /// Remembers the follower from which the leader tells the client to read.
-    fn is_nearer(&mut self, net: &Net, (of, asked): (&TopicPartition, BrokerId), nearer: BrokerId) {
+    fn is_nearer(&mut self, net: &Net, of: &TopicPartition, asked: BrokerId, nearer: BrokerId) {
         let until = net.now.mono.after_ms(net.settings.metadata_max_age_ms);
         if let Some(spot) = self.spots.get_mut(of) {
             spot.nearer = Some((nearer, until)).filter(|(id, _)| *id != asked && net.knows(*id));
@@ -144,10 +164,11 @@ impl Consumer {
 
     /// Handles OFFSET_OUT_OF_RANGE. Only the leader knows whether a position exists: a follower may
     /// not have the offset yet, or not any more.
-    fn out_of_range(&mut self, net: &mut Net, (of, at): (&TopicPartition, Offset), leads: bool) {
+    fn out_of_range(&mut self, net: &mut Net, of: &TopicPartition, at: Offset, leads: bool) {
         if !leads {
             return self.retry(net, of);
         }
+
         let policy = self.settings.reset;
         let reset = self.spots.get_mut(of).map(|spot| spot.reset(policy, at));
         if let Some(Err(failure)) = reset {
@@ -160,15 +181,18 @@ impl Consumer {
         net: &mut Net,
         of: &TopicPartition,
         records: Vec<Fetched>,
-        (next, end): (Offset, Option<Offset>),
+        next: Offset,
+        end: Option<Offset>,
     ) -> bool {
         let Some(spot) = self.spots.get_mut(of) else { return false };
         spot.attempts = 0;
-        spot.place = Place::At(next);
-        let news = spot.told != Some((next, end));
+        spot.position = Position::At(next);
+
+        let has_moved = spot.reported != Some((next, end));
         let any = !records.is_empty();
-        spot.told = Some((next, end));
-        if news || any {
+        spot.reported = Some((next, end));
+
+        if has_moved || any {
             net.event(Event::Records { partition: of.clone(), records, next, end });
         }
         any
@@ -181,7 +205,7 @@ pub(crate) fn open(
     at: Offset,
     part: PartitionData,
     committed: bool,
-) -> Result<(Vec<Fetched>, Offset), String> {
+) -> Result<(Vec<Fetched>, Offset), UnreadableRecords> {
     let mut bytes = joined(part.records);
     let listed = part.aborted_transactions.filter(|_| committed).unwrap_or_default();
     let mut aborted =
@@ -189,19 +213,22 @@ pub(crate) fn open(
     let mut records = Vec::new();
     let mut next = at;
     let whole = bytes.len();
+
     while !bytes.is_empty() {
         let batch = match Batch::take(&mut bytes) {
             Ok(batch) => batch,
             // Brokers may truncate the last batch of a response, but not the first.
             Err(BatchError::Truncated) if bytes.len() < whole => break,
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.into()),
         };
         if batch.header().last_offset() < at {
             continue;
         }
+
         read_batch(&batch, at, &mut aborted, &mut records)?;
         next = next.max(batch.header().next_offset());
     }
+
     Ok((records, next))
 }
 
@@ -210,16 +237,17 @@ fn read_batch(
     at: Offset,
     aborted: &mut Aborted,
     out: &mut Vec<Fetched>,
-) -> Result<(), String> {
-    batch.check_crc().map_err(|e| e.to_string())?;
+) -> Result<(), UnreadableRecords> {
+    batch.check_crc()?;
     let header = *batch.header();
-    let mut records = Records::open(batch, UNFOLDED_MAX_BYTES).map_err(|e| e.to_string())?;
+    let mut records = Records::open(batch, UNFOLDED_MAX_BYTES)?;
     let marker = if header.is_control() { records.next().and_then(Result::ok) } else { None };
     if aborted.hides(&header, marker.as_ref()) {
         return Ok(());
     }
+
     for record in records {
-        let record = record.map_err(|e| e.to_string())?;
+        let record = record?;
         if record.offset >= at {
             out.push(Fetched {
                 record,
@@ -228,6 +256,7 @@ fn read_batch(
             });
         }
     }
+
     Ok(())
 }
 

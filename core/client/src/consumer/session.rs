@@ -38,32 +38,40 @@ impl Session {
         if request.topics.iter().any(|topic| topic.topic_id.is_zero()) {
             // Sessions need topic ids, and this fetch has none. It names all partitions and closes
             // the session (epoch -1).
-            (request.session_id, request.session_epoch) = (self.id, -1);
+            request.session_id = self.id;
+            request.session_epoch = -1;
             *self = Session::default();
             return false;
         }
+
         // A topic that was deleted and created again has a new id. The session then starts again.
         if request.topics.iter().any(|topic| self.is_another(topic)) {
             self.epoch = 0;
         }
+
         let goes_on = self.epoch > 0;
-        (request.session_id, request.session_epoch) = (self.id, self.epoch);
+        request.session_id = self.id;
+        request.session_epoch = self.epoch;
+
         let mut before = std::mem::take(&mut self.said);
         for topic in &mut request.topics {
             let name: Arc<str> = topic.topic.as_str().into();
             topic.partitions.retain(|asked| {
                 let of = TopicPartition { topic: name.clone(), partition: asked.partition };
                 let known = before.remove(&of).filter(|_| goes_on);
-                let is_news = known.as_ref().is_none_or(|said| said.asked != *asked);
+                let has_changed = known.as_ref().is_none_or(|said| said.asked != *asked);
                 let end = known.and_then(|said| said.end);
                 self.said.insert(of, Said { topic_id: topic.topic_id, asked: asked.clone(), end });
-                is_news
+                has_changed
             });
         }
+
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if goes_on {
-            request.forgotten_topics_data = before.into_iter().map(forgotten).collect();
+            request.forgotten_topics_data =
+                before.into_iter().map(|(of, said)| forgotten(of, said)).collect();
         }
+
         goes_on
     }
 
@@ -95,14 +103,17 @@ impl Session {
                 | ErrorCode::INVALID_FETCH_SESSION_EPOCH
                 | ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR
         );
+
         if response.error_code != ErrorCode::NONE {
             self.lost();
         } else if response.session_id == 0 {
-            (self.id, self.epoch) = (0, 0);
+            self.id = 0;
+            self.epoch = 0;
         } else {
             self.id = response.session_id;
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
+
         is_over
     }
 
@@ -112,7 +123,7 @@ impl Session {
     }
 }
 
-fn forgotten((of, said): (TopicPartition, Said)) -> ForgottenTopic {
+fn forgotten(of: TopicPartition, said: Said) -> ForgottenTopic {
     ForgottenTopic {
         topic: of.topic.to_string(),
         topic_id: said.topic_id,
@@ -130,11 +141,13 @@ mod tests {
             fetch_offset: *fetch_offset,
             ..Default::default()
         });
+
         let topic = FetchTopic {
             topic: "t".into(),
             topic_id: TopicId([1; 16]),
             partitions: partitions.collect(),
         };
+
         FetchRequest { topics: vec![topic], ..Default::default() }
     }
 
@@ -149,32 +162,37 @@ mod tests {
     #[test]
     fn fetch_session_sends_only_changes_until_a_response_is_lost() {
         let mut session = Session::default();
-        let ask = |session: &mut Session, partitions: &[(i32, i64)]| {
+        let request_id = |session: &mut Session, partitions: &[(i32, i64)]| {
             let mut request = fetch(partitions);
             let short = session.shorten(&mut request);
             (short, said(&request))
         };
+
         let given = FetchResponse { session_id: 9, ..Default::default() };
-        assert_eq!(ask(&mut session, &[(0, 0), (1, 0)]), (false, (0, 0, vec![0, 1], vec![])));
+        assert_eq!(
+            request_id(&mut session, &[(0, 0), (1, 0)]),
+            (false, (0, 0, vec![0, 1], vec![]))
+        );
         assert!(!session.answered(&given));
-        assert_eq!(ask(&mut session, &[(0, 5), (1, 0)]), (true, (9, 1, vec![0], vec![])));
+        assert_eq!(request_id(&mut session, &[(0, 5), (1, 0)]), (true, (9, 1, vec![0], vec![])));
         assert!(!session.answered(&given));
-        assert_eq!(ask(&mut session, &[(1, 0), (2, 0)]), (true, (9, 2, vec![2], vec![0])));
+        assert_eq!(request_id(&mut session, &[(1, 0), (2, 0)]), (true, (9, 2, vec![2], vec![0])));
         session.lost();
         assert_eq!(
-            ask(&mut session, &[(1, 0)]),
+            request_id(&mut session, &[(1, 0)]),
             (false, (9, 0, vec![1], vec![])),
             "and that session may end"
         );
+
         let unknown = FetchResponse {
             error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
             ..Default::default()
         };
         assert!(session.answered(&unknown));
-        assert_eq!(ask(&mut session, &[(1, 0)]), (false, (9, 0, vec![1], vec![])));
+        assert_eq!(request_id(&mut session, &[(1, 0)]), (false, (9, 0, vec![1], vec![])));
         session.answered(&FetchResponse::default());
         assert_eq!(
-            ask(&mut session, &[(1, 0)]),
+            request_id(&mut session, &[(1, 0)]),
             (false, (0, 0, vec![1], vec![])),
             "the leader gives none"
         );

@@ -14,7 +14,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 use super::{Member, World};
 use crate::connections::Net;
 use crate::interface::{Event, Failure, Outcome, TopicPartition};
-use crate::requests::{AskId, Done, Line, Lost};
+use crate::requests::{Done, Line, Lost, RequestId};
 
 /// The commits of a member.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(crate) struct Commits {
 /// The commit in progress.
 #[derive(Debug)]
 struct Flight {
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     tags: Vec<u64>,
     offsets: BTreeMap<TopicPartition, Offset>,
     /// The time after which it is no longer retried.
@@ -78,22 +78,24 @@ impl Commits {
         self.flight.is_none() && self.wanted.is_empty() && !self.due
     }
 
-    pub(super) fn is_asking(&self, ask: AskId) -> bool {
-        self.flight.as_ref().is_some_and(|f| f.asking == Some(ask))
+    pub(super) fn is_pending(&self, request_id: RequestId) -> bool {
+        self.flight.as_ref().is_some_and(|f| f.pending_request == Some(request_id))
     }
 
     /// Fails all commits, because this member may no longer commit offsets for its partitions.
     pub(super) fn drop_all(&mut self, net: &mut Net, why: &Failure) {
         let flight = self.flight.take();
-        let unknown = flight.as_ref().is_some_and(|f| f.unknown || f.asking.is_some());
+        let unknown = flight.as_ref().is_some_and(|f| f.unknown || f.pending_request.is_some());
         for tag in flight.map(|f| f.tags).unwrap_or_default() {
             let outcome =
                 if unknown { Outcome::Unknown(why.clone()) } else { Outcome::Failed(why.clone()) };
             net.event(Event::Committed { tag: Some(tag), outcome });
         }
+
         for tag in std::mem::take(&mut self.wanted) {
             net.event(Event::Committed { tag: Some(tag), outcome: Outcome::Failed(why.clone()) });
         }
+
         self.processed.clear();
         self.due = false;
         self.next = None;
@@ -125,11 +127,12 @@ impl Commits {
             self.next = self.every_ms.map(|ms| net.now.mono.after_ms(ms));
             net.wake_at(self.next.unwrap_or(net.now.mono));
         }
+
         self.answer_idle(net);
         if self.flight.is_none() && (self.due || !self.wanted.is_empty()) {
             self.due = false;
             self.flight = Some(Flight {
-                asking: None,
+                pending_request: None,
                 tags: std::mem::take(&mut self.wanted),
                 offsets: self.fresh(),
                 until: net.now.mono.after_ms(net.settings.request_timeout_ms),
@@ -146,11 +149,13 @@ impl Commits {
         if matches!(outcome, Outcome::Done(())) {
             self.committed.extend(offsets.iter().cloned());
         }
+
         let tags = if flight.tags.is_empty() {
             vec![None]
         } else {
             flight.tags.into_iter().map(Some).collect()
         };
+
         for tag in tags {
             let outcome = match &outcome {
                 Outcome::Done(()) => Outcome::Done(offsets.clone()),
@@ -167,9 +172,10 @@ impl Member {
     pub(super) fn pump_commits(&mut self, net: &mut Net, coordinator: BrokerId) {
         self.commits.launch(net);
         let Some(flight) = &mut self.commits.flight else { return };
-        if flight.asking.is_some() || !net.due(flight.retry_at) {
+        if flight.pending_request.is_some() || !net.due(flight.retry_at) {
             return;
         }
+
         let request = OffsetCommitRequest {
             group_id: self.settings.group.clone(),
             generation_id_or_member_epoch: self.generation,
@@ -178,9 +184,10 @@ impl Member {
             topics: by_topic(&flight.offsets),
             ..Default::default()
         };
-        let asking = self.ask(net, coordinator, Line::Group, request.into());
+
+        let pending_request = self.send_request(net, coordinator, Line::Group, request.into());
         if let Some(flight) = &mut self.commits.flight {
-            flight.asking = Some(asking);
+            flight.pending_request = Some(pending_request);
         }
     }
 
@@ -199,6 +206,7 @@ impl Member {
                 return self.commit_again(world.net, unknown, Failure::local(lost.text()));
             }
         };
+
         let failure =
             Failure::broker(code, format_args!("commit in group {}", self.settings.group));
         match code {
@@ -223,9 +231,10 @@ impl Member {
     fn commit_again(&mut self, net: &mut Net, unknown: bool, why: Failure) {
         let Some(flight) = &mut self.commits.flight else { return };
         flight.unknown |= unknown;
-        flight.asking = None;
+        flight.pending_request = None;
         flight.retry_at = net.retry_at(flight.attempts);
         flight.attempts = flight.attempts.saturating_add(1);
+
         if flight.retry_at > flight.until {
             self.commits.finish(net, Outcome::Failed(why));
         }
@@ -245,6 +254,7 @@ fn by_topic(offsets: &BTreeMap<TopicPartition, Offset>) -> Vec<OffsetCommitReque
             committed_offset: at.0,
             ..Default::default()
         };
+
         match topics.last_mut() {
             Some(topic) if *topic.name == *of.topic => topic.partitions.push(part),
             _ => topics.push(OffsetCommitRequestTopic {
@@ -254,5 +264,6 @@ fn by_topic(offsets: &BTreeMap<TopicPartition, Offset>) -> Vec<OffsetCommitReque
             }),
         }
     }
+
     topics
 }

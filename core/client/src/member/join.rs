@@ -26,21 +26,22 @@ use super::assign::{Share, Strategy, Subscriber, assign};
 use super::{Member, Stage, World};
 use crate::cluster::Known;
 use crate::connections::Net;
-use crate::interface::{Assigned, Event, Failure, Reset, Start, TopicPartition};
+use crate::interface::{Assigned, Event, Failure, Start, TopicPartition};
 use crate::requests::Line;
+use crate::settings::Reset;
 
 /// The protocol type of consumer groups.
 const CONSUMER: &str = "consumer";
 /// The version of subscriptions and assignments. All clients of the last years can read version 1.
-const TOLD_IN: i16 = 1;
+const PROTOCOL_VERSION: i16 = 1;
 
 impl Member {
-    pub(super) fn ask_join(&mut self, net: &mut Net, coordinator: BrokerId) {
-        let told = ConsumerProtocolSubscription {
+    pub(super) fn send_join(&mut self, net: &mut Net, coordinator: BrokerId) {
+        let subscription = ConsumerProtocolSubscription {
             topics: self.settings.topics.clone(),
             ..Default::default()
         };
-        let metadata = encode_subscription(TOLD_IN, &told).unwrap_or_default();
+        let metadata = encode_subscription(PROTOCOL_VERSION, &subscription).unwrap_or_default();
         let protocol = |s: &Strategy| JoinGroupRequestProtocol {
             name: s.name().into(),
             metadata: metadata.clone(),
@@ -55,7 +56,9 @@ impl Member {
             protocols: self.settings.strategies.iter().map(protocol).collect(),
             reason: None,
         };
-        self.asking = Some(self.ask(net, coordinator, Line::Group, request.into()));
+
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn joined(&mut self, world: &mut World<'_>, r: JoinGroupResponse) {
@@ -69,7 +72,11 @@ impl Member {
             }
             code => return self.obey(world, code),
         }
-        (self.id, self.generation, self.attempts) = (r.member_id, r.generation_id, 0);
+
+        self.id = r.member_id;
+        self.generation = r.generation_id;
+        self.attempts = 0;
+
         let protocol = r.protocol_name.unwrap_or_default();
         if r.leader != self.id || r.skip_assignment {
             self.stage = Stage::Sync { protocol, assignments: BTreeMap::new() };
@@ -81,11 +88,13 @@ impl Member {
             );
             return self.expelled(world, Failure::local(text));
         };
+
         let members = r.members.into_iter().map(|m| Subscriber {
             topics: subscribed(&m.metadata),
             member: m.member_id,
             instance: m.group_instance_id,
         });
+
         self.stage = Stage::Assign { strategy, members: members.collect() };
     }
 
@@ -97,6 +106,7 @@ impl Member {
             members.iter().flat_map(|m| m.topics.iter().cloned()).collect();
         let mut partitions = BTreeMap::new();
         let mut all_known = true;
+
         for topic in topics {
             let name = topic.as_str().into();
             world.cluster.want(world.net, &name);
@@ -114,15 +124,16 @@ impl Member {
                 }
             }
         }
+
         if all_known {
             let protocol = strategy.name().to_string();
             let shares = assign(*strategy, members.clone(), &partitions);
             self.stage = Stage::Sync { protocol, assignments: shares };
-            self.ask_sync(world.net, coordinator);
+            self.send_sync(world.net, coordinator);
         }
     }
 
-    pub(super) fn ask_sync(&mut self, net: &mut Net, coordinator: BrokerId) {
+    pub(super) fn send_sync(&mut self, net: &mut Net, coordinator: BrokerId) {
         let Stage::Sync { protocol, assignments } = &self.stage else { return };
         let mine = |(member_id, share): (&String, &Share)| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
@@ -137,13 +148,16 @@ impl Member {
             protocol_name: Some(protocol.clone()),
             assignments: assignments.iter().map(mine).collect(),
         };
-        self.asking = Some(self.ask(net, coordinator, Line::Group, request.into()));
+
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn synced(&mut self, world: &mut World<'_>, r: SyncGroupResponse) {
         if r.error_code.is_err() {
             return self.obey(world, r.error_code);
         }
+
         match read(&r.assignment) {
             Ok(partitions) => self.assignment = partitions,
             Err(error) => {
@@ -152,9 +166,11 @@ impl Member {
                 return self.expelled(world, Failure::local(text));
             }
         }
+
         self.attempts = 0;
         self.next_beat = world.net.now.mono.after_ms(self.settings.heartbeat_ms);
         self.commits.begin(world.net, self.settings.auto_commit_ms);
+
         let generation = self.generation;
         let member = self.id.clone();
         let assigned = Assigned { generation, member, partitions: self.assignment.clone() };
@@ -162,7 +178,7 @@ impl Member {
         self.stage = if self.assignment.is_empty() { Stage::Stable } else { Stage::Offsets };
     }
 
-    pub(super) fn ask_committed(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
+    pub(super) fn send_offset_fetch(&mut self, world: &mut World<'_>, coordinator: BrokerId) {
         let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
         for of in &self.assignment {
             match topics.last_mut() {
@@ -176,15 +192,18 @@ impl Member {
                 }),
             }
         }
+
         let group = OffsetFetchRequestGroup {
             group_id: self.settings.group.clone(),
             topics: Some(topics),
             ..Default::default()
         };
+
         let require_stable = world.consumer.reads_committed();
         let request =
             OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() };
-        self.asking = Some(self.ask(world.net, coordinator, Line::Group, request.into()));
+        self.pending_request =
+            Some(self.send_request(world.net, coordinator, Line::Group, request.into()));
     }
 
     pub(super) fn offsets_found(&mut self, world: &mut World<'_>, r: OffsetFetchResponse) {
@@ -198,11 +217,13 @@ impl Member {
         if let Some(code) = failed {
             return self.obey(world, code);
         }
+
         let found: BTreeMap<(&str, i32), i64> =
             parts.map(|(topic, p)| ((topic, p.partition_index), p.committed_offset)).collect();
         let policy = world.consumer.reset_policy();
         let mut lost = Vec::new();
         let mut starts: Vec<(TopicPartition, Start)> = Vec::new();
+
         for of in &self.assignment {
             let start = match found.get(&(&*of.topic, of.partition)).copied() {
                 Some(offset) if offset >= 0 => Start::Offset(Offset(offset)),
@@ -215,8 +236,10 @@ impl Member {
                     }
                 },
             };
+
             starts.push((of.clone(), start));
         }
+
         world.consumer.assign(starts);
         for of in lost {
             let text = format!(
@@ -225,7 +248,9 @@ impl Member {
             );
             world.consumer.lose(world.net, &of, Failure::local(text));
         }
-        (self.stage, self.attempts) = (Stage::Stable, 0);
+
+        self.stage = Stage::Stable;
+        self.attempts = 0;
     }
 }
 
@@ -244,7 +269,8 @@ fn written(share: &Share) -> Result<Bytes, WireError> {
         assigned_partitions: share.iter().map(topic).collect(),
         user_data: None,
     };
-    encode_assignment(TOLD_IN, &assignment)
+
+    encode_assignment(PROTOCOL_VERSION, &assignment)
 }
 
 /// Decodes an assignment and returns its partitions in order. The assignment of a member without
@@ -253,6 +279,7 @@ fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
+
     let (_, assignment) = decode_assignment(bytes)?;
     let mut partitions: Vec<TopicPartition> = Vec::new();
     for topic in assignment.assigned_partitions {
@@ -260,6 +287,7 @@ fn read(bytes: &Bytes) -> Result<Vec<TopicPartition>, WireError> {
         partitions
             .extend(topic.partitions.into_iter().map(|p| TopicPartition::new(name.clone(), p)));
     }
+
     partitions.sort();
     partitions.dedup();
     Ok(partitions)

@@ -18,7 +18,7 @@ use super::connections::Net;
 use super::consumer::Consumer;
 use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{Event, Failure, TopicPartition};
-use super::requests::{Ask, AskId, Done, Line, Lost, Owner, Peer};
+use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::settings::MemberSettings;
 use assign::{Strategy, Subscriber};
 use commit::Commits;
@@ -40,12 +40,12 @@ pub(crate) struct Member {
     generation: i32,
     stage: Stage,
     /// The request in flight for the current stage.
-    asking: Option<AskId>,
+    pending_request: Option<RequestId>,
     retry_at: Instant,
     attempts: u32,
     assignment: Vec<TopicPartition>,
     commits: Commits,
-    beating: Option<AskId>,
+    beating: Option<RequestId>,
     next_beat: Instant,
     /// The deadline for leaving the group. Set once the user wants to leave.
     leaving: Option<Instant>,
@@ -79,7 +79,7 @@ impl Member {
             id: String::new(),
             generation: -1,
             stage: Stage::Join,
-            asking: None,
+            pending_request: None,
             retry_at: Instant::default(),
             attempts: 0,
             assignment: Vec::new(),
@@ -140,19 +140,21 @@ impl Member {
                 _ => {}
             };
         };
+
         self.beat(world.net, coordinator);
         self.pump_commits(world.net, coordinator);
-        if self.asking.is_some() || !world.net.due(self.retry_at) {
+        if self.pending_request.is_some() || !world.net.due(self.retry_at) {
             return;
         }
+
         match &self.stage {
             // Commit the processed offsets first, before other members get the partitions.
             Stage::Join if !self.commits.is_quiet() => {}
-            Stage::Join => self.ask_join(world.net, coordinator),
+            Stage::Join => self.send_join(world.net, coordinator),
             Stage::Assign { .. } => self.assign_all(world, coordinator),
-            Stage::Sync { .. } => self.ask_sync(world.net, coordinator),
-            Stage::Offsets => self.ask_committed(world, coordinator),
-            Stage::Leave => self.ask_leave(world.net, coordinator),
+            Stage::Sync { .. } => self.send_sync(world.net, coordinator),
+            Stage::Offsets => self.send_offset_fetch(world, coordinator),
+            Stage::Leave => self.send_leave(world.net, coordinator),
             Stage::Stable | Stage::Gone => {}
         }
     }
@@ -164,12 +166,14 @@ impl Member {
             let members = !self.id.is_empty();
             let settled = matches!(self.stage, Stage::Stable | Stage::Offsets);
             self.commits.want_last(settled);
+
             if self.commits.is_quiet() {
                 world.consumer.assign(Vec::new());
-                (self.stage, self.asking) =
-                    (if members { Stage::Leave } else { Stage::Gone }, None);
+                self.stage = if members { Stage::Leave } else { Stage::Gone };
+                self.pending_request = None;
             }
         }
+
         if matches!(self.stage, Stage::Gone) || world.net.due(until) {
             // Stop reading even without a response, because other members may have the partitions
             // by now.
@@ -179,10 +183,17 @@ impl Member {
             world.net.event(Event::Left);
             return true;
         }
+
         false
     }
 
-    fn ask(&self, net: &mut Net, coordinator: BrokerId, line: Line, request: Request) -> AskId {
+    fn send_request(
+        &self,
+        net: &mut Net,
+        coordinator: BrokerId,
+        line: Line,
+        request: Request,
+    ) -> RequestId {
         let parked = matches!(request, Request::JoinGroup(_) | Request::SyncGroup(_));
         // The coordinator answers these requests only when all members have joined or synced.
         let longer_ms =
@@ -190,7 +201,8 @@ impl Member {
         let timeout_ms = net.settings.request_timeout_ms.max(longer_ms);
         let peer = Peer::Broker(coordinator);
         let owner = Owner::Member;
-        net.ask(Ask::new(peer, line, owner, request, timeout_ms))
+
+        net.send_request(OutboundRequest::new(peer, line, owner, request, timeout_ms))
     }
 
     fn beat(&mut self, net: &mut Net, coordinator: BrokerId) {
@@ -198,34 +210,39 @@ impl Member {
         if !alive || self.beating.is_some() || !net.due(self.next_beat) {
             return;
         }
+
         let request = HeartbeatRequest {
             group_id: self.settings.group.clone(),
             generation_id: self.generation,
             member_id: self.id.clone(),
             group_instance_id: self.settings.instance.clone(),
         };
+
         self.next_beat = net.now.mono.after_ms(self.settings.heartbeat_ms);
-        self.beating = Some(self.ask(net, coordinator, Line::Group, request.into()));
+        self.beating = Some(self.send_request(net, coordinator, Line::Group, request.into()));
     }
 
-    fn ask_leave(&mut self, net: &mut Net, coordinator: BrokerId) {
+    fn send_leave(&mut self, net: &mut Net, coordinator: BrokerId) {
         let member = MemberIdentity {
             member_id: self.id.clone(),
             group_instance_id: self.settings.instance.clone(),
             reason: Some("the consumer is being closed".into()),
         };
+
         let request = LeaveGroupRequest {
             group_id: self.settings.group.clone(),
             members: vec![member],
             ..Default::default()
         };
+
         // Use the main connection, because a JoinGroup request may block the connection for the
         // group.
-        self.asking = Some(self.ask(net, coordinator, Line::Main, request.into()));
+        self.pending_request =
+            Some(self.send_request(net, coordinator, Line::Main, request.into()));
     }
 
     pub(crate) fn answered(&mut self, world: &mut World<'_>, done: Done) {
-        if self.beating == Some(done.ask) {
+        if self.beating == Some(done.request_id) {
             self.beating = None;
             return match done.result {
                 Ok(Response::Heartbeat(r)) => self.obey(world, r.error_code),
@@ -233,13 +250,15 @@ impl Member {
                 Err(_) => world.coordinators.doubt(&self.coordinated()),
             };
         }
-        if self.commits.is_asking(done.ask) {
+
+        if self.commits.is_pending(done.request_id) {
             return self.commit_answered(world, done);
         }
-        if self.asking != Some(done.ask) {
+        if self.pending_request != Some(done.request_id) {
             return;
         }
-        self.asking = None;
+
+        self.pending_request = None;
         match done.result {
             Ok(Response::JoinGroup(r)) => self.joined(world, r),
             Ok(Response::SyncGroup(r)) => self.synced(world, r),
@@ -294,12 +313,15 @@ impl Member {
         } else {
             self.commits.want_last(true);
         }
+
         let partitions = std::mem::take(&mut self.assignment);
         if !partitions.is_empty() {
             world.net.event(Event::Revoked { partitions, lost });
         }
+
         if self.leaving.is_none() || !matches!(self.stage, Stage::Leave) {
-            (self.stage, self.asking) = (Stage::Join, None);
+            self.stage = Stage::Join;
+            self.pending_request = None;
         }
     }
 

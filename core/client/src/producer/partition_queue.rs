@@ -17,7 +17,7 @@ use quipu_protocol::record::{BatchBuilder, Codec};
 use quipu_protocol::time::{Instant, Timestamp};
 
 use crate::interface::{Failure, NewRecord};
-use crate::requests::AskId;
+use crate::requests::RequestId;
 
 /// A record that has not been acknowledged yet.
 #[derive(Clone, Debug)]
@@ -71,7 +71,7 @@ pub(crate) struct Sealed {
     nth: u64,
     /// Whether the batch may be in the log: it was sent, and no response has ruled that out.
     pub(crate) may_exist: bool,
-    in_flight: Option<AskId>,
+    in_flight: Option<RequestId>,
     /// The last error.
     pub(crate) last: Option<Failure>,
 }
@@ -132,6 +132,7 @@ impl Lane {
         if in_flight >= limit || in_flight > 0 && self.sent_to != Some(leader) {
             return None;
         }
+
         let wanted = |b: &Sealed| b.in_flight.is_none() && (!self.draining || b.sequence.is_some());
         let at = self.queue.iter().position(wanted)?;
         let oldest = self.queue.iter().filter(|b| b.sequence.is_some()).map(|b| b.nth).min();
@@ -143,20 +144,25 @@ impl Lane {
     /// producer id is needed first.
     pub(crate) fn align(&mut self, current: Identity) -> bool {
         if self.draining && self.queue.iter().all(|b| b.sequence.is_none()) {
-            (self.draining, self.doubtful, self.next_sequence) = (false, false, 0);
+            self.draining = false;
+            self.doubtful = false;
+            self.next_sequence = 0;
             match self.identity {
                 Some((id, epoch)) if epoch < i16::MAX - 1 => self.identity = Some((id, epoch + 1)),
                 _ => self.spent = true,
             }
         }
+
         if self.spent || self.identity.is_none() {
             if self.identity.is_some_and(|(id, _)| id == current.0) {
                 return false;
             }
             self.identity = Some(current);
             self.next_sequence = 0;
-            (self.spent, self.proven) = (false, false);
+            self.spent = false;
+            self.proven = false;
         }
+
         true
     }
 
@@ -172,13 +178,16 @@ impl Lane {
         if let Some(bytes) = &batch.bytes {
             return bytes.clone();
         }
+
         let mut builder = BatchBuilder::new().compression(codec, None);
         if idempotent && let Some((id, epoch)) = self.identity {
             builder = builder.producer(id, epoch, self.next_sequence);
-            (batch.sequence, batch.nth) = (Some(self.next_sequence), self.numbered);
+            batch.sequence = Some(self.next_sequence);
+            batch.nth = self.numbered;
             self.numbered += 1;
             self.next_sequence = advance(self.next_sequence, batch.records.len());
         }
+
         for pending in &batch.records {
             let record = &pending.record;
             let timestamp = pending.timestamp;
@@ -191,14 +200,15 @@ impl Lane {
                 &headers,
             );
         }
+
         let bytes = builder.build().to_bytes();
         batch.bytes = Some(bytes.clone());
         bytes
     }
 
     /// Marks a batch as sent.
-    pub(crate) fn sent(&mut self, at: usize, ask: AskId, to: BrokerId) {
-        self.queue[at].in_flight = Some(ask);
+    pub(crate) fn sent(&mut self, at: usize, request_id: RequestId, to: BrokerId) {
+        self.queue[at].in_flight = Some(request_id);
         self.sent_to = Some(to);
     }
 
@@ -209,13 +219,14 @@ impl Lane {
 
     /// Returns the position of a batch that was sent with this request, or `None` if it no longer
     /// waits for the response.
-    pub(crate) fn find(&self, id: u64, ask: AskId) -> Option<usize> {
-        self.queue.iter().position(|b| b.id == id && b.in_flight == Some(ask))
+    pub(crate) fn find(&self, id: u64, request_id: RequestId) -> Option<usize> {
+        self.queue.iter().position(|b| b.id == id && b.in_flight == Some(request_id))
     }
 
     /// Removes a batch that is in the log.
     pub(crate) fn written(&mut self, at: usize) -> Option<Sealed> {
-        (self.attempts, self.proven) = (0, true);
+        self.attempts = 0;
+        self.proven = true;
         self.queue.remove(at)
     }
 
@@ -236,6 +247,7 @@ impl Lane {
         batch.in_flight = None;
         batch.may_exist |= unknown;
         batch.last = Some(why);
+
         if draining && !batch.may_exist {
             batch.unnumber();
         }
@@ -251,15 +263,18 @@ impl Lane {
             self.again(at, false, why);
             return false;
         }
+
         // An earlier copy of the batch may still arrive at the broker, and be appended after this
         // response.
         if self.queue[at].may_exist && (self.doubtful || !expected) {
             return true;
         }
+
         self.doubtful |= !expected;
         self.draining = true;
         self.queue[at].may_exist = false;
         self.again(at, false, why);
+
         // Batches that are not in the log get new sequence numbers.
         self.queue
             .iter_mut()
@@ -332,15 +347,16 @@ mod tests {
             lane.add(Pending { tag, record, timestamp: Timestamp(1), taken: Instant(1), size: 10 });
             lane.seal();
         }
+
         lane
     }
 
-    fn send(lane: &mut Lane, ask: u64) -> Option<(u64, i64, i32)> {
+    fn send(lane: &mut Lane, request_id: u64) -> Option<(u64, i64, i32)> {
         lane.settle();
         assert!(lane.align((ProducerId(9), 0)));
         let at = lane.next(BrokerId(1), 5)?;
         let header = *Batch::take(&mut lane.bytes(at, Codec::None, true)).unwrap().header();
-        lane.sent(at, AskId(ask), BrokerId(1));
+        lane.sent(at, RequestId(request_id), BrokerId(1));
         Some((lane.queue[at].id, i64::from(header.producer_epoch), header.base_sequence))
     }
 
@@ -366,6 +382,7 @@ mod tests {
             Some((1, 0, 1)),
             "what may be in the log is asked for under its own number"
         );
+
         assert!(!lane.out_of_order(0, Failure::local("gap")));
         assert_eq!([send(&mut lane, 5), send(&mut lane, 6)], [Some((1, 1, 0)), Some((2, 1, 1))]);
     }
@@ -395,7 +412,7 @@ mod tests {
     #[test]
     fn at_most_five_batches_follow_an_unresolved_one() {
         let mut lane = lane(8);
-        (0..5).for_each(|ask| assert!(send(&mut lane, ask).is_some()));
+        (0..5).for_each(|request_id| assert!(send(&mut lane, request_id).is_some()));
         lane.again(0, true, Failure::local("written, but not everywhere"));
         (0..4).for_each(|_| assert!(lane.written(1).is_some()));
         assert_eq!([send(&mut lane, 9), send(&mut lane, 10)], [Some((0, 0, 0)), None]);

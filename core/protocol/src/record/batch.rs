@@ -245,6 +245,8 @@ impl std::fmt::Display for BatchError {
     }
 }
 
+impl std::error::Error for BatchError {}
+
 /// A record batch. Cloning shares the bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Batch {
@@ -299,6 +301,7 @@ impl Batch {
         out.extend_from_slice(&header.base_sequence.to_be_bytes());
         out.extend_from_slice(&header.count.to_be_bytes());
         out.extend_from_slice(body);
+
         let crc = crc32c(&out[CRC_FROM..]);
         out[CRC_AT..CRC_FROM].copy_from_slice(&crc.to_be_bytes());
         Batch { header: BatchHeader { crc, ..header }, bytes: Bytes::from(out) }
@@ -312,7 +315,8 @@ impl Batch {
     pub fn without_records(mut header: BatchHeader) -> Batch {
         header.set_codec(Codec::None);
         header.attributes &= !DELETE_HORIZON;
-        (header.base_timestamp, header.max_timestamp) = (Timestamp(-1), Timestamp(-1));
+        header.base_timestamp = Timestamp(-1);
+        header.max_timestamp = Timestamp(-1);
         header.count = 0;
         Batch::assemble(header, &[])
     }
@@ -421,14 +425,17 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
     if b.len() < HEADER_BYTES {
         return Err(BatchError::Truncated);
     }
+
     let length = i32_at(b, 8);
     if length < (HEADER_BYTES - LENGTH_OVERHEAD) as i32 {
         return Err(BatchError::Length(length));
     }
+
     let magic = b[16] as i8;
     if magic != MAGIC {
         return Err(BatchError::Magic(magic));
     }
+
     let header = BatchHeader {
         base_offset: Offset(i64_at(b, 0)),
         leader_epoch: LeaderEpoch(i32_at(b, 12)),
@@ -442,6 +449,7 @@ fn read_header(b: &[u8]) -> Result<(BatchHeader, usize), BatchError> {
         base_sequence: i32_at(b, 53),
         count: i32_at(b, 57),
     };
+
     Ok((header, length as usize + LENGTH_OVERHEAD))
 }
 

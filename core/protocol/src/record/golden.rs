@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::check::{Terms, TopicRules, check};
+use super::check::{CheckContext, TopicRules, check};
 use super::{Batch, BatchBuilder, Codec, Records};
 use crate::ids::ProducerId;
 use crate::time::Timestamp;
@@ -24,6 +24,7 @@ fn golden() -> Vec<(Codec, Bytes)> {
         (Codec::Lz4, LZ4),
         (Codec::Zstd, ZSTD),
     ];
+
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
     texts.map(|(codec, hex)| (codec, hex.as_bytes().chunks(2).map(byte).collect())).to_vec()
 }
@@ -46,9 +47,10 @@ fn a_batch_that_is_not_compressed_has_the_same_bytes_as_from_the_java_client() {
 
 #[test]
 fn the_java_clients_batches_pass_and_read_as_what_it_put_in() {
-    let terms = Terms { now: Timestamp(NOW), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
+    let context =
+        CheckContext { now: Timestamp(NOW), max_decompressed_bytes: 1 << 20, zstd_allowed: true };
     for (codec, bytes) in golden() {
-        let batch = check(bytes.clone(), &TopicRules::default(), &terms).unwrap();
+        let batch = check(bytes.clone(), &TopicRules::default(), &context).unwrap();
         assert_eq!(batch.to_bytes(), bytes, "{codec} is left as it came");
         assert_eq!(batch.header().codec(), Some(codec));
         let records = Records::read_all(&batch, 1 << 20).unwrap();

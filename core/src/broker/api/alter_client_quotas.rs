@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::security::quotas::QuotaError;
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::controller::security_changes;
 use crate::broker::controller::state::ActiveController;
@@ -16,6 +17,15 @@ use crate::wire::ErrorCode;
 use crate::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp, QuotaResult,
 };
+
+/// Why the changes of one entity are refused.
+#[derive(Debug, thiserror::Error)]
+enum InvalidEntry { #[error("the name of an entity is empty")]
+EmptyName,
+#[error("a quota of {0} is named twice")]
+NamedTwice(Entity),
+#[error(transparent)]
+Quota(#[from] QuotaError) }
 
 /// Handles AlterClientQuotas.
 pub(crate) fn handle(
@@ -56,7 +66,7 @@ fn alter(
     let results = request.entries.iter().map(|entry| {
         let error_message = changes(entry)
             .map(|changes| records.extend(changes.into_iter().filter(|_| !request.validate_only)))
-            .err();
+            .err().map(|why| why.to_string());
         let error_code =
             if error_message.is_some() { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
         QuotaResult { error_code, error_message, entity: entry.entity.clone() }
@@ -65,15 +75,15 @@ fn alter(
     Ok(AlterClientQuotasResponse { entries: results.collect(), ..Default::default() })
 }
 
-fn changes(entry: &QuotaChange) -> Result<Vec<SecurityRecord>, String> {
+fn changes(entry: &QuotaChange) -> Result<Vec<SecurityRecord>, InvalidEntry> {
     let entity = Entity::parse(
         entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())),
     )?;
     if entity.parts().any(|(_, name)| name == Some("")) {
-        return Err("the name of an entity is empty".into());
+        return Err(InvalidEntry::EmptyName);
     }
     if !repeated_names::repeated(entry.ops.iter().map(|op| &op.key)).is_empty() {
-        return Err(format!("a quota of {entity} is named twice"));
+        return Err(InvalidEntry::NamedTwice(entity));
     }
 
     let change = |op: &QuotaOp| {

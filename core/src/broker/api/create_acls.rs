@@ -54,7 +54,7 @@ fn create(
             AclCreationResult::default()
         }
         Err(why) => {
-            AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why) }
+            AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why.to_string()) }
         }
     });
 

@@ -64,7 +64,7 @@ fn decide_topic<'a>(
     }
 
     validate_overrides(metadata.config(), &configs)
-        .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+        .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
 
     // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients
     // of version 3 use them too.

@@ -66,7 +66,7 @@ fn delete(
 
     for filter in &request.filters {
         let mut result = DeleteAclsFilterResult {
-            error_message: check_filter(filter).err(),
+            error_message: check_filter(filter).err().map(|why| why.to_string()),
             ..Default::default()
         };
 

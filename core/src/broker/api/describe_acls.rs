@@ -41,7 +41,7 @@ fn describe(acls: &Acls, request: &DescribeAclsRequest) -> Result<DescribeAclsRe
         permission_type: r.permission_type,
     };
 
-    check_filter(&filter).map_err(|why| (ErrorCode::INVALID_REQUEST, why))?;
+    check_filter(&filter).map_err(|why| (ErrorCode::INVALID_REQUEST, why.to_string()))?;
     let found: Vec<Acl<&str>> = acls.all().filter(|acl| acl.matches(&filter)).collect();
     let description = |acl: &Acl<&str>| AclDescription {
         principal: acl.principal.into(),

@@ -84,7 +84,7 @@ fn filter(components: &[ComponentData]) -> Result<Entity, ApiError> {
     {
         return Err((
             ErrorCode::INVALID_REQUEST,
-            "an exact match needs a name, and no other match has one".into(),
+            "a filter needs a name if its match type is exact, and must have none otherwise".into(),
         ));
     }
 
@@ -95,5 +95,5 @@ fn filter(components: &[ComponentData]) -> Result<Entity, ApiError> {
     let is_known = components.iter().all(|c| ENTITY_TYPES.contains(&c.entity_type.as_str()));
     let code = if is_known { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION };
     Entity::parse(components.iter().map(|c| (c.entity_type.as_str(), c.r#match.as_deref())))
-        .map_err(|why| (code, why))
+        .map_err(|why| (code, why.to_string()))
 }

@@ -1,5 +1,6 @@
 //! UnregisterBroker: an operator removes a broker from the cluster permanently (KIP-631).
 
+use crate::broker::log_line::Subject;
 use crate::broker::api::alter_partition_reassignments;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level};
@@ -38,7 +39,7 @@ pub(crate) fn handle(
     });
 
     if let Some(why) = remaining_vote.as_ref().filter(|_| decided.is_ok()) {
-        context.step.warn(why.clone());
+        context.step.warn(Subject::broker(broker).line(why.clone()));
     }
 
     let (records, (error_code, error_message)) = match decided {

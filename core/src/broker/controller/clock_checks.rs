@@ -1,6 +1,7 @@
 //! The active controller's comparison of wall clocks: a broker with a wrong clock leads no
 //! partition that another replica can lead.
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
@@ -91,10 +92,10 @@ fn move_leaders_from(
 ) {
     let moved = leaders_to_move(metadata, controller, broker, step.now.mono);
     if !moved.is_empty() {
-        step.warn(format!(
+        step.warn(Subject::broker(broker).line(format!(
             "the clock of broker {broker} is wrong: other replicas lead {} partitions that it led",
             moved.len()
-        ));
+        )));
         decide(metadata, logs, step, moved);
     }
 }

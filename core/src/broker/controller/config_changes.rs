@@ -140,7 +140,7 @@ fn decide_alterations(
     }
 
     match owner {
-        ConfigOwner::Topic(_) => validate_overrides(metadata.config(), &after).map_err(invalid)?,
+        ConfigOwner::Topic(_) => validate_overrides(metadata.config(), &after).map_err(|why| invalid(why.to_string()))?,
         // The active controller uses this value to decide who may lead, so leaders must not
         // commit by another one (KIP-966).
         ConfigOwner::Broker(_) if !metadata.is_alone() && after.contains_key(MIN_ISR) => {
@@ -169,8 +169,8 @@ fn alter(
     };
 
     altered.map_err(|refused| match refused {
-        Unalterable::Request(why) => (ErrorCode::INVALID_REQUEST, why),
-        Unalterable::Config(why) => (ErrorCode::INVALID_CONFIG, why),
+        Unalterable::Request(why) => (ErrorCode::INVALID_REQUEST, why.to_string()),
+        Unalterable::Config(why) => (ErrorCode::INVALID_CONFIG, why.to_string()),
     })
 }
 
@@ -231,7 +231,7 @@ fn alter_group_configs(
                     .groups
                     .consumer
                     .check(&name, &value)
-                    .map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
+                    .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
                 configs.insert(name, value)
             }
             _ => {

@@ -6,6 +6,7 @@
 //! it is alive, and has written to its disk since the request. A controller that asks to be fenced
 //! itself resigns, and its successor decides.
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::pending_fences::FenceRequests;
@@ -188,10 +189,10 @@ fn grant_fence_requests(
 ) {
     let asking = asking_runs(metadata, controller);
     for (broker, _) in &asking {
-        step.warn(format!(
+        step.warn(Subject::broker(*broker).line(format!(
             "broker {broker} is fenced at its own request: its disk does not work, or it receives \
              nothing from this controller; other replicas become leaders of its partitions"
-        ));
+        )));
     }
 
     let records = controller.deciding(metadata, logs, step.now.mono, |view, liveness, (_, end)| {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level};
@@ -97,7 +98,7 @@ pub(crate) fn decide_registration(
     }) {
         Some(Ok(records)) if records.is_empty() => {}
         Some(Ok(records)) => {
-            step.cluster_changed(format!("broker {from} registers"));
+            step.cluster_changed(Subject::broker(from).line(format!("broker {from} registers")));
             decide(metadata, logs, step, records);
             if !request.lost_tail {
                 let held = metadata.draft().returned(
@@ -160,9 +161,9 @@ pub(crate) fn wake_active(
             }
         };
 
-        step.warn(format!(
+        step.warn(Subject::broker(*broker).line(format!(
             "broker {broker} is fenced: {why}; other replicas become leaders of its partitions"
-        ));
+        )));
     }
     let records = controller.deciding(metadata, logs, now, |view, liveness, (_, end)| {
         expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));

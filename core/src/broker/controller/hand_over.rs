@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
@@ -71,10 +72,10 @@ pub(crate) fn hand_over(
     let moved: Vec<MetadataRecord> = moved.take(metadata.bounds().elections_at_once).collect();
 
     if !moved.is_empty() {
-        step.warn(format!(
+        step.warn(Subject::broker(from).line(format!(
             "other replicas lead {} partitions that broker {from} led: {why}",
             moved.len()
-        ));
+        )));
         decide(metadata, logs, step, moved);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, replication_factor};
@@ -104,11 +105,11 @@ pub(crate) fn remove_full_follower(
         .collect();
 
     if !records.is_empty() {
-        step.warn(format!(
+        step.warn(Subject::broker(from).line(format!(
             "broker {from} leaves the in-sync replicas of {} partitions: it cannot write their \
              logs. Check the free space on its disk, and its limit on open files",
             records.len()
-        ));
+        )));
         decide(metadata, logs, step, records);
     }
 }

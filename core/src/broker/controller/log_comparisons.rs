@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
@@ -206,13 +207,13 @@ fn warn_of_shorter_logs(
 
     for (broker, report) in reports {
         if report.condition.is_truncated() && report.end < end {
-            step.warn(format!(
+            step.warn(Subject::log(log).and_broker(broker).line(format!(
                 "{}: the log of broker {broker} was truncated to offset {} after a crash. Broker \
                  {leader} has the records up to offset {end}: it becomes the leader, and broker \
                  {broker} copies them",
                 partition_name(metadata, log),
                 report.end
-            ));
+            )));
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
@@ -120,10 +121,10 @@ pub(crate) fn extend_internal_topics(
         extends_later |= waits;
 
         if !records.is_empty() {
-            step.info(format!(
+            step.info(Subject::topic(topic).line(format!(
                 "{topic}: {} partitions get new replicas, up to {factor} each ({name})",
                 records.len()
-            ));
+            )));
             decide(metadata, logs, step, records);
         }
     }

@@ -37,7 +37,7 @@ pub(crate) fn create_initial_users(
     let records = users.into_iter().map(|user| {
         let credential = user.scram.credential(&user.salted, &user.salt, user.iterations);
         let record = SecurityRecord::CredentialSet(user.name, user.scram, Some(credential));
-        step.note(Note::Audit(format!("{record} by quipu.scram.initial.users")));
+        step.note(Note::Audit(format!("{record} by quipu.scram.initial.users").into()));
         MetadataRecord::Security(record)
     });
 
@@ -76,7 +76,7 @@ pub(crate) fn commit_security(
 ) {
     // These lines have no limit, so that no flood of others can hide them.
     for record in &records {
-        context.step.note(Note::Audit(format!("{record} {}", audit_log::by(context.client))));
+        context.step.note(Note::Audit(format!("{record} {}", audit_log::by(context.client)).into()));
     }
 
     let records = records.into_iter().map(MetadataRecord::Security).collect();

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
@@ -109,13 +110,13 @@ pub(crate) fn compare_voter_lists(
     };
 
     if !report.voters.iter().eq(metadata.config().voters.keys()) {
-        step.warn(format!(
+        step.warn(Subject::broker(broker).line(format!(
             "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all \
              brokers the same list. Until then, no other broker gets a vote",
             words(&mut report.voters.iter()),
             words(&mut metadata.config().voters.keys()),
             metadata.me()
-        ));
+        )));
     }
 }
 
@@ -148,7 +149,7 @@ pub(crate) fn give_back_vote(
         return;
     };
 
-    step.info(format!("broker {broker} {why}"));
+    step.info(Subject::broker(broker).line(format!("broker {broker} {why}")));
     decide(metadata, logs, step, vec![MetadataRecord::QuorumFormed { cluster_id, voters }]);
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::broker::log_line::Subject;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::state_topics::Topics;
@@ -190,12 +191,12 @@ pub(crate) fn shard_loaded(parts: &mut Parts, step: &mut StepContext, log: LogId
     let skipped = coordinator.shard_logs().skipped(log.partition);
 
     if skipped > 0 {
-        step.warn(format!(
+        step.warn(Subject::partition(topic.name(), log.partition).line(format!(
             "{}-{}: {skipped} records were skipped, because they are damaged or of a type that \
              this version of Quipu does not support; what they store is not in effect",
             topic.name(),
             log.partition
-        ));
+        )));
     }
 
     decisions::carry_out(parts, step, topic, decision);
@@ -215,12 +216,12 @@ pub(crate) fn shard_unreadable(
     why: String,
 ) {
     let Some(topic) = state_topic(logs, log) else { return };
-    step.warn(format!(
+    step.warn(Subject::partition(topic.name(), log.partition).line(format!(
         "{}-{} cannot be read, its {} are not available until a retry succeeds: {why}",
         topic.name(),
         log.partition,
         topic.contents()
-    ));
+    )));
     coordinators.resign_shard(metadata, loads, step, topic, log);
 
     let failing_for = logs.access_failed(metadata, step, log, Access::Load, &why);

@@ -1,6 +1,7 @@
 //! The cluster that this broker belongs to: the one that its metadata log names, or the one that it
 //! was as a standalone broker.
 
+use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
@@ -78,13 +79,9 @@ pub(crate) fn find_cluster(
 }
 
 /// Checks that the data directory belongs to no other cluster than the configured one.
-pub(crate) fn check_cluster_id(metadata: &Metadata, lifecycle: &Lifecycle) -> Result<(), String> {
+pub(crate) fn check_cluster_id(metadata: &Metadata, lifecycle: &Lifecycle) -> Result<(), StartRefusal> {
     match (lifecycle.cluster_id(), &metadata.config().cluster.id) {
-        (Some(found), Some(given)) if found != given => Err(format!(
-            "the data directory belongs to the cluster {found}, but quipu.cluster.id (CLUSTER_ID, \
-             KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, or correct or \
-             remove the setting"
-        )),
+        (Some(found), Some(given)) if found != given => Err(StartRefusal::OtherCluster { found: found.to_owned(), given: given.clone() }),
         _ => Ok(()),
     }
 }

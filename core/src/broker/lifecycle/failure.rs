@@ -1,5 +1,6 @@
 //! The end of all service, after a failure of the disk or a start that must be refused.
 
+use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::interface::{Effect, Note};
 use crate::broker::lifecycle::phase::Phase;
@@ -34,15 +35,11 @@ pub(crate) fn end_service(parts: &mut Parts, step: &mut StepContext, note: Note,
 }
 
 /// Stops a broker that must not run with its start options. Nothing was changed.
-pub(crate) fn refuse(
-    metadata_log: &mut MetadataLog,
-    controller: &mut ActiveController,
-    lifecycle: &mut Lifecycle,
-    logs: &mut Logs,
-    waiting: &mut DelayedRequests,
-    step: &mut StepContext,
-    why: String,
-) {
+pub(crate) fn refuse(parts: &mut Parts, step: &mut StepContext, refusal: &StartRefusal) {
+let Parts { metadata_log, controller, lifecycle, logs, waiting, .. } = parts;
+let why = refusal.to_string();
+
+
     lifecycle.leave();
     metadata_log.leave_quorum();
     controller.resign();

@@ -6,6 +6,7 @@
 //! a cluster member greets a broker without a cluster ──► that broker forms no cluster
 //! ```
 
+use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::peer_identities::MAX_REMEMBERED;
@@ -173,11 +174,11 @@ fn validate_handshake(
     broker: BrokerId,
 ) {
     if lifecycle.is_older_copy(metadata, broker) {
-        step.warn(format!(
+        step.warn(Subject::broker(broker).line(format!(
             "broker {broker} was started on an older copy of its data directory: it neither votes \
              nor leads until it has caught up. If the newer directory still exists, stop broker \
              {broker} and start it there"
-        ));
+        )));
         report_later_run(metadata, lifecycle, step, broker);
     } else if let Some(quorum) = metadata_log.quorum_mut() {
         quorum.greeted(step.now.mono);

@@ -57,7 +57,7 @@ fn wrong_cordon(
              [{name}]"
         )),
         (CORDONED_LOG_DIRS, Some(value)) if resource.parse() == Ok(metadata.me().0) => {
-            metadata.config().settings().check_cordon(value).err()
+            metadata.config().settings().check_cordon(value).err().map(|why| why.to_string())
         }
         _ => None,
     }

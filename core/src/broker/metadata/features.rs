@@ -1,6 +1,7 @@
 //! The feature level of the metadata: what it allows, refusing one that this release cannot read,
 //! and telling clients of it (KIP-584).
 
+use crate::broker::metadata_log::errors::NewerLevel;
 use crate::broker::interface::Effect;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::step_context::StepContext;
@@ -39,13 +40,9 @@ impl Metadata {
     }
 
     /// Checks that this release supports the feature level that a record raises the metadata to.
-    pub(crate) fn check_feature_level(&self, record: &MetadataRecord) -> Result<(), String> {
+    pub(crate) fn check_feature_level(&self, record: &MetadataRecord) -> Result<(), NewerLevel> {
         match record {
-            MetadataRecord::FeatureLevelRaised { level } if *level > self.supports => Err(format!(
-                "the metadata of this cluster has feature level {level}, but this release \
-                 supports only levels up to {}: start the release that the other brokers run",
-                self.supports
-            )),
+            MetadataRecord::FeatureLevelRaised { level } if *level > self.supports => Err(NewerLevel { level: *level, supported: self.supports }),
             _ => Ok(()),
         }
     }

@@ -1,5 +1,6 @@
 //! The batches of the metadata log: decoding their records, and checking their leader epochs.
 
+use crate::broker::metadata_log::errors::BatchError;
 use crate::broker::metadata::state::Metadata;
 use crate::cluster::records::MetadataRecord;
 use crate::record::iter::Record;
@@ -7,7 +8,7 @@ use crate::record::{Batch, RecordError, Records};
 
 /// The most bytes that a batch of the broker's own logs may decompress to. The broker does not
 /// compress them, but a tool may have written compressed ones.
-pub(crate) const REPLAY_BYTES: usize = 64 << 20;
+const REPLAY_BYTES: usize = 64 << 20;
 
 /// Checks the leader epoch of a batch. No checksum covers it, but each epoch of the metadata
 /// log begins with the record that opens it, so damage is detected. Otherwise a node could win
@@ -16,38 +17,29 @@ pub(crate) fn check_epoch(
     metadata: &Metadata,
     batch: &Batch,
     records: &[MetadataRecord],
-) -> Result<(), String> {
+) -> Result<(), BatchError> {
     let opened = records.iter().rev().find_map(|record| match record {
         MetadataRecord::LeaderElected { epoch, .. } => Some(*epoch),
         _ => None,
     });
     let known = || metadata.draft().metadata_leader().map(|(_, epoch)| epoch);
-    let has = batch.header().leader_epoch;
-    let wants = opened.or_else(known);
-    if wants.is_none_or(|wants| wants == has) {
-        return Ok(());
-    }
+    let found = batch.header().leader_epoch;
 
-    let at = batch.header().base_offset;
-    let wants = wants.unwrap_or_default();
-    Err(format!(
-        "the batch at offset {at} is damaged: its leader epoch is {has}, but the log is in epoch \
-         {wants}"
-    ))
+match opened.or_else(known) { Some(expected) if expected != found => Err(BatchError::WrongEpoch { offset: batch.header().base_offset, found, expected }), _ => Ok(()) }
 }
 
 /// Decodes the records in a batch of the metadata log.
-pub(crate) fn records_of(batch: &Batch) -> Result<Vec<MetadataRecord>, String> {
-    let records = Records::read_all(batch, REPLAY_BYTES).map_err(|e| unreadable(batch, &e))?;
-    records.iter().map(record_in).collect()
+pub(crate) fn records_of(batch: &Batch) -> Result<Vec<MetadataRecord>, BatchError> {
+    entries(batch)?.iter().map(record_in).collect()
 }
 
 /// Decodes one record of the metadata log.
-pub(crate) fn record_in(record: &Record) -> Result<MetadataRecord, String> {
+pub(crate) fn record_in(record: &Record) -> Result<MetadataRecord, BatchError> {
     let value = record.value.as_deref().unwrap_or_default();
-    MetadataRecord::decode(value).map_err(|why| format!("{why}, at offset {}", record.offset))
+    MetadataRecord::decode(value).map_err(|cause| BatchError::UnknownRecord { offset: record.offset, cause })
 }
 
-pub(crate) fn unreadable(batch: &Batch, why: &RecordError) -> String {
-    format!("the batch at offset {} is damaged: {why}", batch.header().base_offset)
-}
+/// Returns the records of a batch, still encoded.
+pub(crate) fn entries(batch: &Batch) -> Result<Vec<Record>, BatchError> { let offset = batch.header().base_offset;
+
+Records::read_all(batch, REPLAY_BYTES).map_err(|cause| BatchError::Damaged { offset, cause }) }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{activation, security_changes};
 use crate::broker::interface::Note;
@@ -214,7 +215,7 @@ fn metadata_leader(
     }
     if !metadata.is_alone() {
         let who = leader.map_or("nobody yet".to_string(), |leader| format!("broker {leader}"));
-        step.cluster_changed(format!("the metadata quorum is in epoch {epoch}, led by {who}"));
+        step.cluster_changed(Subject { broker: leader, epoch: Some(epoch), ..Subject::default() }.line(format!("the metadata quorum is in epoch {epoch}, led by {who}")));
     }
     let waiting = forwarding::keep_undecided(logs, &mut parts.waiting, step);
     controller.resign();
@@ -266,15 +267,7 @@ fn take_metadata(parts: &mut Parts, step: &mut StepContext, batches: &[Batch]) {
         if let Err(why) =
             records.iter().try_for_each(|record| parts.metadata.check_feature_level(record))
         {
-            return failure::refuse(
-                &mut parts.metadata_log,
-                &mut parts.controller,
-                &mut parts.lifecycle,
-                &mut parts.logs,
-                &mut parts.waiting,
-                step,
-                why,
-            );
+            return failure::refuse(parts, step, &why.into());
         }
         let end = batch.header().next_offset();
 

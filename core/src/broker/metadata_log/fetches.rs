@@ -1,5 +1,6 @@
 //! Answers to other nodes that fetch the metadata log or its snapshot.
 
+use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -51,7 +52,7 @@ pub(crate) fn metadata_read(
     match result {
         Ok(batches) => serve(step, serving, batches),
         Err(why) => {
-            step.warn(format!("the metadata log cannot be read for broker {}: {why}", serving.to))
+            step.warn(Subject::broker(serving.to).line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)))
         }
     }
 }

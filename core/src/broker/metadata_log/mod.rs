@@ -3,6 +3,7 @@
 pub(super) mod batches;
 pub(super) mod crash_distrust;
 pub(super) mod driver;
+pub(super) mod errors;
 pub(super) mod fetches;
 pub(super) mod join_quorum;
 pub(super) mod lost_votes;

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::interface::Effect;
@@ -15,7 +16,7 @@ use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::metadata_log::batches::REPLAY_BYTES;
+
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
 use crate::broker::metadata_log::{batches, join_quorum};
@@ -32,20 +33,7 @@ use crate::replica::divergence::OffsetAndEpoch;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{EpochStart, RecoveredLog, StoreOp};
 
-/// Why a log cannot be replayed.
-#[derive(Debug)]
-enum ReplayError {
-    /// The log contains a record that no release can read.
-    Unreadable(String),
-    /// The log contains a record that only a later release can read.
-    Newer(String),
-}
 
-impl From<String> for ReplayError {
-    fn from(why: String) -> ReplayError {
-        ReplayError::Unreadable(why)
-    }
-}
 
 /// Replays batches that were read from the metadata log or the log of a coordinator, and reads the
 /// next ones below `upto`.
@@ -78,16 +66,8 @@ pub(crate) fn replay_loaded(
     });
 
     match result {
-        Err(ReplayError::Newer(why)) => failure::refuse(
-            &mut parts.metadata_log,
-            &mut parts.controller,
-            &mut parts.lifecycle,
-            &mut parts.logs,
-            &mut parts.waiting,
-            step,
-            why,
-        ),
-        Err(ReplayError::Unreadable(why)) => replay_failed(parts, step, log, why),
+        Err(BatchError::Newer(level)) => failure::refuse(parts, step, &level.into()),
+        Err(error) => replay_failed(parts, step, log, error.to_string()),
         Ok(()) if next < upto => parts.loads.begin(step, parts.metadata.bounds(), log, next..upto),
         Ok(()) if log == LogId::METADATA => replayed(parts, step),
         Ok(()) => shards::shard_loaded(parts, step, log),
@@ -139,17 +119,10 @@ fn restore_snapshot(
     metadata: &mut Metadata,
     metadata_log: &mut MetadataLog,
     found: &RecoveredLog,
-) -> Result<(), String> {
+) -> Result<(), RestoreError> {
     let from = found.snapshot.as_ref().map(|(at, ..)| *at);
     if found.start > from.unwrap_or_default() {
-        let kept = from.map_or("there is no snapshot".into(), |at| {
-            format!("its newest snapshot ends at {at}")
-        });
-        return Err(format!(
-            "the metadata log begins at offset {}, but {kept}: the metadata in between is \
-             missing. Restore the directory of __cluster_metadata. No topic was changed",
-            found.start
-        ));
+        return Err(RestoreError::Gap { start: found.start, snapshot_end: from });
     }
 
     if let Some((at, epoch, bytes)) = &found.snapshot {
@@ -183,8 +156,7 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
     if let Some(damage) = &found.damage {
         return metadata_unusable(parts, step, format!("the metadata log is damaged: {damage}"));
     }
-    if let Err(why) = restore_snapshot(&mut parts.metadata, &mut parts.metadata_log, &found) {
-        return metadata_unusable(parts, step, why);
+    if let Err(why) = restore_snapshot(&mut parts.metadata, &mut parts.metadata_log, &found) { return metadata_unusable(parts, step, why.to_string());
     }
 
     parts.logs.truncations.found_at_start(step, &found, parts.metadata.is_alone());
@@ -271,14 +243,14 @@ fn replay(
     coordinators: &mut Coordinators,
     log: LogId,
     batch: &Batch,
-) -> Result<(), ReplayError> {
+) -> Result<(), BatchError> {
     if log == LogId::METADATA && !metadata.is_alone() {
         // Only the quorum's leader can tell how much of the log is committed.
         let records = batches::records_of(batch)?;
         records
             .iter()
             .try_for_each(|record| metadata.check_feature_level(record))
-            .map_err(ReplayError::Newer)?;
+            ?;
         batches::check_epoch(metadata, batch, &records)?;
 
         let header = batch.header();
@@ -287,13 +259,13 @@ fn replay(
     }
 
     for entry in
-        Records::read_all(batch, REPLAY_BYTES).map_err(|e| batches::unreadable(batch, &e))?
+        batches::entries(batch)?
     {
         if log != LogId::METADATA {
             shards::replay_shard_record(logs, coordinators, log, batch, entry);
         } else if !batch.header().is_control() {
             let record = batches::record_in(&entry)?;
-            metadata.check_feature_level(&record).map_err(ReplayError::Newer)?;
+            metadata.check_feature_level(&record)?;
             metadata.replay(&record, entry.offset + 1, batch.header().leader_epoch);
         }
     }

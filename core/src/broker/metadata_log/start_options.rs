@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::metadata_log::errors::StartRefusal;
+use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -21,7 +23,7 @@ use crate::quorum::Voters;
 pub(crate) fn check_voter_list(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
-) -> Result<(), String> {
+) -> Result<(), StartRefusal> {
     let image = metadata.draft();
     let Some(cluster) = image.cluster_id().filter(|_| !image.voters().is_empty()) else {
         return Ok(());
@@ -33,14 +35,10 @@ pub(crate) fn check_voter_list(
 
     if metadata_log.options.recover_quorum && !metadata.config().voters.contains_key(&metadata.me())
     {
-        let id = metadata.me();
-        return Err(format!(
-            "--recover-quorum makes broker {id} the only voter, but --voters does not name it. \
-             Add {id}@HOST:PORT to --voters of all brokers"
-        ));
+        return Err(StartRefusal::RecoversWithoutVote { me: metadata.me() });
     }
 
-    let missing: Vec<&BrokerId> = image.voters().keys().filter(|id| !named(id)).collect();
+    let missing: Vec<BrokerId> = image.voters().keys().filter(|id| !named(id)).copied().collect();
     if missing.is_empty()
         || metadata_log.options.recover_quorum
         || metadata.is_alone() && !has_others
@@ -50,20 +48,8 @@ pub(crate) fn check_voter_list(
 
     let list = committed_voters(metadata);
     let list: Vec<String> = list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
-    let id = metadata.me();
-    let list = list.join(",");
-    let what = match metadata.is_alone() {
-        true => "--voters is not set".to_string(),
-        false => {
-            let missing: Vec<String> = missing.into_iter().map(ToString::to_string).collect();
-            format!("--voters does not name {}", missing.join(" and "))
-        }
-    };
-
-    Err(format!(
-        "broker {id} belongs to the cluster {cluster}, whose voters are {list}; {what}. Start it \
-         with --voters {list}, or first remove a voter with `quipu cluster remove-voter`"
-    ))
+    
+Err(StartRefusal::UnlistedVoters { me: metadata.me(), cluster: cluster.to_owned(), voters: list.join(","), missing: (!metadata.is_alone()).then_some(missing) })
 }
 
 /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it
@@ -85,13 +71,13 @@ pub(crate) fn check_cluster_of_peer(
     let only_voter = quorum.voters().others(metadata.me()).is_empty();
     quorum.know_cluster();
     if only_voter {
-        step.warn(format!(
+        step.warn(Subject::broker(from).line(format!(
             "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, but \
              the data directory of this broker is empty. It waits, because it would form a second \
              cluster. Start it on its old directory. If that is lost, start another broker of the \
              cluster once with --recover-quorum. To form a new cluster, start this broker once \
              with --new-cluster"
-        ));
+        )));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::failing_logs::{Access, FORGOTTEN_MS, Failure};
 use crate::broker::partitions::logs::Logs;
@@ -29,14 +30,14 @@ impl Logs {
         let failing_for = now.since(failure.first);
         if !failure.lasts && failing_for >= metadata.config().disk_timeout {
             failure.lasts = true;
-            step.warn(format!(
+            step.warn(Subject::replica(partition).line(format!(
                 "{}-{} could not be {} for {} ms: {why}. Check the disk, its free space and the \
                  limit on open files",
                 partition.topic,
                 log.partition,
                 if access == Access::Write { "written" } else { "read" },
                 failing_for.as_millis()
-            ));
+            )));
         }
         failing_for
     }

@@ -1,5 +1,6 @@
 //! Appending a batch to a log, and sending it to the disk.
 
+use crate::log::OutOfSequence;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
@@ -61,7 +62,7 @@ impl Logs {
         step: &mut StepContext,
         log: LogId,
         batch: &Batch,
-    ) -> Result<(), String> {
+    ) -> Result<(), OutOfSequence> {
         let shape = roll_params(metadata, log);
         let partition =
             self.partitions.get_mut(&log).expect("an append to a partition that is here");

@@ -10,6 +10,7 @@
 //! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a
 //! checkpoint, so the cleaner waits for one whenever it has written half a segment or more.
 
+use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
@@ -211,16 +212,16 @@ impl Logs {
         partition.log.compacted(done.to);
 
         let name = format!("{}-{}", partition.topic, log.partition);
-        step.info(format!(
+        step.info(Subject::replica(partition).line(format!(
             "{name}: compacted to offset {}: {} bytes became {}",
             done.to, done.bytes_before, done.bytes_after
-        ));
+        )));
         if done.keyless > 0 {
-            step.warn(format!(
+            step.warn(Subject::replica(partition).line(format!(
                 "{name}: compaction has removed {} records without a key, which were written \
                  before cleanup.policy was compact",
                 done.keyless
-            ));
+            )));
         }
 
         self.lanes.store(step, StoreOp::Compacted { log, to: done.to });
@@ -284,7 +285,7 @@ pub(crate) fn cleaned(
         Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
             let name =
                 parts.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
-            step.warn(format!("{name}-{} is not compacted: {why}", current.log.partition));
+            step.warn(Subject::log(current.log).line(format!("{name}-{} is not compacted: {why}", current.log.partition)));
             parts.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
 
             // The checkpoint also tells the broker of the space that the cleaner has given

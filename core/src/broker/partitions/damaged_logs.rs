@@ -15,6 +15,7 @@
 //! epoch has all committed records, and cannot take this broker for in sync before it has all of
 //! them again.
 
+use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
@@ -66,7 +67,7 @@ impl Logs {
                 )
             };
 
-            step.warn(format!("{name} is offline: {damage}. The log was not truncated. {remedy}"));
+            step.warn(Subject::replica(partition).line(format!("{name} is offline: {damage}. The log was not truncated. {remedy}")));
         } else if let Some(why) = met_before.filter(|_| !is_shared) {
             self.damaged.note_beyond_repair(step, partition, &why);
         }
@@ -95,11 +96,11 @@ impl Logs {
             return;
         }
 
-        step.warn(format!(
+        step.warn(Subject::replica(partition).line(format!(
             "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this \
              broker copies the log from there",
             partition.topic, log.partition
-        ));
+        )));
 
         self.damaged.note(log, partition.epoch);
         lifecycle.beat_at(step.now.mono);

@@ -1,6 +1,7 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
 //! other error stops the broker.
 
+use crate::broker::log_line::Subject;
 use crate::broker::controller::fence_requests;
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state_topic::StateTopic;
@@ -39,10 +40,10 @@ pub(crate) fn undo_failed_appends(parts: &mut Parts, step: &mut StepContext, fai
 
     let Some(partition) = parts.logs.partitions.get(&failure.log) else { return };
     let to = partition.log.flushed().max(partition.log.high_watermark());
-    step.warn(format!(
+    step.warn(Subject::replica(partition).line(format!(
         "{}-{}: the log is truncated to offset {to}: {}",
         partition.topic, failure.log.partition, failure.message
-    ));
+    )));
     undo_appends(parts, step, failure, to);
 }
 
@@ -96,10 +97,10 @@ pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &
         return;
     }
 
-    step.warn(format!(
+    step.warn(Subject::replica(partition).line(format!(
         "{}-{} is offline: {}",
         partition.topic, failure.log.partition, failure.message
-    ));
+    )));
     partition.offline = Some(failure.message.clone());
     logs.damaged.note(failure.log, partition.epoch);
     lifecycle.beat_at(step.now.mono);

@@ -5,6 +5,7 @@
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
 //! an unclean election has given it up.
 
+use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
@@ -76,7 +77,7 @@ impl Logs {
             log.partition,
             truncation_reports::offsets_were(from, to)
         );
-        step.warn(description.clone());
+        step.warn(Subject::log(log).line(description.clone()));
 
         self.truncations.diverged(log, description);
         self.lanes.store(step, StoreOp::KeepTail { log, from, to });

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::log_line::Subject;
 use crate::broker::partitions::replica::Replica;
 use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
@@ -44,11 +45,11 @@ impl DamagedLogs {
         let known = self.beyond_repair.insert(log, (why.to_string(), partition.log.end()));
 
         if known.is_none_or(|(known, _)| known != why) {
-            step.warn(format!(
+            step.warn(Subject::replica(partition).line(format!(
                 "{}-{} is damaged: {why}. The damaged records cannot be read, and no other \
                  replica has them. All other records are served",
                 partition.topic, log.partition
-            ));
+            )));
         }
     }
 

@@ -1,6 +1,7 @@
 //! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
 //! offset is on disk at every in-sync replica.
 
+use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
@@ -75,10 +76,10 @@ impl Logs {
             return;
         };
 
-        step.info(format!(
+        step.info(Subject::replica(partition).line(format!(
             "{}-{}: retention moves the start of the log to offset {to}",
             partition.topic, log.partition
-        ));
+        )));
         self.trim(step, log, to);
     }
 }

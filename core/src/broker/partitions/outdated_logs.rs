@@ -10,6 +10,7 @@
 //! The leader learns nothing of what the copy has flushed before it is finished, so the replica
 //! stays out of the ISR.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
@@ -77,13 +78,13 @@ impl Logs {
     pub(crate) fn prepare_to_lead(&mut self, step: &mut StepContext, log: LogId) {
         if self.abandon_copy(step, log) {
             let partition = &self.partitions[&log];
-            step.warn(format!(
+            step.warn(Subject::replica(partition).line(format!(
                 "{}-{}: this broker was elected before it had copied the log anew. It leads with \
                  its outdated log, which ends at offset {} and may have deleted keys",
                 partition.topic,
                 log.partition,
                 partition.log.end()
-            ));
+            )));
         }
 
         self.limit_compacted(step, log, Offset(0));
@@ -183,10 +184,10 @@ impl Logs {
             return follower_log::restart_follower(self, step, log, start, why);
         }
 
-        step.warn(format!(
+        step.warn(Subject::replica(partition).line(format!(
             "{}-{}: the log is copied anew from the leader, and kept until then: {why}",
             partition.topic, log.partition
-        ));
+        )));
         let mut outdated = self.exchange_log(log, Log::empty(log));
         // Nothing will tell whether the appends under way succeed.
         outdated.truncate(outdated.flushed().max(outdated.high_watermark()), &mut self.tails);
@@ -227,11 +228,11 @@ pub(crate) fn copy_finished(
     }
 
     partition.copy = None;
-    step.info(format!(
+    step.info(Subject::replica(partition).line(format!(
         "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or .diverged \
          files of it are now in a directory whose name ends with .aside",
         partition.topic, log.partition
-    ));
+    )));
     if let Role::Follows(following) = &partition.role {
         replication.followed_changed(following.leader(), log);
     }

@@ -1,5 +1,6 @@
 //! This broker's role in each partition, by the committed metadata: leader, follower or none.
 
+use crate::broker::log_line::Subject;
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
@@ -36,9 +37,9 @@ pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: L
     let here = parts.logs.partitions.contains_key(&log);
     if !state.replicas.contains(&parts.metadata.me()) {
         if here {
-            step.info(format!(
+            step.info(Subject::log(log).line(format!(
                 "removing the log {log:?}: it is not assigned to this broker any more"
-            ));
+            )));
             // The other replicas have what was appended here, or may have it, so no client is
             // told that it is missing.
             give_up_role(parts, step, log);
@@ -338,12 +339,12 @@ fn may_copy_again(
     parts.logs.lanes.store(step, StoreOp::SetAside { log });
 
     let leader = state.leader.map_or(-1, |leader| leader.0);
-    step.warn(format!(
+    step.warn(Subject::partition(&topic, log.partition).line(format!(
         "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, they \
          are kept in a directory whose name ends with .aside: delete that once this broker is in \
          sync",
         log.partition
-    ));
+    )));
     make_log(parts, step, log, topic);
     true
 }

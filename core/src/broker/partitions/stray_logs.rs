@@ -1,6 +1,7 @@
 //! Stray logs, which a start finds on disk but the metadata does not assign to this broker: those
 //! of deleted topics are removed, and those that are newer than the metadata are kept.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
@@ -22,9 +23,9 @@ pub(crate) fn remove_stray_log(
     let metadata_end = metadata.position().0;
     let is_known = metadata.image().topic_by_id(log.topic).is_some();
     if is_known || known_at.is_some_and(|at| has_metadata(metadata, metadata_log, logs, at)) {
-        step.info(format!(
+        step.info(Subject::log(log).line(format!(
             "removing the log {log:?}: its topic has been deleted, or it has other replicas"
-        ));
+        )));
         logs.lanes.store(step, StoreOp::Remove { log });
         return;
     }
@@ -40,14 +41,14 @@ pub(crate) fn remove_stray_log(
         ),
     );
 
-    step.warn(format!(
+    step.warn(Subject::log(log).line(format!(
         "the metadata on this broker ends at offset {metadata_end} and does not contain the log \
          {}-{}, which was created {when}: probably an older copy of the metadata was restored. \
          The log is not deleted, but set aside in the directory whose name ends with \
          {}-{}.*.aside. To get it back, restore the newer __cluster_metadata and remove .*.aside \
          from the name. Otherwise delete that directory",
         log.topic, log.partition, log.partition, log.topic
-    ));
+    )));
 
     logs.lanes.store(step, StoreOp::SetAside { log });
 }

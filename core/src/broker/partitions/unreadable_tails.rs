@@ -5,6 +5,7 @@
 //! controller's `min.insync.replicas` was lower than the leader's is now. The leader then does what
 //! recovery does with damage that it finds: it keeps the bytes in a file, and truncates the log.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::known_damage::UnreadableTail;
 use crate::broker::partitions::logs::Logs;
@@ -98,7 +99,7 @@ fn truncate_unreadable_tail(parts: &mut Parts, step: &mut StepContext, log: LogI
         log.partition,
         truncation_reports::offsets_were(from, to)
     );
-    step.warn(description.clone());
+    step.warn(Subject::replica(partition).line(description.clone()));
     parts.logs.truncations.lost(log, description);
 
     // The damage goes with the tail, so the log need not be copied anew.

@@ -1,5 +1,6 @@
 //! Kafka's requests and responses as frames inside messages between brokers.
 
+use crate::wire::{Response, WireError, encode_response};
 use crate::wire::frame::{RequestHeader, encode_request};
 use crate::wire::{ApiKey, Out, Request as Api};
 
@@ -17,7 +18,7 @@ pub(crate) fn version(key: ApiKey) -> i16 {
 }
 
 /// Encodes a request in its newest version.
-pub(crate) fn framed(api: &Api, client_id: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn framed(api: &Api, client_id: &str) -> Result<Vec<u8>, WireError> {
     let key = api.key();
     let header = RequestHeader {
         api_key: key,
@@ -27,7 +28,7 @@ pub(crate) fn framed(api: &Api, client_id: &str) -> Result<Vec<u8>, String> {
     };
 
     let mut out = Out::new();
-    encode_request(&mut out, &header, api).map_err(|why| why.to_string())?;
+    encode_request(&mut out, &header, api)?;
     Ok(joined(out))
 }
 
@@ -44,11 +45,11 @@ pub(crate) fn joined(mut out: Out) -> Vec<u8> {
 
 /// Encodes a response in a version of its API.
 pub(crate) fn encode(
-    response: &crate::wire::Response,
+    response: &Response,
     version: i16,
-) -> Result<Vec<u8>, crate::wire::WireError> {
+) -> Result<Vec<u8>, WireError> {
     let mut out = Out::new();
-    crate::wire::encode_response(&mut out, 0, version, response)?;
+    encode_response(&mut out, 0, version, response)?;
 
     Ok(joined(out))
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::wire::{ApiKey, Unreadable};
+use crate::broker::log_line::Subject;
 use crate::broker::controller::cordons;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::interface::Request;
@@ -24,6 +26,13 @@ use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage, Reque
 use crate::wire::Request as Api;
 use crate::wire::frame::{RequestHeader, decode_request};
 use crate::wire::version_flags::VersionFlags;
+
+/// Why the active controller cannot answer a forwarded request.
+#[derive(Debug, thiserror::Error)]
+enum BadForward { #[error("{} is not its to answer", .0.name())]
+NotForController(ApiKey),
+#[error("the request cannot be read: {0}")]
+Unreadable(Unreadable) }
 
 /// Handles a request of another broker, or of this one to itself.
 pub(crate) fn serve_broker(
@@ -47,7 +56,7 @@ pub(crate) fn serve_broker(
     let (header, api) = match decode_request(&Bytes::from(frame)) {
         Ok(read) => read,
         Err(why) => {
-            return step.warn(format!("a request of broker {from} cannot be read: {why}"));
+            return step.warn(Subject::broker(from).line(format!("a request of broker {from} cannot be read: {why}")));
         }
     };
     let number = parts.broker_requests.next_number();
@@ -68,7 +77,7 @@ pub(crate) fn serve_broker(
         other => {
             let why = format!("broker {from} sent {}, which brokers do not send", other.key());
             step.close(to, why.as_str());
-            step.warn(why);
+            step.warn(Subject::broker(from).line(why));
         }
     }
 }
@@ -97,7 +106,7 @@ pub(crate) fn serve_forwarded(
     let (header, api) = match read_forwarded(frame) {
         Ok(read) => read,
         Err(why) => {
-            return step.send(by, refused(ForwardOutcome::Unanswerable(why)));
+            return step.send(by, refused(ForwardOutcome::Unanswerable(why.to_string())));
         }
     };
     if cordons::static_cordon_reported(metadata, controller, logs, step, by, &api) {
@@ -137,10 +146,10 @@ fn is_asked_in_time(
 }
 
 /// Decodes a forwarded request, and checks that it is one for the active controller.
-fn read_forwarded(frame: Vec<u8>) -> Result<(RequestHeader, Api), String> {
+fn read_forwarded(frame: Vec<u8>) -> Result<(RequestHeader, Api), BadForward> {
     match decode_request(&Bytes::from(frame)) {
         Ok((header, api)) if forwarding::is_controllers(&api) => Ok((header, api)),
-        Ok((_, api)) => Err(format!("{} is not its to answer", api.key().name())),
-        Err(why) => Err(format!("the request cannot be read: {why}")),
+        Ok((_, api)) => Err(BadForward::NotForController(api.key())),
+        Err(why) => Err(BadForward::Unreadable(why)),
     }
 }

@@ -5,6 +5,7 @@ use crate::broker::interface::Note;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::backpressure;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::log_line::{LogLine, Subject};
 use crate::broker::parts::Parts;
 use crate::broker::replication::state::Replication;
 use crate::broker::replication::{follower_log, old_records, throttled_replicas};
@@ -60,11 +61,11 @@ pub(crate) fn partition_lost(
     step: &mut StepContext,
     log: LogId,
     why: String,
-    note: fn(String) -> Note,
+    note: fn(LogLine) -> Note,
 ) {
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
     let line = format!("{}-{} is offline: {why}", partition.topic, log.partition);
-    step.note(note(line));
+    step.note(note(Subject::replica(partition).line(line)));
     partition.offline = Some(why);
     if let Role::Follows(following) = std::mem::take(&mut partition.role) {
         replication.unfollow(following.leader(), log);

@@ -1,6 +1,7 @@
 //! What a follower does to its log: it appends, truncates and restarts it, and follows the leader's
 //! watermarks.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
@@ -15,11 +16,11 @@ pub(crate) fn truncate_follower(logs: &mut Logs, step: &mut StepContext, log: Lo
     let Some(partition) = partitions.get_mut(&log) else { return };
     let end = partition.log.end();
     partition.log.truncate(to, tails);
-    step.info(format!(
+    step.info(Subject::replica(partition).line(format!(
         "{}-{}: the log is truncated from offset {end} to {to}, where it diverges from the \
          leader's",
         partition.topic, log.partition
-    ));
+    )));
 
     let flushed = partition.log.flushed();
     let cuts = partition.log.truncations();
@@ -48,10 +49,10 @@ pub(crate) fn restart_follower(
     let end = partition.log.end();
     partition.log.restart(at, None, tails);
     partition.heard = (at, at);
-    step.info(format!(
+    step.info(Subject::replica(partition).line(format!(
         "{}-{}: the log ended at offset {end} and restarts at {at}: {why}",
         partition.topic, log.partition
-    ));
+    )));
 
     let cuts = partition.log.truncations();
     logs.compactions.forget(log);
@@ -89,7 +90,7 @@ pub(crate) fn take_batches(
 ) {
     for batch in batches {
         if let Err(why) = logs.append_as_is(metadata, step, log, batch) {
-            return step.warn(format!("ignored records from the leader of {log:?}: {why}"));
+            return step.warn(Subject::log(log).line(format!("ignored records from the leader of {log:?}: {why}")));
         }
     }
 

@@ -1,5 +1,6 @@
 //! A leader's high watermark, and its proposals to shrink or expand the in-sync replicas.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::logs::Logs;
@@ -111,7 +112,7 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         replication.watch(log);
     }
     if let Some(proposal) = proposal {
-        step.info(isr_log::describe(now, log, partition, &proposal));
+        step.info(Subject::replica(partition).line(isr_log::describe(now, log, partition, &proposal)));
         replication.proposals.push((log, proposal));
     }
     completion::deleted(metadata, logs, waiting, step, log, low);

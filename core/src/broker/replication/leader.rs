@@ -1,5 +1,6 @@
 //! The leader's end of replication: it answers the fetches of followers, from memory and disk.
 
+use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::loads::{LoadPurpose, Loads};
@@ -124,10 +125,10 @@ pub(crate) fn follower_read(
             reading.slot(log).news = News::Refused(ReplicaRefusal::Offline);
             parts.replication.could_not_read(now, log);
             if let Some(Partition { topic, .. }) = parts.logs.partitions.get(&log) {
-                step.warn(format!(
+                step.warn(Subject::partition(topic, log.partition).and_broker(follower).line(format!(
                     "{topic}-{} cannot be read for a follower: {error}",
                     log.partition
-                ));
+                )));
             }
 
             continue_reading(&parts.logs, &mut parts.loads, &mut parts.replication, step, id);

@@ -2,6 +2,7 @@
 //! may be damaged, too, in another place. Without this, the copy would never get past that place,
 //! and neither log would be repaired.
 
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
@@ -62,11 +63,11 @@ pub(crate) fn old_records_read(
     let mut batches = match result {
         Ok(batches) => batches,
         Err(error @ (ReadError::Damaged(_) | ReadError::Io(_))) => {
-            return step.warn(format!(
+            return step.warn(Subject::replica(partition).line(format!(
                 "{}-{}: broker {leader} cannot read offset {from}, nor can this broker from its \
                  old log: {error}. The copy goes on once a replica that can read it leads",
                 partition.topic, log.partition
-            ));
+            )));
         }
         // The disk has not set the old log aside yet. The next refused fetch reads it again.
         Err(ReadError::Gone(_)) => return,
@@ -83,13 +84,13 @@ pub(crate) fn old_records_read(
     batches.truncate(continuing.count());
 
     let Some(last) = batches.last() else { return };
-    step.info(format!(
+    step.info(Subject::replica(partition).line(format!(
         "{}-{}: broker {leader} cannot read offset {from}, so the offsets up to {} are copied \
          from this broker's old log",
         partition.topic,
         log.partition,
         last.header().last_offset()
-    ));
+    )));
     follower_log::take_batches(metadata, logs, step, log, &batches);
     replication.followed_changed(leader, log);
 }

@@ -51,9 +51,7 @@ impl Shares {
         let (group, member) = validate(r, is_fetch)?;
         let id = self
             .sessions
-            .take_up(
-                conn,
-                (group, member),
+            .take_up(conn, group, member,
                 r.share_session_epoch,
                 metadata.config().groups.share.max_sessions,
             )

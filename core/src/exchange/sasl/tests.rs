@@ -29,11 +29,11 @@ impl Realm for Shouted {
         !user.is_empty() && user.to_uppercase() == password
     }
 
-    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), String> {
+    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), RealmError> {
         Ok(("ann".into(), Timestamp(token.parse().map_err(|_| "no number")?)))
     }
 
-    fn nonce(&self) -> Result<[u8; 24], String> {
+    fn nonce(&self) -> Result<[u8; 24], RealmError> {
         Ok([self.0; 24])
     }
 
@@ -78,10 +78,10 @@ fn steps_with(realm: Shouted, frames: &[&Bytes]) -> String {
         secrets,
     };
     let step = |(at, frame): (i64, &&Bytes)| match session.receive(&context(at), frame) {
-        Step::Pass => 'p',
-        Step::Reply(..) => 'r',
-        Step::ReplyBare(_) => 'e',
-        Step::Fail(why, _) => {
+        FrameAction::Pass => 'p',
+        FrameAction::Reply(..) => 'r',
+        FrameAction::ReplyBare(_) => 'e',
+        FrameAction::Fail(why, _) => {
             assert!(!why.contains("ANN"), "the log would show a password: {why}");
             'F'
         }

@@ -5,8 +5,8 @@ use super::classic_members::encoded;
 use super::records::{Partitions, by_topic};
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
+use crate::group::classic::subscription::CONSUMER;
 use crate::group::config::GroupConfig;
-use crate::group::subscription::CONSUMER;
 use crate::ids::TopicId;
 use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::encode_subscription;
@@ -32,6 +32,7 @@ impl ConsumerGroup {
         if !members.iter().all(|m| is_visible(&m.assignment) && is_visible(&m.target_assignment)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
+
         Ok(DescribedGroup {
             group_state: self.state().into(),
             group_epoch: epoch.saturating_add(self.target.is_outdated.into()),
@@ -50,22 +51,23 @@ impl ConsumerGroup {
                 partitions,
             })
         };
-        let assignment = |own: &Partitions| Assignment {
+
+        let described = |own: &Partitions| Assignment {
             topic_partitions: by_topic(own).into_iter().filter_map(named).collect(),
         };
-        let ConsumerMember { profile, holding } = self.members[id].clone();
+        let ConsumerMember { metadata, assignment } = self.members[id].clone();
         Member {
             member_id: id.into(),
-            instance_id: profile.instance,
-            rack_id: profile.rack,
-            member_epoch: holding.epoch,
-            client_id: profile.client_id,
-            client_host: profile.client_host,
-            subscribed_topic_names: profile.topics.into_iter().collect(),
-            subscribed_topic_regex: Some(profile.regex.unwrap_or_default()),
-            assignment: assignment(&holding.assigned),
-            target_assignment: assignment(self.target_of(id)),
-            member_type: profile.classic.is_none().into(),
+            instance_id: metadata.instance,
+            rack_id: metadata.rack,
+            member_epoch: assignment.epoch,
+            client_id: metadata.client_id,
+            client_host: metadata.client_host,
+            subscribed_topic_names: metadata.topics.into_iter().collect(),
+            subscribed_topic_regex: Some(metadata.regex.unwrap_or_default()),
+            assignment: described(&assignment.assigned),
+            target_assignment: described(self.target_of(id)),
+            member_type: metadata.classic.is_none().into(),
         }
     }
 
@@ -76,20 +78,21 @@ impl ConsumerGroup {
         config: &GroupConfig,
         name: &dyn Fn(TopicId) -> Option<String>,
     ) -> classic::DescribedGroup {
-        let members = self.members.iter().map(|(id, ConsumerMember { profile, holding })| {
+        let members = self.members.iter().map(|(id, ConsumerMember { metadata, assignment })| {
             let subscription = ConsumerProtocolSubscription {
-                topics: profile.topics.iter().cloned().collect(),
+                topics: metadata.topics.iter().cloned().collect(),
                 ..Default::default()
             };
             classic::DescribedGroupMember {
                 member_id: id.clone(),
-                group_instance_id: profile.instance.clone(),
-                client_id: profile.client_id.clone(),
-                client_host: profile.client_host.clone(),
+                group_instance_id: metadata.instance.clone(),
+                client_id: metadata.client_id.clone(),
+                client_host: metadata.client_host.clone(),
                 member_metadata: encode_subscription(0, &subscription).unwrap_or_default(),
-                member_assignment: encoded(holding.all(), name),
+                member_assignment: encoded(assignment.all(), name),
             }
         });
+
         let group_state = self.state().into();
         let protocol_data = self.assignor(config).into();
         classic::DescribedGroup {

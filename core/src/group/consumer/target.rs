@@ -3,37 +3,53 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::assignors::{self, Subscribed};
-use super::records::{Kind, Partitions, Record};
+use super::records::{GroupRecord, Kind, Partitions};
 use super::regex::RegexScan;
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::config::consumer_groups::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::config::GroupConfig;
-use crate::group::state::Group;
+use crate::group::context::ShardContext;
+use crate::group::history::History;
 use crate::group::streams::{assignor, layout::Layout};
-use crate::group::turn::Turn;
 use crate::ids::TopicId;
 
 /// Between two computations, a group pauses for a millisecond for each member beyond these, up to
 /// its `assignment.interval.ms`.
 const FEW_MEMBERS: usize = 20;
 
-impl Group {
+/// The id and the number of partitions of each topic, by name.
+type Sizes = BTreeMap<String, (TopicId, i32)>;
+
+impl ConsumerGroup {
     /// Notes why the target must be computed again.
-    pub(super) fn outdate(&mut self, turn: &Turn<'_>, cause: &str) {
-        (self.consumer.target.is_outdated, self.consumer.target.version) = (true, None);
-        self.rebalance_begins(turn.now, cause);
+    pub(super) fn outdate(
+        &mut self,
+        context: &ShardContext<'_>,
+        history: &mut History,
+        cause: &str,
+    ) {
+        self.target.is_outdated = true;
+        self.target.version = None;
+        history.rebalance_begins(context.now, cause);
     }
 
     /// Looks for changed topics on behalf of a member, and computes the target if that is due.
-    pub(super) fn refresh(&mut self, turn: &mut Turn<'_>, member: &str, topics: &dyn GroupTopics) {
-        let ConsumerGroup { members, target, kind, .. } = &mut self.consumer;
+    pub(super) fn refresh(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        member: &str,
+        topics: &dyn GroupTopics,
+    ) {
+        let ConsumerGroup { members, target, kind, .. } = self;
         if let Kind::Streams(topology) = kind
             && target.streams.version.replace(topics.version()) != Some(topics.version())
         {
             target.streams.layout = Layout::new(topology, topics);
         }
-        if let Some(pattern) = &members[member].profile.regex {
+
+        if let Some(pattern) = &members[member].metadata.regex {
             if !target.scans.contains_key(pattern) {
                 target.scans.extend(RegexScan::new(pattern).map(|scan| (pattern.clone(), scan)));
             }
@@ -41,49 +57,50 @@ impl Group {
                 target.version = None;
             }
         }
+
         let is_current = target.version == Some(topics.version());
-        if !is_current && turn.now.mono >= target.not_before {
-            self.compute_target(turn, topics);
+        if !is_current && context.now.mono >= target.not_before {
+            self.compute_target(context, history, topics);
         }
     }
 
-    fn compute_target(&mut self, turn: &mut Turn<'_>, topics: &dyn GroupTopics) {
-        let (sizes, next) = self.consumer.compute(&self.id, turn.config, topics);
-        let longest_ms = turn.config.consumer.number(
-            &self.id,
-            self.consumer.protocol(),
-            "assignment.interval.ms",
-        );
-        let moves = next.iter().any(|(id, own)| own != self.consumer.target_of(id));
-        if moves && !self.consumer.target.is_outdated {
-            self.outdate(turn, &what_changed(&self.consumer.target.topics, &sizes));
+    fn compute_target(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        topics: &dyn GroupTopics,
+    ) {
+        let (sizes, next) = self.compute(&self.id, context.config, topics);
+        let longest_ms =
+            context.config.consumer.number(&self.id, self.protocol(), "assignment.interval.ms");
+        let moves = next.iter().any(|(id, own)| own != self.target_of(id));
+
+        if moves && !self.target.is_outdated {
+            self.outdate(context, history, &what_changed(&self.target.topics, &sizes));
         }
-        if self.consumer.target.is_outdated {
-            self.store(
-                turn,
-                Record::Epoch(self.consumer.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1))),
-            );
+
+        if self.target.is_outdated {
+            let epoch = self.epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1));
+            self.store(context, GroupRecord::Epoch(epoch));
         }
-        let ConsumerGroup { members, target, .. } = &mut self.consumer;
+
+        let ConsumerGroup { members, target, .. } = self;
         let patterns: BTreeSet<&String> =
-            members.values().flat_map(|member| &member.profile.regex).collect();
+            members.values().flat_map(|member| &member.metadata.regex).collect();
         target.scans.retain(|pattern, _| patterns.contains(pattern));
-        (target.topics, target.partitions, target.version, target.is_outdated) =
-            (sizes, next, Some(topics.version()), false);
-        target.not_before = turn
-            .now
-            .mono
-            .after_ms(members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize) as i64);
+        target.topics = sizes;
+        target.partitions = next;
+        target.version = Some(topics.version());
+        target.is_outdated = false;
+
+        let pause_ms = members.len().saturating_sub(FEW_MEMBERS).min(longest_ms as usize);
+        target.not_before = context.now.mono.after_ms(pause_ms as i64);
     }
-}
 
-type Sizes = BTreeMap<String, (TopicId, i32)>;
-
-impl ConsumerGroup {
     /// Returns the assignor that most members ask for.
     pub(super) fn assignor<'a>(&self, config: &'a GroupConfig) -> &'a str {
         let votes = |name: &&String| {
-            self.members.values().filter(|m| m.profile.assignor.as_ref() == Some(name)).count()
+            self.members.values().filter(|m| m.metadata.assignor.as_ref() == Some(name)).count()
         };
         config.consumer.assignors.iter().rev().max_by_key(votes).map_or("uniform", String::as_str)
     }
@@ -95,19 +112,20 @@ impl ConsumerGroup {
         member: &'a ConsumerMember,
         topics: &'a dyn GroupTopics,
     ) -> BTreeSet<&'a str> {
-        let mut all: BTreeSet<&str> = member.profile.topics.iter().map(String::as_str).collect();
+        let mut all: BTreeSet<&str> = member.metadata.topics.iter().map(String::as_str).collect();
         match member
-            .profile
+            .metadata
             .regex
             .as_ref()
             .map(|pattern| self.target.scans.get(pattern)?.topics.as_ref())
         {
             Some(Some(matched)) => all.extend(matched.iter().map(String::as_str)),
             Some(None) => {
-                all.extend(member.holding.assigned.iter().filter_map(|(id, _)| topics.name(*id)))
+                all.extend(member.assignment.assigned.iter().filter_map(|(id, _)| topics.name(*id)))
             }
             None => {}
         }
+
         all
     }
 
@@ -119,19 +137,22 @@ impl ConsumerGroup {
     ) -> (Sizes, BTreeMap<String, Partitions>) {
         // A static member keeps its place under a new id.
         let mut members: Vec<_> = self.members.iter().collect();
-        members.sort_by_key(|(_, member)| &member.profile.instance);
+        members.sort_by_key(|(_, member)| &member.metadata.instance);
+
         let mut readers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, (_, member)) in members.iter().enumerate() {
             self.subscription(member, topics)
                 .into_iter()
                 .for_each(|name| readers.entry(name).or_default().push(at));
         }
+
         let sizes: Sizes = readers
             .keys()
             .filter_map(|name| {
                 Some((name.to_string(), (topics.id(name)?, topics.partitions(name)?)))
             })
             .collect();
+
         let existing = readers.into_iter().filter_map(|(name, members)| {
             sizes.get(name).map(|&(id, partitions)| Subscribed { id, partitions, members })
         });
@@ -140,16 +161,17 @@ impl ConsumerGroup {
         let is_near = |at: usize, partition| {
             members[at]
                 .1
-                .profile
+                .metadata
                 .rack
                 .as_ref()
                 .is_none_or(|rack| topics.is_in_rack(partition, rack))
         };
+
         let assigned = match self.assignor(config) {
             _ if self.kind == Kind::Share => assignors::shared(&subscribed, members.len()),
             _ if self.topology().is_some() => {
                 let processes: Vec<&str> =
-                    members.iter().map(|(_, m)| m.profile.process_id()).collect();
+                    members.iter().map(|(_, m)| m.metadata.process_id()).collect();
                 let standbys =
                     config.consumer.number(group, Protocol::Streams, "num.standby.replicas");
                 assignor::assign(
@@ -162,6 +184,7 @@ impl ConsumerGroup {
             "range" => assignors::range(&subscribed, members.len()),
             _ => assignors::uniform(&mut subscribed, &before, &is_near),
         };
+
         (sizes, members.iter().map(|(id, _)| id.to_string()).zip(assigned).collect())
     }
 }

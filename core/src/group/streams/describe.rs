@@ -25,6 +25,7 @@ impl ConsumerGroup {
         if !topology.topics().all(|name| topics.is_visible(name)) {
             return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         }
+
         Ok(DescribedGroup {
             group_state: self.state().into(),
             group_epoch: epoch.saturating_add(self.target.is_outdated.into()),
@@ -41,20 +42,21 @@ impl ConsumerGroup {
             standby_tasks: topology.named(own, Role::Standby),
             warmup_tasks: Vec::new(),
         };
-        let ConsumerMember { profile, holding } = self.members[id].clone();
-        let process = profile.process.unwrap_or_default();
+
+        let ConsumerMember { metadata, assignment } = self.members[id].clone();
+        let process = metadata.process.unwrap_or_default();
         Member {
             member_id: id.into(),
-            member_epoch: holding.epoch,
+            member_epoch: assignment.epoch,
             topology_epoch: topology.epoch,
             process_id: process.id,
             user_endpoint: process.endpoint.map(|(host, port)| Endpoint { host, port }),
             client_tags: pairs(process.tags),
-            instance_id: profile.instance,
-            rack_id: profile.rack,
-            client_id: profile.client_id,
-            client_host: profile.client_host,
-            assignment: tasks(&holding.assigned),
+            instance_id: metadata.instance,
+            rack_id: metadata.rack,
+            client_id: metadata.client_id,
+            client_host: metadata.client_host,
+            assignment: tasks(&assignment.assigned),
             target_assignment: tasks(self.target_of(id)),
             ..Default::default()
         }
@@ -72,6 +74,7 @@ fn described(Topology { epoch, parts }: Topology, layout: &Layout) -> wire::Topo
         replication_factor,
         topic_configs: pairs(configs),
     };
+
     let parts = parts.into_iter().map(|part| wire::Subtopology {
         subtopology_id: part.id,
         source_topics: part.sources.into_iter().collect(),
@@ -79,5 +82,6 @@ fn described(Topology { epoch, parts }: Topology, layout: &Layout) -> wire::Topo
         state_changelog_topics: part.changelogs.into_iter().map(info).collect(),
         repartition_source_topics: part.repartitions.into_iter().map(info).collect(),
     });
+
     wire::Topology { epoch, subtopologies: Some(parts.collect()) }
 }

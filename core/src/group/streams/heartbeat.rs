@@ -11,8 +11,9 @@ use crate::coordinator::GroupTopics;
 use crate::group::consumer::heartbeat::{JOINS, Sender};
 use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::records::{Kind, Partitions, by_topic};
+use crate::group::consumer::state::ConsumerGroup;
+use crate::group::context::ShardContext;
 use crate::group::state::Group;
-use crate::group::turn::Turn;
 use crate::mix::mix;
 use crate::wire::ErrorCode;
 use crate::wire::messages::consumer_group_heartbeat::{
@@ -35,12 +36,14 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
             "MemberId is needed. A join needs ProcessId, and only a join has a Topology.".into(),
         ));
     }
+
     let sent = r
         .topology
         .take()
         .map(Topology::new)
         .transpose()
-        .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.into()))?;
+        .map_err(|why| (ErrorCode::STREAMS_INVALID_TOPOLOGY, why.to_string()))?;
+
     let endpoint = r.user_endpoint.take().map(|at| (at.host, at.port));
     let tags = by_key(r.client_tags.take().unwrap_or_default());
     let process = r.process_id.take().filter(|_| joins).map(|id| Process { id, endpoint, tags });
@@ -58,6 +61,7 @@ fn as_consumer(
             Some(TopicPartitions { topic_id: role.of(at), partitions })
         })
     };
+
     let topic_partitions = match (r.active_tasks, r.standby_tasks, r.warmup_tasks.as_deref()) {
         (Some(active), Some(standby), Some([])) => {
             Some(owned(Role::Active, active).chain(owned(Role::Standby, standby)).collect())
@@ -70,6 +74,7 @@ fn as_consumer(
             ));
         }
     };
+
     let Heartbeat { member_id, member_epoch, instance_id, rack_id, rebalance_timeout_ms, .. } = r;
     let subscribed_topic_names = (member_epoch == JOINS)
         .then(|| topology.parts.iter().flat_map(Subtopology::inputs).cloned().collect());
@@ -89,7 +94,7 @@ impl Group {
     /// Handles the request.
     pub(crate) fn streams_heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        context: &mut ShardContext<'_>,
         from: &Client,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
@@ -99,46 +104,55 @@ impl Group {
             .as_ref()
             .or(self.consumer.topology())
             .ok_or((ErrorCode::UNKNOWN_MEMBER_ID, "Join the group first.".into()))?;
+
         if r.member_epoch >= JOINS && !topology.topics().all(|name| topics.is_visible(name)) {
             return Err((
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                 "A member needs Describe on all topics of its topology.".into(),
             ));
         }
+
         let member_id = r.member_id.clone();
         let shuts_down = r.shutdown_application;
         let known_endpoints = r.endpoint_information_epoch;
         let request = as_consumer(r, topology)?;
         let sender =
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
-        let beat = self.consumer_heartbeat(turn, sender, request, topics)?;
+        let beat = self.consumer_heartbeat(context, sender, request, topics)?;
+
         if shuts_down && !self.is_empty() && self.consumer.target.streams.shutdown_by.is_none() {
-            self.note(turn.now, format!("member {member_id} asked all members to shut down"));
+            self.history
+                .note(context.now, format!("member {member_id} asked all members to shut down"));
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
+
         let mut answer = Answer {
             member_id,
             member_epoch: beat.member_epoch,
             heartbeat_interval_ms: beat.heartbeat_interval_ms,
             ..Default::default()
         };
+
         if answer.member_epoch > JOINS {
-            self.add_tasks(turn, &mut answer, known_endpoints);
-            self.add_status(turn, &mut answer);
+            self.consumer.add_tasks(context, &mut answer, known_endpoints);
+            self.consumer.add_status(context, &mut answer);
         }
         Ok(answer)
     }
+}
 
+impl ConsumerGroup {
     /// Every response has the tasks: a request does not show whether the last one was lost.
-    fn add_tasks(&self, turn: &Turn<'_>, answer: &mut Answer, known_endpoints: i32) {
-        let Some(topology) = self.consumer.topology() else { return };
-        let own = |role| {
-            Some(topology.named(&self.consumer.members[&answer.member_id].holding.assigned, role))
-        };
-        (answer.active_tasks, answer.standby_tasks, answer.warmup_tasks) =
-            (own(Role::Active), own(Role::Standby), Some(Vec::new()));
-        let version = mix(turn.config.id_seed ^ self.consumer.changes)
-            ^ self.consumer.target.streams.version.unwrap_or(0);
+    fn add_tasks(&self, context: &ShardContext<'_>, answer: &mut Answer, known_endpoints: i32) {
+        let Some(topology) = self.topology() else { return };
+        let own =
+            |role| Some(topology.named(&self.members[&answer.member_id].assignment.assigned, role));
+        answer.active_tasks = own(Role::Active);
+        answer.standby_tasks = own(Role::Standby);
+        answer.warmup_tasks = Some(Vec::new());
+
+        let version =
+            mix(context.config.id_seed ^ self.changes) ^ self.target.streams.version.unwrap_or(0);
         answer.endpoint_information_epoch = mix(version) as i32 & i32::MAX | 1;
         answer.partitions_by_user_endpoint = (answer.endpoint_information_epoch != known_endpoints)
             .then(|| self.endpoints(topology));
@@ -146,25 +160,27 @@ impl Group {
 
     fn endpoints(&self, topology: &Topology) -> Vec<EndpointToPartitions> {
         let mut all: BTreeMap<&(String, u16), Partitions> = BTreeMap::new();
-        for member in self.consumer.members.values() {
-            let endpoint = member.profile.process.iter().flat_map(|process| &process.endpoint);
+        for member in self.members.values() {
+            let endpoint = member.metadata.process.iter().flat_map(|process| &process.endpoint);
             endpoint.for_each(|endpoint| {
-                all.entry(endpoint).or_default().extend(&member.holding.assigned)
+                all.entry(endpoint).or_default().extend(&member.assignment.assigned)
             });
         }
+
         let each = all.into_iter().map(|((host, port), tasks)| {
             let mut lists = [Vec::new(), Vec::new()];
             for ((role, at), indexes) in
                 by_topic(&tasks).into_iter().map(|(id, indexes)| (split(id), indexes))
             {
                 for topic in topology.parts.get(at).into_iter().flat_map(Subtopology::inputs) {
-                    let size = self.consumer.target.streams.layout.size_of(topic);
+                    let size = self.target.streams.layout.size_of(topic);
                     lists[role as usize].push(TopicPartition {
                         topic: topic.clone(),
                         partitions: indexes.iter().copied().filter(|index| *index < size).collect(),
                     });
                 }
             }
+
             let [active_partitions, standby_partitions] = lists;
             EndpointToPartitions {
                 user_endpoint: Endpoint { host: host.clone(), port: *port },
@@ -172,15 +188,17 @@ impl Group {
                 standby_partitions,
             }
         });
+
         each.collect()
     }
 
-    fn add_status(&mut self, turn: &mut Turn<'_>, answer: &mut Answer) {
-        let target = &mut self.consumer.target;
-        let now = turn.now.mono;
-        let usual_ms = turn.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
+    fn add_status(&mut self, context: &mut ShardContext<'_>, answer: &mut Answer) {
+        let target = &mut self.target;
+        let now = context.now.mono;
+        let usual_ms = context.config.consumer.times_of(&self.id, Protocol::Streams).heartbeat_ms;
         let streams = &mut target.streams;
         let all = answer.status.insert(Vec::new());
+
         if let Some(mut problem) = streams.layout.problem.clone() {
             // The client gives up on missing source topics after two intervals.
             answer.heartbeat_interval_ms = usual_ms;
@@ -191,6 +209,7 @@ impl Group {
                 }
                 _ => {}
             }
+
             all.push(problem);
         } else if now < target.not_before
             && target.is_outdated
@@ -203,14 +222,17 @@ impl Group {
                 status_detail: "The group waits for more members.".into(),
             });
         }
+
         let shutdown = |by| Status {
             status_code: SHUTDOWN_APPLICATION,
             status_detail: format!("Member {by} has asked the application to shut down."),
         };
         all.extend(streams.shutdown_by.as_ref().map(shutdown));
+
         if !streams.layout.missing.is_empty() && streams.creates_from <= now {
             streams.creates_from = now.after_ms(CREATION_MS.into());
-            turn.out.missing_topics = Some((self.id.to_string(), streams.layout.missing.clone()));
+            context.out.missing_topics =
+                Some((self.id.to_string(), streams.layout.missing.clone()));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Refused, RefusedKind, Terms, TimestampType, TopicRules};
+use super::{CheckContext, Refused, RefusedKind, TimestampType, TopicRules};
 use crate::record::batch::{Batch, BatchError, BatchHeader, Codec};
 use crate::time::Timestamp;
 
@@ -23,9 +23,11 @@ pub(super) fn sole_batch(mut bytes: Bytes) -> Result<Batch, Refused> {
             "a produce request carries one record batch per partition, not none",
         ));
     }
+
     if let Some(magic) = bytes.get(MAGIC_AT).filter(|m| **m != MAGIC) {
         return Err(malformed(&BatchError::Magic(*magic as i8)));
     }
+
     let batch = Batch::take(&mut bytes).map_err(|e| malformed(&e))?;
     if !bytes.is_empty() {
         let message = format!(
@@ -34,6 +36,7 @@ pub(super) fn sole_batch(mut bytes: Bytes) -> Result<Batch, Refused> {
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     Ok(batch)
 }
 
@@ -46,9 +49,13 @@ fn malformed(error: &BatchError) -> Refused {
 }
 
 /// Checks size, checksum and the fields of the header, in Kafka's order. Returns the codec.
-pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<Codec, Refused> {
+pub(super) fn check(
+    batch: &Batch,
+    rules: &TopicRules,
+    context: &CheckContext,
+) -> Result<Codec, Refused> {
     let header = batch.header();
-    let codec = codec_of(header, terms)?;
+    let codec = codec_of(header, context)?;
     if header.base_offset.0 != 0 {
         let message = format!(
             "the base offset of a record batch that is sent is 0, not {}",
@@ -56,6 +63,7 @@ pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     check_size(batch, rules)?;
     batch.check_crc().map_err(|e| malformed(&e))?;
     check_count(header)?;
@@ -64,13 +72,13 @@ pub(super) fn check(batch: &Batch, rules: &TopicRules, terms: &Terms) -> Result<
     Ok(codec)
 }
 
-fn codec_of(header: &BatchHeader, terms: &Terms) -> Result<Codec, Refused> {
+fn codec_of(header: &BatchHeader, context: &CheckContext) -> Result<Codec, Refused> {
     match header.codec() {
         None => {
             let message = format!("compression type {} does not exist", header.attributes & 7);
             Err(Refused::batch(UnsupportedCompressionType, message))
         }
-        Some(Codec::Zstd) if !terms.zstd_allowed => {
+        Some(Codec::Zstd) if !context.zstd_allowed => {
             let message = "zstd needs version 7 of the produce request; upgrade the client or \
                            choose another codec";
             Err(Refused::batch(UnsupportedCompressionType, message))
@@ -84,11 +92,13 @@ pub(super) fn check_size(batch: &Batch, rules: &TopicRules) -> Result<(), Refuse
     if batch.size() <= rules.max_message_bytes {
         return Ok(());
     }
+
     let message = format!(
         "the record batch has {} bytes; max.message.bytes of the topic allows {}",
         batch.size(),
         rules.max_message_bytes
     );
+
     Err(Refused::batch(MessageTooLarge, message))
 }
 
@@ -97,6 +107,7 @@ fn check_count(header: &BatchHeader) -> Result<(), Refused> {
         let message = format!("the record batch claims to have {} records", header.count);
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.count) {
         let message = format!(
             "the record batch claims {} records, but {} for the offset delta of the last",
@@ -104,6 +115,7 @@ fn check_count(header: &BatchHeader) -> Result<(), Refused> {
         );
         return Err(Refused::batch(InvalidRecord, message));
     }
+
     Ok(())
 }
 
@@ -116,9 +128,11 @@ fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refu
             "the record batch ends a transaction that the request does not name",
         ));
     }
+
     if header.is_control() {
         return Err(Refused::batch(InvalidRecord, "clients may not write control records"));
     }
+
     // With CreateTime, Kafka ignores this flag if the batch has a maximum timestamp.
     if header.is_log_append_time()
         && (rules.timestamp_type == TimestampType::LogAppendTime || header.max_timestamp.0 == -1)
@@ -126,6 +140,7 @@ fn check_attributes(header: &BatchHeader, rules: &TopicRules) -> Result<(), Refu
         let message = "the record batch claims LogAppendTime, which only a broker sets";
         return Err(Refused::batch(InvalidTimestamp, message));
     }
+
     Ok(())
 }
 
@@ -145,6 +160,7 @@ fn check_producer(header: &BatchHeader) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
+
     Err(Refused::batch(InvalidRecord, message))
 }
 

@@ -38,8 +38,9 @@ pub(super) fn examine(
         seen.consecutive &= record.offset_delta == index;
         seen.bytes += record.size_at(index);
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
-        faults.judge(index, record.has_key, timestamp, (rules, now));
+        faults.validate(index, record.has_key, timestamp, rules, now);
     }
+
     faults.verdict().map_or(Ok(seen), Err)
 }
 
@@ -62,12 +63,13 @@ struct Faults {
 
 impl Faults {
     #[inline]
-    fn judge(
+    fn validate(
         &mut self,
         index: i32,
         has_key: bool,
         timestamp: Timestamp,
-        (rules, now): (&TopicRules, Timestamp),
+        rules: &TopicRules,
+        now: Timestamp,
     ) {
         if rules.compacted && !has_key {
             self.add(index, || "a compacted topic takes no record without a key".to_owned());
@@ -99,6 +101,7 @@ impl Faults {
         } else {
             RefusedKind::InvalidRecord
         };
+
         Some(Refused { kind, message, record_errors: self.first })
     }
 }
@@ -108,12 +111,14 @@ impl Faults {
 /// before compression.
 pub(super) fn rebuild(
     records: Stream<'_>,
-    (header, bytes): (BatchHeader, usize),
-    (codec, level): (Codec, Option<i32>),
+    header: BatchHeader,
+    bytes: usize,
+    codec: Codec,
+    level: Option<i32>,
     rules: &TopicRules,
 ) -> Result<Batch, Refused> {
     let most = rules.max_message_bytes.saturating_sub(HEADER_BYTES);
-    let mut out = Compressor::new((codec, level), bytes, most);
+    let mut out = Compressor::new(codec, level, bytes, most);
     let body = records.copy(&mut out).and_then(|()| out.finish()).map_err(|Full| {
         let message = format!(
             "the record batch has more than {most} bytes once it is stored with \
@@ -122,6 +127,7 @@ pub(super) fn rebuild(
         );
         Refused::batch(RefusedKind::MessageTooLarge, message)
     })?;
+
     let mut header = BatchHeader { last_offset_delta: header.count - 1, ..header };
     header.set_codec(codec);
     Ok(Batch::assemble(header, &body))

@@ -55,6 +55,8 @@ impl fmt::Display for CompressionError {
     }
 }
 
+impl std::error::Error for CompressionError {}
+
 /// Decompresses the body of a batch piece by piece. It keeps one piece and the codec's window in
 /// memory: see [`demand`]. It trusts no size that the input declares.
 pub struct Decompressor<'a> {
@@ -93,6 +95,7 @@ impl<'a> Decompressor<'a> {
                 Source::Zstd(BufReader::with_capacity(CHUNK_BYTES, decoder))
             }
         };
+
         Ok(Decompressor { codec, source, limit, left: limit })
     }
 
@@ -114,6 +117,7 @@ impl<'a> Decompressor<'a> {
             Source::Lz4(blocks) => blocks.chunk(),
             Source::Zstd(reader) => reader.fill_buf(),
         };
+
         let chunk = chunk.map_err(|e| corrupt(self.codec, e))?;
         if self.left == 0 && !chunk.is_empty() {
             return Err(too_large);
@@ -141,6 +145,7 @@ pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, Co
     let limit = limit.min(CEILING_BYTES);
     let mut from = Decompressor::new(codec, body, limit)?;
     let mut out = Vec::with_capacity(body.len().saturating_mul(4).min(limit));
+
     loop {
         let chunk = from.chunk()?;
         if chunk.is_empty() {
@@ -155,7 +160,7 @@ pub fn decompress(codec: Codec, body: &[u8], limit: usize) -> Result<Vec<u8>, Co
 /// Compresses the records of a batch. A level outside the codec's range is replaced by the nearest
 /// valid one, and `None` by the codec's default.
 pub fn compress(codec: Codec, level: Option<i32>, body: &[u8]) -> Vec<u8> {
-    let mut out = Compressor::new((codec, level), body.len(), usize::MAX);
+    let mut out = Compressor::new(codec, level, body.len(), usize::MAX);
     out.write(body).and_then(|()| out.finish()).expect("memory is the only limit")
 }
 
