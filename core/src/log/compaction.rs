@@ -56,7 +56,7 @@ impl Log {
             }
 
             oldest = oldest.or(Some(span.first_timestamp));
-            dirty = dirty + span.bytes;
+            dirty += span.bytes;
             below = end;
         }
 

@@ -115,7 +115,7 @@ impl InFlight {
     pub(crate) fn skip(&mut self, offsets: Range<i64>) {
         if offsets.contains(&self.end) {
             self.end = offsets.end;
-            self.version = self.version + 1;
+            self.version += 1;
         }
         self.change(offsets, |_, run| run.lock != Lock::Free);
     }
@@ -132,8 +132,8 @@ impl InFlight {
         if offsets.contains(&self.end) && more > 0 {
             self.runs
                 .insert(self.end, Run { below: self.end + more, deliveries: 0, lock: Lock::Free });
-            self.end = self.end + more;
-            self.open = self.open + more;
+            self.end += more;
+            self.open += more;
         }
 
         self.split(offsets.start);
@@ -152,7 +152,7 @@ impl InFlight {
             });
 
             taken = taken + at - from;
-            self.version = self.version + 1;
+            self.version += 1;
         }
 
         taken
@@ -175,7 +175,7 @@ impl InFlight {
     pub(crate) fn take_back(&mut self, request: u64) {
         for run in self.runs.values_mut().filter(|run| run.lock == Lock::Reserved(request)) {
             run.lock = Lock::Free;
-            run.deliveries = run.deliveries - 1;
+            run.deliveries -= 1;
             self.version += 1;
         }
     }
@@ -274,8 +274,8 @@ impl InFlight {
         self.split(offsets.start);
         self.split(offsets.end);
         for (from, run) in self.runs.extract_if(offsets, |from, run| !stays(*from, run)) {
-            self.open = self.open - (run.below - from);
-            self.version = self.version + 1;
+            self.open -= run.below - from;
+            self.version += 1;
         }
     }
 
