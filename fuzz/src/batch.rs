@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 use quipu_core::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
-use quipu_core::record::check::{CompressionType, Terms, TimestampType, TopicRules, check};
+use quipu_core::record::check::{CheckContext, CompressionType, TimestampType, TopicRules, check};
 use quipu_core::record::compress::{compress, decompress, demand};
 use quipu_core::record::search::{first_at_or_after, of_max_timestamp};
 use quipu_core::record::{Batch, BatchBuilder, Codec, Records};
 use quipu_core::time::Timestamp;
 
-const TERMS: Terms = Terms {
+const TERMS: CheckContext = CheckContext {
     now: Timestamp(1_700_000_000_000),
     max_decompressed_bytes: 1 << 20,
     zstd_allowed: true,

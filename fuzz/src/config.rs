@@ -17,7 +17,7 @@ pub fn run(data: &[u8]) {
         let (which, value) = (usize::from(*which), String::from_utf8_lossy(value));
         let name = BROKER_CONFIGS[which % BROKER_CONFIGS.len()].name;
         if let Err(why) = settings.set(name, &value) {
-            assert!(!why.is_empty(), "{name} is refused without a word");
+            assert!(!why.to_string().is_empty(), "{name} is refused without a word");
         }
         let name = TOPIC_CONFIGS[which % TOPIC_CONFIGS.len()].name;
         if validate_topic(name, &value).is_ok() {

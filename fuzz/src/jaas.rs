@@ -1,7 +1,8 @@
 //! Fuzzes JAAS, as a setting and as a file: errors quote nothing, and options survive being written
 //! and read again.
 
-use quipu_credentials::jaas::{self, Entry};
+use quipu_credentials::jaas;
+use quipu_credentials::jaas::Entry;
 
 /// Runs one input, which is the text.
 pub fn run(data: &[u8]) {
@@ -13,7 +14,7 @@ pub fn run(data: &[u8]) {
 
     match jaas::file(&text) {
         Ok(sections) => sections.values().flatten().for_each(check_round_trip),
-        Err(why) => check_error(&why),
+        Err(why) => check_error(&why.to_string()),
     }
 }
 
@@ -35,7 +36,7 @@ fn check_error(why: &str) {
         let (line, reason) = why.strip_prefix("line ")?.split_once(": ")?;
         line.parse::<usize>().is_ok().then(|| reason.to_owned())
     };
-    let known = ["?", "A {}; A {};"].map(|text| reason(&jaas::file(text).err()?));
+    let known = ["?", "A {}; A {};"].map(|text| reason(&jaas::file(text).err()?.to_string()));
 
     assert!(reason(why).is_some() && known.contains(&reason(why)), "{why}");
 }

@@ -25,6 +25,7 @@ pub fn run(data: &[u8]) {
         let truststore = read(data, Passwords { key: None, ..passwords });
 
         for why in [&keystore, &truststore].into_iter().filter_map(|store| store.as_ref().err()) {
+            let why = why.to_string();
             assert!(!why.is_empty() && !why.contains(PASSWORD), "{why}");
         }
 

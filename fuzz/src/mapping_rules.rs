@@ -17,11 +17,16 @@ pub fn run(data: &[u8]) {
 
     let rules = match MappingRules::parse(Some(rules)) {
         Ok(rules) => rules,
-        Err(why) => return assert!(why.starts_with("ssl.principal.mapping.rules"), "{why}"),
+        Err(why) => {
+            return assert!(why.to_string().starts_with("ssl.principal.mapping.rules"), "{why}");
+        }
     };
     let Some(subject) = Subject::parse(subject) else {
         return assert!(
-            rules.user(subject).err().is_none_or(|why| why.contains("ssl.principal.mapping.rules"))
+            rules
+                .user(subject)
+                .err()
+                .is_none_or(|why| why.to_string().contains("ssl.principal.mapping.rules"))
         );
     };
 

@@ -6,9 +6,10 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use quipu_core::ids::{LeaderEpoch, Offset};
 use quipu_core::peer::frame::{PREFIX_BYTES, decode, encode};
-use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::handshake::{HandshakeError, Hello, Reception};
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::peer::stream_prefix::{self, FRONT};
+use quipu_core::peer::stream_prefix;
+use quipu_core::peer::stream_prefix::FRONT;
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_core::record::Batch;
 use quipu_core::record::batch::{HEADER_BYTES, LENGTH_OVERHEAD, crc32c};
@@ -63,9 +64,9 @@ fn carry(bytes: &[u8]) {
 }
 
 fn greet<T: PartialEq + Debug>(
-    read: Result<T, String>,
+    read: Result<T, HandshakeError>,
     write: impl Fn(&T) -> Vec<u8>,
-    again: impl Fn(&[u8]) -> Result<T, String>,
+    again: impl Fn(&[u8]) -> Result<T, HandshakeError>,
 ) {
     let Ok(greeting) = read else { return };
     let written = write(&greeting);

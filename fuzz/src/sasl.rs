@@ -6,15 +6,16 @@ use std::sync::Arc;
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
 use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
-use quipu_core::exchange::sasl::{Context, Session, Step};
+use quipu_core::exchange::sasl::{Context, FrameAction, RealmError, Session};
 use quipu_core::record::check::Rules;
 use quipu_core::security::scram::{Credential, Scram};
 use quipu_core::security::state::{ScramName, ScramSecret};
 use quipu_core::time::{Instant, Now, Timestamp};
+use quipu_core::wire;
 use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_core::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use quipu_core::wire::{self, Out, RequestHeader, Response};
+use quipu_core::wire::{Out, RequestHeader, Response};
 
 /// The byte between two messages. UTF-8 does not have it.
 pub const SEPARATOR: u8 = 0xff;
@@ -48,7 +49,7 @@ impl Realm for OneUser {
         user == USER && password == PASSWORD
     }
 
-    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), String> {
+    fn verify_bearer(&self, token: &str, _: Timestamp) -> Result<(String, Timestamp), RealmError> {
         if token == TOKEN {
             Ok((USER.into(), Timestamp(i64::MAX)))
         } else {
@@ -56,7 +57,7 @@ impl Realm for OneUser {
         }
     }
 
-    fn nonce(&self) -> Result<[u8; 24], String> {
+    fn nonce(&self) -> Result<[u8; 24], RealmError> {
         Ok([0; 24])
     }
 
@@ -75,7 +76,7 @@ pub fn run(data: &[u8]) {
     let mut session = Session::new(Arc::new(OneUser));
     let handshake =
         frame(has_headers.into(), SaslHandshakeRequest { mechanism: mechanism.name().into() });
-    assert!(matches!(receive(&mut session, &handshake), Step::Reply(..)));
+    assert!(matches!(receive(&mut session, &handshake), FrameAction::Reply(..)));
 
     // The messages of both sides so far, as a proof signs them.
     let mut exchange = String::new();
@@ -101,9 +102,9 @@ pub fn run(data: &[u8]) {
             message
         };
         let reply = match receive(&mut session, &sent) {
-            Step::Reply(_, Response::SaslAuthenticate(response)) => response.auth_bytes,
-            Step::ReplyBare(reply) => reply,
-            Step::Fail(why, _) => {
+            FrameAction::Reply(_, Response::SaslAuthenticate(response)) => response.auth_bytes,
+            FrameAction::ReplyBare(reply) => reply,
+            FrameAction::Fail(why, _) => {
                 assert!(
                     !why.contains(char::is_control),
                     "the log would get a control character: {why:?}"
@@ -112,7 +113,7 @@ pub fn run(data: &[u8]) {
                 continue;
             }
             // After a login without headers, a message is a request.
-            Step::Pass | Step::Reply(..) => Bytes::new(),
+            FrameAction::Pass | FrameAction::Reply(..) => Bytes::new(),
         };
         assert!(!has_failed, "a session has gone on after a failure");
 
@@ -124,7 +125,8 @@ pub fn run(data: &[u8]) {
         }
     }
 
-    let passes = matches!(receive(&mut session, &frame(1, MetadataRequest::default())), Step::Pass);
+    let passes =
+        matches!(receive(&mut session, &frame(1, MetadataRequest::default())), FrameAction::Pass);
     assert!(
         !passes || has_secret && !has_failed && session.login().is_some(),
         "a request passes without a login"
@@ -137,7 +139,7 @@ fn with_proof(scram: Scram, exchange: &str, last: &str) -> Bytes {
     format!("{last},p={}", Base64::encode_string(&proof)).into()
 }
 
-fn receive(session: &mut Session, frame: &Bytes) -> Step {
+fn receive(session: &mut Session, frame: &Bytes) -> FrameAction {
     let secrets = &|claimed: &ScramName| {
         let password = if claimed.name == USER { PASSWORD } else { "unknown to the client" };
 

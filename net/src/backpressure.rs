@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::broker::interface::Backpressure;
-use quipu_core::exchange::producer_queue::{Place, ProducerQueue};
+use quipu_core::exchange::producer_queue::{ProducerQueue, QueuePosition};
 
 use crate::rt::Notify;
 
@@ -24,7 +24,7 @@ pub(crate) struct DiskGate {
 /// A produce request in the queue. The next one goes on when this is dropped.
 pub(crate) struct ProducerPermit<'a> {
     gate: &'a DiskGate,
-    place: Place,
+    place: QueuePosition,
 }
 
 impl DiskGate {

@@ -10,10 +10,28 @@ use quipu_core::wire::Response;
 
 use crate::any_reader::TimestampLookup;
 use crate::connection::end::CloseReason;
-use crate::connection::response_writer::{self, INLINE_BYTES};
+use crate::connection::response_writer;
+use crate::connection::response_writer::INLINE_BYTES;
 use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::phase::Phase;
+
+/// Logs a line of the machine at a level, with a field for each thing that it is about.
+macro_rules! log_line {
+    ($level:ident, $line:expr) => {{
+        let subject = $line.subject();
+
+        tracing::$level!(
+            topic = subject.and_then(|subject| subject.topic.as_deref()),
+            topic_id = subject.and_then(|subject| subject.topic_id).map(tracing::field::display),
+            partition = subject.and_then(|subject| subject.partition),
+            broker = subject.and_then(|subject| subject.broker).map(|broker| broker.0),
+            epoch = subject.and_then(|subject| subject.epoch).map(|epoch| epoch.0),
+            "{}",
+            $line
+        )
+    }};
+}
 
 impl Driver {
     /// Carries out all effects. `own` is the connection whose reader task calls this.
@@ -118,9 +136,9 @@ impl Driver {
     fn note(&self, note: Note) {
         match note {
             Note::Ready => self.phases.reach(Phase::Ready),
-            Note::Warn(what) | Note::LeaderLacksCommitted(what) => tracing::warn!("{what}"),
+            Note::Warn(what) | Note::LeaderLacksCommitted(what) => log_line!(warn, what),
             Note::Info(what) | Note::ClusterChanged(what) | Note::Audit(what) => {
-                tracing::info!("{what}")
+                log_line!(info, what)
             }
             Note::Committed { log, high } => {
                 tracing::trace!(

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::exchange::sasl::{Context, Session, Step};
+use quipu_core::exchange::sasl::{Context, FrameAction, Session};
 use quipu_core::ids::{BrokerId, ConnId, WriteSequence};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
@@ -23,7 +23,8 @@ use crate::connection::state::Connection;
 use crate::lane::queue::Lane;
 use crate::peer::Peers;
 use crate::phase::{Phase, Phases};
-use crate::rt::{self, Either, Notify, Semaphore};
+use crate::rt;
+use crate::rt::{Either, Notify, Semaphore};
 use crate::security::Stores;
 use crate::sends::Sends;
 use crate::shell::Shell;
@@ -146,7 +147,7 @@ impl Driver {
     }
 
     /// Passes a frame to the SASL session of its connection.
-    pub(crate) fn authenticate(&self, session: &mut Session, frame: &bytes::Bytes) -> Step {
+    pub(crate) fn authenticate(&self, session: &mut Session, frame: &bytes::Bytes) -> FrameAction {
         let secrets = &|claimed: &_| self.read(|broker| broker.scram_secret(claimed));
         session
             .receive(&Context { now: self.shell.clock.now(), rules: &self.rules(), secrets }, frame)

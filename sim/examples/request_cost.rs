@@ -11,18 +11,20 @@ use quipu_core::broker::interface::{Caller, Client, Effect, Input};
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use quipu_core::exchange::replies::Replies;
-use quipu_core::exchange::request_decoding::{self, Entry};
+use quipu_core::exchange::request_decoding;
+use quipu_core::exchange::request_decoding::Entry;
 use quipu_core::ids::{ConnId, LaneId, WriteSequence};
 use quipu_core::record::BatchBuilder;
 use quipu_core::record::check::Rules;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::{Instant, Now, Timestamp};
+use quipu_core::wire;
 use quipu_core::wire::frame::{RequestHeader, encode_request};
 use quipu_core::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use quipu_core::wire::{self, ApiKey, Out, Request};
+use quipu_core::wire::{ApiKey, Out, Request};
 
 const USAGE: &str = "usage: request_cost produce|fetch RECORD_BYTES RECORDS REQUESTS";
 const NOW: Now = Now { mono: Instant(1_000_000), wall: Timestamp(1_800_000_000_000) };
@@ -122,7 +124,7 @@ impl Process {
             }
         }
         if !self.ops.is_empty() {
-            let result = self.store.run(&mut self.ops);
+            let result = self.store.run(&mut self.ops).map_err(|error| error.to_string());
             self.step(Input::Stored { lane: LaneId(0), result });
         }
     }

@@ -1,5 +1,6 @@
 //! The users of simulated listeners with SASL, and their passwords.
 
+use quipu_core::exchange::sasl::RealmError;
 use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
 use quipu_core::security::scram::{Credential, Scram};
 use quipu_core::time::Timestamp;
@@ -53,11 +54,11 @@ impl Realm for SimRealm {
         password == usual_password(user)
     }
 
-    fn verify_bearer(&self, _: &str, _: Timestamp) -> Result<(String, Timestamp), String> {
+    fn verify_bearer(&self, _: &str, _: Timestamp) -> Result<(String, Timestamp), RealmError> {
         unreachable!("the listener does not offer OAUTHBEARER")
     }
 
-    fn nonce(&self) -> Result<[u8; 24], String> {
+    fn nonce(&self) -> Result<[u8; 24], RealmError> {
         // No simulated client replays an exchange.
         Ok([0; 24])
     }

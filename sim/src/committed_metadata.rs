@@ -155,9 +155,13 @@ impl CommittedMetadata {
 
     fn write_one(&mut self, batch: &Batch, written: &Written) -> Result<(), String> {
         let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
-        let decoded = records
-            .into_iter()
-            .map(|r| Ok((r.offset.0, MetadataRecord::decode(&r.value.unwrap_or_default())?)));
+        let decoded = records.into_iter().map(|r| {
+            Ok((
+                r.offset.0,
+                MetadataRecord::decode(&r.value.unwrap_or_default())
+                    .map_err(|error| error.to_string())?,
+            ))
+        });
         self.said.insert(key(written), decoded.collect::<Result<_, String>>()?);
         Ok(())
     }

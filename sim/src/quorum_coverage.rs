@@ -7,7 +7,7 @@ use quipu_core::broker::interface::Effect;
 use quipu_core::broker::view::QuorumView;
 use quipu_core::ids::LogId;
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, Question, QuorumAnswer, SnapshotFetch};
+use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest, SnapshotFetch};
 use quipu_core::storage::ops::StoreOp;
 
 use crate::claims::Cluster;
@@ -51,10 +51,12 @@ impl QuorumCoverage {
                 sometimes("quorum: a voter catches up from a snapshot");
             }
             Effect::Send { message: PeerMessage::Quorum(message), .. } => match &message.body {
-                Body::Question(Question::Vote(vote)) if !vote.pre => {
+                Body::Question(QuorumRequest::Vote(vote)) if !vote.pre => {
                     self.stands.insert(scene.server, message.epoch.0);
                 }
-                Body::Question(Question::End { .. }) => sometimes("quorum: a leader hands over"),
+                Body::Question(QuorumRequest::End { .. }) => {
+                    sometimes("quorum: a leader hands over")
+                }
                 Body::Answer(QuorumAnswer::Vote { granted: false, .. }) => {
                     sometimes("quorum: a vote is refused")
                 }
@@ -62,7 +64,7 @@ impl QuorumCoverage {
                 Body::Answer(QuorumAnswer::Snapshot(_)) => {
                     sometimes("quorum: a log has lost touch with its leader's")
                 }
-                Body::Question(Question::Piece(wanted)) => {
+                Body::Question(QuorumRequest::Piece(wanted)) => {
                     self.asked_for_piece(scene.server, wanted)
                 }
                 _ => {}

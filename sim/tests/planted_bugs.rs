@@ -16,6 +16,7 @@ fn root() -> &'static Path {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn every_planted_bug_applies() {
     // Reading the bugs is the first half of the test: a head that lacks something or names an
     // unknown claim is an error.
@@ -114,6 +115,7 @@ impl Bench {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn bug_is_planted_only_in_the_copy() {
     let bench = Bench::new();
     let workshop = bench.open();
@@ -129,6 +131,7 @@ fn bug_is_planted_only_in_the_copy() {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn patch_without_effect_is_refused() {
     let bench = Bench::new();
     let workshop = bench.open();
@@ -145,6 +148,7 @@ fn patch_without_effect_is_refused() {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn copy_updates_only_changed_files() {
     let bench = Bench::new();
     bench.write("src/b.rs", "old\n");
@@ -168,6 +172,7 @@ fn copy_updates_only_changed_files() {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn bugs_are_planted_in_nested_packages() {
     let bench = Bench::new();
 
@@ -183,6 +188,7 @@ fn bugs_are_planted_in_nested_packages() {
 }
 
 #[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
 fn checkout_sees_its_changes_after_a_check_of_the_copy() {
     let bench = Bench::new();
     bench.write("Cargo.toml", "[package]\nname = \"toy\"\nedition = \"2024\"\n[workspace]\n");

@@ -40,10 +40,10 @@ pub enum Input {
         /// The request.
         request: Request,
     },
-    /// Another broker has greeted this one, or has answered its greeting. This input comes before
-    /// any message of the same run.
+    /// Another broker has begun a handshake with this one, or has answered its handshake. This
+    /// input comes before any message of the same run.
     Greeted {
-        /// The content of the greeting.
+        /// The content of the handshake.
         by: PeerIdentity,
     },
     /// A message from another broker. It may arrive late, twice or never.
@@ -191,7 +191,7 @@ pub enum Effect {
     /// This broker belongs to this cluster, permanently: reject brokers of other clusters. A
     /// standalone broker does not emit it.
     Cluster(String),
-    /// Send this directory and these runs in greetings from now on, and reconnect all peer links.
+    /// Send this directory and these runs in handshakes from now on, and reconnect all peer links.
     Identity {
         /// The id of the log directory.
         directory: DirectoryId,

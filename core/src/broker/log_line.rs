@@ -31,40 +31,67 @@ pub struct Subject {
 
 impl LogLine {
     /// Returns what the event is about, if that is more than this broker as a whole.
-    pub fn subject(&self) -> Option<&Subject> { self.subject.as_deref() }
+    pub fn subject(&self) -> Option<&Subject> {
+        self.subject.as_deref()
+    }
 }
 
 impl Subject {
-    pub(crate) fn topic(name: &str) -> Subject { Subject { topic: Some(name.to_owned()), ..Subject::default() } }
+    pub(crate) fn topic(name: &str) -> Subject {
+        Subject { topic: Some(name.to_owned()), ..Subject::default() }
+    }
 
-    pub(crate) fn partition(topic: &str, index: i32) -> Subject { Subject { partition: Some(index), ..Subject::topic(topic) } }
+    pub(crate) fn partition(topic: &str, index: i32) -> Subject {
+        Subject { partition: Some(index), ..Subject::topic(topic) }
+    }
 
-    pub(crate) fn replica<W, F>(replica: &Partition<W, F>) -> Subject { Subject { epoch: Some(replica.epoch), ..Subject::partition(&replica.topic, replica.log.id().partition) } }
+    pub(crate) fn replica<W, F>(replica: &Partition<W, F>) -> Subject {
+        Subject {
+            epoch: Some(replica.epoch),
+            ..Subject::partition(&replica.topic, replica.log.id().partition)
+        }
+    }
 
-    pub(crate) fn log(log: LogId) -> Subject { Subject { topic_id: Some(log.topic), partition: Some(log.partition), ..Subject::default() } }
+    pub(crate) fn log(log: LogId) -> Subject {
+        Subject { topic_id: Some(log.topic), partition: Some(log.partition), ..Subject::default() }
+    }
 
-    pub(crate) fn broker(broker: BrokerId) -> Subject { Subject::default().and_broker(broker) }
+    pub(crate) fn broker(broker: BrokerId) -> Subject {
+        Subject::default().and_broker(broker)
+    }
 
-    pub(crate) fn and_broker(self, broker: BrokerId) -> Subject { Subject { broker: Some(broker), ..self } }
+    pub(crate) fn and_broker(self, broker: BrokerId) -> Subject {
+        Subject { broker: Some(broker), ..self }
+    }
 
     /// Returns a line about this subject.
-    pub(crate) fn line(self, text: String) -> LogLine { LogLine { text, subject: Some(Box::new(self)) } }
+    pub(crate) fn line(self, text: String) -> LogLine {
+        LogLine { text, subject: Some(Box::new(self)) }
+    }
 }
 
 impl<T: Into<String>> From<T> for LogLine {
-    fn from(text: T) -> LogLine { LogLine { text: text.into(), subject: None } }
+    fn from(text: T) -> LogLine {
+        LogLine { text: text.into(), subject: None }
+    }
 }
 
 impl Deref for LogLine {
     type Target = str;
 
-    fn deref(&self) -> &str { &self.text }
+    fn deref(&self) -> &str {
+        &self.text
+    }
 }
 
 impl fmt::Display for LogLine {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result { fmt::Display::fmt(&self.text, formatter) }
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.text, formatter)
+    }
 }
 
 impl fmt::Debug for LogLine {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result { fmt::Debug::fmt(&self.text, formatter) }
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.text, formatter)
+    }
 }

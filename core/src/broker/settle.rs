@@ -94,7 +94,7 @@ pub(crate) fn settle_queues(parts: &mut Parts, step: &mut StepContext) {
         }
     }
 
-    for log in parts.logs.news.drain(..) {
+    for log in parts.logs.changed_for_followers.drain(..) {
         parts.replication.serving.changed(log);
     }
 }

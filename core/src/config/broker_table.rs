@@ -16,6 +16,10 @@ pub(crate) use replication::RACK_SELECTOR;
 /// Every broker config with an effect. If Kafka has another default, the description says so.
 pub const BROKER_CONFIGS: &[ConfigDef] = &concat::<{ count(SECTIONS) }>(SECTIONS);
 
+/// All configs, sorted by the lengths of their names. Building a broker's config looks up hundreds
+/// of them, at the start and after every change, and the names share long prefixes.
+static BY_LENGTH: [&ConfigDef; BROKER_CONFIGS.len() + KNOWN_CONFIGS.len()] = sort_by_length();
+
 /// The parts of the table, in order.
 const SECTIONS: &[&[ConfigDef]] = &[
     node::IDENTITY,
@@ -44,6 +48,37 @@ pub fn broker_def(name: &str) -> Option<&'static ConfigDef> {
 /// Returns every broker config, those with an effect first.
 pub fn broker_configs() -> impl Iterator<Item = &'static ConfigDef> {
     BROKER_CONFIGS.iter().chain(KNOWN_CONFIGS)
+}
+
+/// Returns the config with exactly this name.
+pub(super) fn find_exact(name: &str) -> Option<&'static ConfigDef> {
+    let first = BY_LENGTH.partition_point(|def| def.name.len() < name.len());
+    let mut same_length = BY_LENGTH[first..].iter().take_while(|def| def.name.len() == name.len());
+
+    same_length.find(|def| def.name == name).copied()
+}
+
+/// Sorts by insertion, since the standard library cannot sort at compile time.
+const fn sort_by_length<const N: usize>() -> [&'static ConfigDef; N] {
+    let mut sorted = [&BROKER_CONFIGS[0]; N];
+
+    let mut count = 0;
+    while count < N {
+        let def = match count.checked_sub(BROKER_CONFIGS.len()) {
+            Some(known) => &KNOWN_CONFIGS[known],
+            None => &BROKER_CONFIGS[count],
+        };
+
+        let mut at = count;
+        while at > 0 && sorted[at - 1].name.len() > def.name.len() {
+            sorted[at] = sorted[at - 1];
+            at -= 1;
+        }
+        sorted[at] = def;
+        count += 1;
+    }
+
+    sorted
 }
 
 /// Returns the number of rows in all sections.

@@ -1,9 +1,8 @@
 //! The settings of this broker by source: the file, the environment and flags, or dynamic configs.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
-use super::broker_table::{broker_configs, broker_def};
+use super::broker_table::{broker_configs, broker_def, find_exact};
 use super::definition::{ConfigDef, ConfigEffect};
 use super::dynamic::is_alterable;
 use super::error::{ConfigError, NotDynamic};
@@ -13,11 +12,6 @@ use super::listener_security::{
 use super::nearest::UnknownName;
 use super::value::{boolean, validate};
 use crate::quoted::quoted;
-
-/// The broker configs by name. Building a broker's config reads hundreds of them, at the start and
-/// after every change. The names share long prefixes, so their lengths are compared first.
-static DEFS: LazyLock<BTreeMap<(usize, &str), &ConfigDef>> =
-    LazyLock::new(|| broker_configs().map(|def| ((def.name.len(), def.name), def)).collect());
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -139,9 +133,7 @@ impl Settings {
     }
 
     pub(super) fn optional(&self, name: &str) -> Option<String> {
-        let def = DEFS
-            .get(&(name.len(), name))
-            .unwrap_or_else(|| panic!("no broker config is called {name}"));
+        let def = find_exact(name).unwrap_or_else(|| panic!("no broker config is called {name}"));
         self.effective(def)
     }
 

@@ -102,9 +102,7 @@ pub(crate) struct ParkedMember {
 impl Parks {
     /// Removes and returns all requests of a connection.
     pub(crate) fn gone(&mut self, conn: ConnId) -> Vec<(ReplyTo, ParkedMember)> {
-        self.0
-            .extract_if(ReplyTo::all_on(conn), |_, _| true)
-            .collect()
+        self.0.extract_if(ReplyTo::all_on(conn), |_, _| true).collect()
     }
 
     /// Removes and returns all requests of a shard.

@@ -191,7 +191,8 @@ mod tests {
         };
 
         let replaces = vec![(Offset(0), 1), (Offset(2), 1)];
-        let new = CleanedSegment { span, birth: 3, replaces, end: Offset(4), has_aborted: false };
+        let new =
+            CleanedSegment { span, generation: 3, replaces, end: Offset(4), has_aborted: false };
         for start in 0..5 {
             let mut space = TailSpace::new(0);
             let mut log = log_in(&mut space, 8);
@@ -234,7 +235,7 @@ mod tests {
 
         let new = CleanedSegment {
             span,
-            birth: 3,
+            generation: 3,
             replaces: vec![(Offset(0), 1)],
             end: Offset(4),
             has_aborted: false,

@@ -34,7 +34,7 @@ impl Transactions {
         version_flags: VersionFlags,
         request: InitProducerIdRequest,
     ) -> Outcome {
-let to = to.into();
+        let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
@@ -54,7 +54,7 @@ let to = to.into();
         version_flags: VersionFlags,
         request: EndTxnRequest,
     ) -> Outcome {
-let to = to.into();
+        let to = to.into();
         let mut out = Outcome::default();
         self.decide(
             now,
@@ -114,7 +114,7 @@ let to = to.into();
         request: ap::AddPartitionsToTxnRequest,
         topics: &dyn TopicView,
     ) -> Outcome {
-let to = to.into();
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -173,7 +173,7 @@ let to = to.into();
         request: &AddOffsetsToTxnRequest,
         stored_in: (&str, i32),
     ) -> Outcome {
-let to = to.into();
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = None;
         let addition = Addition {
@@ -195,8 +195,12 @@ let to = to.into();
     }
 
     /// Handles DescribeTransactions.
-    pub fn describe(&self, to: impl Into<ReplyTo>, request: DescribeTransactionsRequest) -> Outcome {
-let to = to.into();
+    pub fn describe(
+        &self,
+        to: impl Into<ReplyTo>,
+        request: DescribeTransactionsRequest,
+    ) -> Outcome {
+        let to = to.into();
         let mut out = Outcome::default();
         let mut after = BTreeSet::new();
         let states = request.transactional_ids.into_iter().map(|id| match self.check(&id) {
@@ -218,8 +222,13 @@ let to = to.into();
     }
 
     /// Handles ListTransactions. While a shard is loading, the list would be incomplete.
-    pub fn list(&self, now: Now, to: impl Into<ReplyTo>, request: &ListTransactionsRequest) -> Outcome {
-let to = to.into();
+    pub fn list(
+        &self,
+        now: Now,
+        to: impl Into<ReplyTo>,
+        request: &ListTransactionsRequest,
+    ) -> Outcome {
+        let to = to.into();
         let mut response = ListTransactionsResponse::default();
         let pattern = IdPattern::parse(request.transactional_id_pattern.as_deref().unwrap_or(".*"));
         if self.shards.any_loading() {

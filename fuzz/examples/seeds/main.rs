@@ -14,7 +14,7 @@ use quipu_core::peer::handshake::{Me, Reception};
 use quipu_core::peer::message::{FromController, PeerMessage};
 use quipu_core::peer::stream_prefix::FRONT;
 use quipu_core::quorum::messages::{
-    Body, Fetch, Message, Question, QuorumAnswer, QuorumRefusal, Vote,
+    Body, Fetch, Message, QuorumAnswer, QuorumRefusal, QuorumRequest, Vote,
 };
 use quipu_core::quorum::voters::Voter;
 use quipu_core::record::{BatchBuilder, Codec};
@@ -153,10 +153,13 @@ fn peers() {
     let batch = batch.build();
     let batches = vec![batch.clone(), batch.clone()];
     let bodies = [
-        ("vote", Body::Question(Question::Vote(Vote { pre: true, candidate: voter, tip }))),
-        ("begin", Body::Question(Question::Begin)),
-        ("end", Body::Question(Question::End { successors: vec![BrokerId(2), BrokerId(1)] })),
-        ("fetch", Body::Question(Question::Fetch(Fetch { by: voter, tip, flushed: Offset(9) }))),
+        ("vote", Body::Question(QuorumRequest::Vote(Vote { pre: true, candidate: voter, tip }))),
+        ("begin", Body::Question(QuorumRequest::Begin)),
+        ("end", Body::Question(QuorumRequest::End { successors: vec![BrokerId(2), BrokerId(1)] })),
+        (
+            "fetch",
+            Body::Question(QuorumRequest::Fetch(Fetch { by: voter, tip, flushed: Offset(9) })),
+        ),
         (
             "voted",
             Body::Answer(QuorumAnswer::Vote {

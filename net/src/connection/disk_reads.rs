@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::Ask;
+use quipu_core::exchange::replies::RequestInfo;
 use quipu_core::ids::{LogRange, Offset};
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Stretch;
@@ -13,17 +13,17 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 
 use crate::budget::Taken;
-
 use crate::connection::end::{CloseReason, End};
 use crate::connection::read_ahead::{Claim, Order};
 use crate::connection::state::Connection;
-use crate::rt::{self, Either};
+use crate::rt;
+use crate::rt::Either;
 use crate::stats::add;
 
 /// Encodes a response whose records are on disk. Reads the records, unless they were read ahead.
 pub(super) async fn read_records(
     conn: &Connection,
-    ask: Ask,
+    ask: RequestInfo,
     mut answer: wire::Response,
 ) -> Result<(VecDeque<Bytes>, Taken), End> {
     let asked = records::one_on_disk(&answer);

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::caller::FormerUser;
-use quipu_core::exchange::replies::Ask;
-use quipu_core::exchange::sasl::{FRAME_BYTES, Session, Step};
-use quipu_core::wire::{self, Out, Response, WireError};
+use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::sasl::{FRAME_BYTES, FrameAction, Session};
+use quipu_core::wire;
+use quipu_core::wire::{Out, Response, WireError};
 
 use crate::connection::frames::PREFIX;
 use crate::driver::Driver;
 use crate::phase::Phase;
-use crate::rt::{self, ReadSide, WriteSide};
+use crate::rt;
+use crate::rt::{ReadSide, WriteSide};
 use crate::security::{AcceptError, Security, User};
 use crate::socket_writes::write_all;
 
@@ -122,12 +124,12 @@ impl LoggedIn {
         while session.login().is_none() {
             let frame = self.frame(max_bytes).await?;
             let reply = match driver.authenticate(&mut session, &frame) {
-                Step::Pass => unreachable!("a session without a user lets nothing pass"),
-                Step::Reply(ask, response) => encode(ask, &response)?,
-                Step::ReplyBare(reply) => {
+                FrameAction::Pass => unreachable!("a session without a user lets nothing pass"),
+                FrameAction::Reply(ask, response) => encode(ask, &response)?,
+                FrameAction::ReplyBare(reply) => {
                     [&(reply.len() as u32).to_be_bytes(), &reply[..]].concat().into()
                 }
-                Step::Fail(why, reply) => {
+                FrameAction::Fail(why, reply) => {
                     rt::sleep(self.failure_delay).await;
                     if let Some((ask, response)) = reply {
                         // The failure is logged whether or not the client has waited for it.
@@ -168,7 +170,7 @@ impl LoggedIn {
     }
 }
 
-fn encode(ask: Ask, response: &Response) -> Result<Bytes, LoginError> {
+fn encode(ask: RequestInfo, response: &Response) -> Result<Bytes, LoginError> {
     let mut out = Out::new();
     wire::encode_response(&mut out, ask.correlation, ask.version, response)
         .map_err(LoginError::Encoding)?;

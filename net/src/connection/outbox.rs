@@ -1,11 +1,12 @@
 //! The responses of one connection: completed in any order, sent in request order.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io;
+use std::io::IoSlice;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::{Ask, Replies};
+use quipu_core::exchange::replies::{Replies, RequestInfo};
 use quipu_core::wire;
 
 use crate::connection::read_ahead::Ahead;
@@ -78,7 +79,7 @@ impl Outbox {
     /// Encodes the next responses until there is enough for one write. Calls `sending` with each.
     pub(crate) fn gather(
         &mut self,
-        mut sending: impl FnMut(&Ask, &mut wire::Response),
+        mut sending: impl FnMut(&RequestInfo, &mut wire::Response),
     ) -> Result<Next, wire::WireError> {
         while let Some(answer) = self.replies.front() {
             if self.ready_bytes >= GATHER_BYTES {
@@ -99,7 +100,7 @@ impl Outbox {
     /// Encodes a response after those that are ready.
     pub(crate) fn encode(
         &mut self,
-        ask: Ask,
+        ask: RequestInfo,
         answer: &wire::Response,
     ) -> Result<(), wire::WireError> {
         wire::encode_response(&mut self.out, ask.correlation, ask.version, answer)?;
@@ -188,7 +189,7 @@ mod tests {
     #[test]
     fn throttling_response_is_sent_at_once_with_the_throttle_time() {
         let mut outbox = Outbox::of(None);
-        let ask = Ask { version: 4, correlation: 1, ..Ask::default() };
+        let ask = RequestInfo { version: 4, correlation: 1, ..RequestInfo::default() };
         for throttle_time_ms in [0, 700, 200] {
             let seq = outbox.replies.open(ask);
             let answer = HeartbeatResponse { throttle_time_ms, ..Default::default() };

@@ -10,8 +10,9 @@ use quipu_core::broker::StoreChange;
 use quipu_core::broker::interface::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
-use quipu_core::exchange::request_decoding::{self, Decoded, Entry, LONG_CHECK_BYTES};
-use quipu_core::exchange::sasl::{Session, Step};
+use quipu_core::exchange::request_decoding;
+use quipu_core::exchange::request_decoding::{Decoded, Entry, LONG_CHECK_BYTES};
+use quipu_core::exchange::sasl::{FrameAction, Session};
 use quipu_core::time::Instant;
 use quipu_core::wire;
 
@@ -22,7 +23,8 @@ use crate::connection::login::LoggedIn;
 use crate::connection::response_writer;
 use crate::connection::state::Connection;
 use crate::driver::Driver;
-use crate::rt::{self, Either, ReadSide};
+use crate::rt;
+use crate::rt::{Either, ReadSide};
 use crate::stats::add;
 use crate::store_changes;
 
@@ -187,12 +189,12 @@ impl RequestReader {
         let began = self.start_timing();
         let Some(session) = &mut self.sasl else { return Ok(true) };
         let (reply, failure) = match self.driver.authenticate(session, frame) {
-            Step::Pass => return Ok(true),
-            Step::Reply(ask, response) => (Some((ask, response)), None),
-            Step::ReplyBare(_) => unreachable!("only a first login has no headers"),
+            FrameAction::Pass => return Ok(true),
+            FrameAction::Reply(ask, response) => (Some((ask, response)), None),
+            FrameAction::ReplyBare(_) => unreachable!("only a first login has no headers"),
             // No secret was guessed, as when the session has expired.
-            Step::Fail(why, None) => return Err(self.client_fault(&why)),
-            Step::Fail(why, reply) => (reply, Some(why)),
+            FrameAction::Fail(why, None) => return Err(self.client_fault(&why)),
+            FrameAction::Fail(why, reply) => (reply, Some(why)),
         };
 
         self.stop_timing(began);

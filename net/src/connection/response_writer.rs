@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_core::exchange::replies::Ask;
+use quipu_core::exchange::replies::RequestInfo;
 use quipu_core::wire;
 
 use crate::connection::disk_reads::{read_records, start_read_ahead};
@@ -13,7 +13,8 @@ use crate::connection::end::End;
 use crate::connection::outbox::{Next, Outbox, WriteCounts, Written};
 use crate::connection::read_ahead::Order;
 use crate::connection::state::Connection;
-use crate::rt::{self, Either, WriteSide};
+use crate::rt;
+use crate::rt::{Either, WriteSide};
 use crate::socket_writes;
 use crate::stats::add;
 
@@ -110,7 +111,7 @@ async fn write_until_done(
 /// What the writer task does next.
 enum Action {
     Write(VecDeque<Bytes>),
-    Read(Ask, wire::Response),
+    Read(RequestInfo, wire::Response),
     /// Nothing is left, and the connection has its socket back. Contains the read-ahead to begin,
     /// if any.
     Done(Option<Order>),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::peer::frame::KEEP_ALIVE;
-use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, judge_welcome, newest_read};
+use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
 use quipu_core::peer::message::Channel;
 
 use crate::peer::error::{HandshakeReadError, LinkError, StreamError};
@@ -17,7 +17,8 @@ use crate::peer::outage::{Down, Outage};
 use crate::peer::shared::Shared;
 use crate::peer::stream::Stream;
 use crate::phase::Phase;
-use crate::rt::{self, Either, WriteSide};
+use crate::rt;
+use crate::rt::{Either, WriteSide};
 use crate::socket_writes;
 use crate::stats::add;
 
@@ -189,9 +190,10 @@ impl Dialer<'_> {
             Err(error) => return Err(Down::Refused(error.to_string())),
         };
 
-        match Reception::read(&answer).map_err(Down::Refused)? {
+        match Reception::read(&answer).map_err(|why| Down::Refused(why.to_string()))? {
             Reception::Welcome(welcome) => {
-                judge_welcome(&welcome, &me, to).map_err(Down::Refused)?;
+                validate_welcome(&welcome, &me, to)
+                    .map_err(|why| Down::Refused(why.to_string()))?;
                 self.shared.report_handshake(welcome.speaker(self.protocol));
             }
             Reception::Refused(why) => return Err(Down::Refused(why)),

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{self, Hello, Reception};
-use quipu_core::peer::id_probe;
+use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::{handshake, id_probe};
 
 use crate::node::bind_for_peers;
 use crate::peer::error::{DiscoveryError, HandshakeReadError, InvalidFrame};
 use crate::peer::stream::Stream;
-use crate::rt::{self, Listener, ReadSide, WriteSide};
+use crate::rt;
+use crate::rt::{Listener, ReadSide, WriteSide};
 use crate::security::Security;
 use crate::socket_writes::write_all;
 
@@ -61,8 +62,8 @@ impl Discovery {
         let ((read, mut write), _) = self.security.accept(halves).await.ok()?;
         let hello = Hello::read(&Stream::new(read).read_handshake().await.ok()?).ok()?;
         let refusal =
-            handshake::judge(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
-        let why = refusal.unwrap_or_else(|| {
+            handshake::validate_hello(&hello, &id_probe::unopened(self.id), &BTreeSet::new()).err();
+        let why = refusal.map(|why| why.to_string()).unwrap_or_else(|| {
             "it still waits for all of its controller.quorum.bootstrap.servers".into()
         });
 
@@ -79,11 +80,11 @@ impl Discovery {
 
     async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
         let (read, mut write) = self.security.connect(host, port).await?;
-        write_all(&mut write, id_probe::question(self.id).to_bytes().into()).await?;
+        write_all(&mut write, id_probe::request(self.id).to_bytes().into()).await?;
 
         let answer = Stream::new(read).read_handshake().await?;
         let reception = Reception::read(&answer)
-            .map_err(|why| HandshakeReadError::Invalid(InvalidFrame(why)))?;
+            .map_err(|why| HandshakeReadError::Invalid(InvalidFrame::Handshake(why)))?;
         match reception {
             Reception::Refused(why) => id_probe::answered(&why).ok_or(DiscoveryError::Refused(why)),
             Reception::Welcome(welcome) => Ok(welcome.from),

@@ -4,14 +4,26 @@ use std::io;
 use std::time::Duration;
 
 use quipu_core::ids::BrokerId;
+use quipu_core::peer::frame::FrameError;
+use quipu_core::peer::handshake::HandshakeError;
+use quipu_core::peer::stream_prefix::ForeignStream;
 
 use crate::connect_error::ConnectError;
 use crate::security::AcceptError;
 
 /// A frame that cannot be read, with the reason that its decoder gives.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidFrame(pub(super) String);
+pub enum InvalidFrame {
+    /// Its length or its contents are invalid.
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    /// It is no valid handshake.
+    #[error(transparent)]
+    Handshake(#[from] HandshakeError),
+    /// The stream is of another protocol.
+    #[error(transparent)]
+    Foreign(#[from] ForeignStream),
+}
 
 /// The reason why a connection carries no more bytes.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +90,7 @@ pub(super) enum LinkError {
 pub(super) enum AdmitError {
     /// Its handshake is invalid, or not meant for this broker, for this reason.
     #[error("{0}")]
-    Handshake(String),
+    Handshake(HandshakeError),
     /// It has no known address, and too many such brokers are connected.
     #[error(
         "broker {me} does not know broker {from}, and already accepts {limit} other unknown brokers"

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::frame::{self, KEEP_ALIVE, LARGEST_FRAME};
+use quipu_core::peer::frame::{KEEP_ALIVE, LARGEST_FRAME};
 use quipu_core::peer::handshake::{Hello, Reception};
-use quipu_core::peer::id_probe;
 use quipu_core::peer::message::PeerMessage;
+use quipu_core::peer::{frame, id_probe};
 
 use crate::peer::error::{AdmitError, InboundError, InvalidFrame, StreamError};
 use crate::peer::event::{Deliver, PeerEvent};
@@ -18,7 +18,8 @@ use crate::peer::link_changes;
 use crate::peer::shared::{InboundConnection, Shared};
 use crate::peer::stream::Stream;
 use crate::phase::Phase;
-use crate::rt::{self, Either, OwnedSemaphorePermit, ReadSide, WriteSide};
+use crate::rt;
+use crate::rt::{Either, OwnedSemaphorePermit, ReadSide, WriteSide};
 use crate::security::AcceptError;
 use crate::socket_writes::write_all;
 use crate::stats::add;
@@ -121,7 +122,7 @@ async fn handshake(
     let mut stream = Stream::new(read);
     let bytes = stream.read_handshake().await?;
     let hello = Hello::read(&bytes);
-    let is_probe = hello.as_ref().is_ok_and(id_probe::is_question);
+    let is_probe = hello.as_ref().is_ok_and(id_probe::is_request);
 
     let admitted =
         hello.map_err(AdmitError::Handshake).and_then(|hello| link_changes::admit(shared, &hello));
@@ -209,7 +210,7 @@ impl MessageReader<'_> {
             let is_long = frame.len() > LONG_CHECK_BYTES;
             let decoded =
                 if is_long { rt::computing(|| frame::decode(frame)) } else { frame::decode(frame) };
-            messages.push(decoded.map_err(InvalidFrame)?);
+            messages.push(decoded.map_err(InvalidFrame::Frame)?);
         }
 
         Ok(())

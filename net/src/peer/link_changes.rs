@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quipu_core::ids::BrokerId;
-use quipu_core::peer::handshake::{self, Hello, Me};
+use quipu_core::peer::handshake;
+use quipu_core::peer::handshake::{Hello, Me};
 use quipu_core::peer::message::Channel;
 
 use crate::peer::dialer;
@@ -97,7 +98,7 @@ fn start_link(shared: &Arc<Shared>, table: &mut PeerTable, to: BrokerId, address
 pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnection, AdmitError> {
     let mut table = shared.table();
     let expected: BTreeSet<BrokerId> = table.links.keys().copied().collect();
-    handshake::judge(hello, &table.me, &expected).map_err(AdmitError::Handshake)?;
+    handshake::validate_hello(hello, &table.me, &expected).map_err(AdmitError::Handshake)?;
     handshake::recent_enough(hello, table.oldest_protocol).map_err(AdmitError::Handshake)?;
     admit_guest(shared, &mut table, hello)?;
 

@@ -2,9 +2,10 @@
 //! reserves its memory.
 
 use bytes::{Buf, Bytes, BytesMut};
-use quipu_core::peer::frame::{self, PREFIX_BYTES};
-use quipu_core::peer::handshake::LONGEST_GREETING;
-use quipu_core::peer::stream_prefix::{self, FRONT};
+use quipu_core::peer::frame::PREFIX_BYTES;
+use quipu_core::peer::handshake::MAX_HANDSHAKE_BYTES;
+use quipu_core::peer::stream_prefix::FRONT;
+use quipu_core::peer::{frame, stream_prefix};
 
 use crate::peer::error::{HandshakeReadError, InvalidFrame, StreamError};
 use crate::rt::ReadSide;
@@ -75,10 +76,10 @@ impl Stream {
 
         let mut first = [0; FRONT.len()];
         self.buffer.copy_to_slice(&mut first);
-        stream_prefix::check(first).map_err(InvalidFrame)?;
+        stream_prefix::check(first).map_err(InvalidFrame::Foreign)?;
 
         loop {
-            match self.next(LONGEST_GREETING)? {
+            match self.next(MAX_HANDSHAKE_BYTES)? {
                 Some(handshake) => return Ok(handshake),
                 None => self.more().await.map_err(HandshakeReadError::Incomplete)?,
             };
@@ -88,7 +89,7 @@ impl Stream {
 
 fn next(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, InvalidFrame> {
     let Some(prefix) = buffer.first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
-    let total = PREFIX_BYTES + frame::length(*prefix, limit).map_err(InvalidFrame)?;
+    let total = PREFIX_BYTES + frame::length(*prefix, limit).map_err(InvalidFrame::Frame)?;
     if buffer.len() < total {
         let missing = total - buffer.len();
         let spare = buffer.capacity() - buffer.len();

@@ -5,7 +5,8 @@ use quipu_client::share::offsets_of;
 use quipu_client::{CallError, Target, TopicPartition};
 use quipu_core::wire::consumer_protocol::encode_assignment;
 use quipu_core::wire::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, AskedPartition, AskedTopic,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, RequestedPartition,
+    RequestedTopic,
 };
 use quipu_core::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment,
@@ -153,11 +154,11 @@ pub async fn set_share_offsets(
     mut starts: Vec<(TopicPartition, i64)>,
 ) -> Result<(), AdminError> {
     starts.sort();
-    let topics = starts.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| AskedTopic {
+    let topics = starts.chunk_by(|a, b| a.0.topic == b.0.topic).map(|same| RequestedTopic {
         topic_name: same[0].0.topic.to_string(),
         partitions: same
             .iter()
-            .map(|(of, start)| AskedPartition {
+            .map(|(of, start)| RequestedPartition {
                 partition_index: of.partition,
                 start_offset: *start,
             })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use quipu_core::config::value::words;
+use quipu_core::exchange::sasl::RealmError;
 use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
 use quipu_core::security::scram::{Credential, ITERATIONS, Scram};
 use quipu_core::time::Timestamp;
@@ -97,13 +98,17 @@ impl Realm for ListenerRealm {
             & hash.is_some()
     }
 
-    fn verify_bearer(&self, token: &str, now: Timestamp) -> Result<(String, Timestamp), String> {
+    fn verify_bearer(
+        &self,
+        token: &str,
+        now: Timestamp,
+    ) -> Result<(String, Timestamp), RealmError> {
         let validator = self.validator.as_ref().ok_or("OAUTHBEARER is not enabled")?;
-        validator.verify(token, now).map_err(|why| format!("its token {why}"))
+        validator.verify(token, now).map_err(|why| format!("its token {why}").into())
     }
 
-    fn nonce(&self) -> Result<[u8; 24], String> {
-        random().map_err(|error| error.to_string())
+    fn nonce(&self) -> Result<[u8; 24], RealmError> {
+        Ok(random()?)
     }
 
     fn token_credential(&self, scram: Scram, password: &str) -> Credential {

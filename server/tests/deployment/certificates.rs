@@ -26,6 +26,7 @@ pub(crate) fn issue(dir: &str, name: &str, by: &str, options: &str) {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn every_revocation_list_counts_also_for_issuers() {
     let (mut nodes, dir) = broker("SSL");
     issue(&dir, "team", "ca", "-subj /CN=team");
@@ -55,6 +56,7 @@ fn every_revocation_list_counts_also_for_issuers() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn expired_certificate_shows_in_the_log_health_and_metrics() {
     let (mut nodes, dir) = broker("SSL");
     start_all(&mut nodes);
@@ -71,6 +73,7 @@ fn expired_certificate_shows_in_the_log_health_and_metrics() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn node_does_not_start_with_a_certificate_that_others_would_refuse() {
     let mut nodes = cluster::<2>();
     let dir = certify(&mut nodes);
@@ -94,6 +97,7 @@ fn node_does_not_start_with_a_certificate_that_others_would_refuse() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn common_name_is_the_host_only_without_dns_names_and_constraints() {
     let ([mut node], dir) = broker("SSL");
     issue(
@@ -135,6 +139,7 @@ fn common_name_is_the_host_only_without_dns_names_and_constraints() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn unusable_replacement_is_a_warning_in_health() {
     let (mut nodes, dir) = broker("SSL");
     start_all(&mut nodes);
@@ -153,6 +158,7 @@ fn unusable_replacement_is_a_warning_in_health() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn http_endpoint_has_tls_and_asks_for_a_certificate() {
     let ([mut node], dir) = broker("SSL");
     node.set("QUIPU_HTTP_TLS", "true")

@@ -31,6 +31,7 @@ fn restart(node: &mut Node) {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn new_truststore_applies_at_once_and_after_a_crash() {
     let (mut node, dir) = mutual();
     node.start();
@@ -61,6 +62,7 @@ fn new_truststore_applies_at_once_and_after_a_crash() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn missing_truststore_closes_the_listener_until_it_is_back() {
     let (mut node, dir) = mutual();
     node.start();
@@ -93,6 +95,7 @@ fn missing_truststore_closes_the_listener_until_it_is_back() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn unusable_stores_are_refused_and_change_nothing() {
     let (mut node, dir) = mutual();
     node.start();
@@ -126,6 +129,7 @@ fn unusable_stores_are_refused_and_change_nothing() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn client_without_rights_learns_nothing_about_files() {
     let (mut node, dir) = mutual();
     node.set(
@@ -143,6 +147,7 @@ fn client_without_rights_learns_nothing_about_files() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn cluster_moves_to_another_authority_and_meets_again_after_a_crash() {
     let mut nodes = cluster::<3>();
     let dir = certify(&mut nodes);

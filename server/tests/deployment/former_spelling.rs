@@ -8,6 +8,7 @@ const FORMER: &str = "EMAIL=a@b,CN=ann";
 const KAFKAS: &str = "1.2.840.113549.1.9.1=#1603614062,CN=ann";
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn both_spellings_allow_and_deny_at_every_broker() {
     let mut nodes = cluster::<2>();
     let dir = certify(&mut nodes);

@@ -7,6 +7,7 @@ use crate::node::{Node, start_all};
 use crate::security::{broker, client};
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn command_line_reads_config_providers_and_the_jaas_file() {
     let (mut nodes, dir) = broker("SASL_PLAINTEXT");
     nodes[0]

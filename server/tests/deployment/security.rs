@@ -54,6 +54,7 @@ pub(crate) fn refused(node: &Node, why: &str) {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn only_valid_certificates_get_in() {
     let (mut nodes, dir) = broker("SSL");
     nodes[0]
@@ -93,6 +94,7 @@ fn only_valid_certificates_get_in() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn certificate_is_replaced_without_a_restart() {
     let (mut nodes, dir) = broker("SSL");
     start_all(&mut nodes);
@@ -120,6 +122,7 @@ fn certificate_is_replaced_without_a_restart() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn password_is_needed_and_no_secret_is_shown() {
     let (mut nodes, dir) = broker("SASL_SSL");
     let inline =
@@ -157,6 +160,7 @@ fn password_is_needed_and_no_secret_is_shown() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn requests_behind_a_login_are_answered_only_if_it_succeeds() {
     let (mut nodes, _) = broker("SASL_PLAINTEXT");
     start_all(&mut nodes);
@@ -180,6 +184,7 @@ fn requests_behind_a_login_are_answered_only_if_it_succeeds() {
 }
 
 #[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn cluster_is_secured_by_rolling_restarts_and_then_refuses_strangers() {
     let mut nodes = cluster::<3>();
     let dir = certify(&mut nodes);

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::disk::SimDisk;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Caller, Client, Effect, Input, Request};
 use quipu_core::config::{BrokerConfig, Settings};
@@ -14,9 +13,11 @@ use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::{Instant, Now, Timestamp};
+use quipu_core::wire;
 use quipu_core::wire::version_flags::VersionFlags;
-use quipu_core::wire::{self, ApiKey, Response};
+use quipu_core::wire::{ApiKey, Response};
 
+use crate::disk::SimDisk;
 use crate::scenarios::{printed, printed_groups};
 
 /// The wall clock at the beginning of a scenario, in milliseconds since 1970.
@@ -140,7 +141,7 @@ impl Stage {
             return self.told.push("nothing is to be written".into());
         }
         self.disk.set_clock(now.wall);
-        let result = process.store.run(&mut process.queue);
+        let result = process.store.run(&mut process.queue).map_err(|error| error.to_string());
         self.told.push(printed::round(&result));
         if !self.disk.is_down() {
             self.step(Input::Stored { lane: LaneId(0), result });

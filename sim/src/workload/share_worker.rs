@@ -5,7 +5,7 @@ use quipu_client::share::{Acknowledgement, Delivery, ShareConsumer, has_finished
 use quipu_client::{Command, Event, Target};
 use quipu_core::time::Instant;
 use quipu_core::wire::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AskedPartition, AskedTopic,
+    AlterShareGroupOffsetsRequest, RequestedPartition, RequestedTopic,
 };
 use quipu_core::wire::messages::delete_groups::DeleteGroupsRequest;
 use quipu_core::wire::messages::incremental_alter_configs::{
@@ -74,9 +74,9 @@ pub(crate) fn configure(group: &str, configs: Vec<(String, String)>) -> Request 
 /// Returns the request that sets the start offset of a share group in the first partition of a
 /// topic.
 pub(crate) fn reset(group: &str, topic: &str, start_offset: i64) -> Request {
-    let topics = vec![AskedTopic {
+    let topics = vec![RequestedTopic {
         topic_name: topic.into(),
-        partitions: vec![AskedPartition { partition_index: 0, start_offset }],
+        partitions: vec![RequestedPartition { partition_index: 0, start_offset }],
     }];
     AlterShareGroupOffsetsRequest { group_id: group.into(), topics }.into()
 }

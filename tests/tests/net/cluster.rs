@@ -196,10 +196,11 @@ fn broker_of_another_cluster_is_refused_in_place_of_a_voter() {
     let is_other =
         |why: Option<String>| why.is_some_and(|why| why.contains("to cluster \"another\""));
     stranger.wait_until("both turn it away", |stranger| {
-        is_other(stranger.link(BrokerId(1)).trouble) && is_other(stranger.link(BrokerId(3)).trouble)
+        is_other(stranger.link(BrokerId(1)).last_error)
+            && is_other(stranger.link(BrokerId(3)).last_error)
     });
     stranger.wait_until("it turns both away", |_| {
-        members.iter().all(|m| is_other(m.node().links().remove(&BrokerId(2)).unwrap().trouble))
+        members.iter().all(|m| is_other(m.node().links().remove(&BrokerId(2)).unwrap().last_error))
     });
     assert!(stranger.has_heard_nothing());
     assert_eq!((stranger.counts().accepted, stranger.counts().sent), (0, 0));
@@ -311,7 +312,7 @@ fn node_with_its_own_cluster_is_refused_with_advice() {
     wait_until("all have turned it away", || {
         let links = other.node().links();
         let told = |why: &str| why.contains("made-up-by-4") && why.contains("empty data directory");
-        links.len() == 3 && links.values().all(|link| link.trouble.as_deref().is_some_and(told))
+        links.len() == 3 && links.values().all(|link| link.last_error.as_deref().is_some_and(told))
     });
     assert_eq!(other.node().phase(), Phase::Starting);
     assert!(members.iter().all(|m| !m.node().links().contains_key(&BrokerId(4))));

@@ -16,7 +16,7 @@ use quipu_core::peer::stream_prefix::FRONT;
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::time::Timestamp;
-use quipu_net::peer::{Heard, LinkStatus, PeerCounts, PeerLimits, PeerOptions, Peers};
+use quipu_net::peer::{LinkStatus, PeerCounts, PeerEvent, PeerLimits, PeerOptions, Peers};
 
 /// The timeout for everything that a test waits for, on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -74,12 +74,12 @@ impl Broker {
         let (tell_unlinked, unlinked) = channel();
         // Sending fails while the `Broker` is being dropped, and that does not matter.
         let deliver = move |from, heard| match heard {
-            Heard::Greeted(_) => {}
-            Heard::Said(messages) => {
+            PeerEvent::Handshake(_) => {}
+            PeerEvent::Messages(messages) => {
                 messages.into_iter().for_each(|message| drop(tell.send((from, message))))
             }
-            Heard::Absent => drop(tell_absent.send(from)),
-            Heard::Unlinked => drop(tell_unlinked.send(from)),
+            PeerEvent::Absent => drop(tell_absent.send(from)),
+            PeerEvent::Unlinked => drop(tell_unlinked.send(from)),
         };
         let peers = runtime.block_on(Peers::start(options, deliver)).unwrap();
         let address = peers.local_addr();

@@ -9,7 +9,7 @@ use quipu_core::peer::handshake::{Hello, Me, Reception};
 use quipu_core::peer::message::{Carried, Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, QuorumAnswer};
 use quipu_core::record::Batch;
-use quipu_core::replica::messages::{Incarnation, News, PartitionAnswer, ReplicaAnswer};
+use quipu_core::replica::messages::{FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer};
 use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_net::peer::PeerLimits;
 
@@ -74,7 +74,7 @@ fn broker_of_another_cluster_is_refused_with_a_reason() {
         broker.wait_until("it is told why", |broker| {
             broker
                 .link(other.id)
-                .trouble
+                .last_error
                 .is_some_and(|why| why.contains("\"A\"") && why.contains("\"B\""))
         });
         broker.wait_until("it was tried again", |broker| broker.counts().refused > 2);
@@ -134,7 +134,7 @@ fn broker_at_a_client_port_is_told_so() {
     let broker = Broker::start(2, "A");
     broker.know(&[(BrokerId(1), server.address)]);
     broker.wait_until("it is told", |broker| {
-        let trouble = broker.link(BrokerId(1)).trouble;
+        let trouble = broker.link(BrokerId(1)).last_error;
         trouble.is_some_and(|why| why.contains("port for clients") && why.contains("quipu.voters"))
     });
 }
@@ -156,7 +156,7 @@ fn link_returns_with_its_broker() {
     introduce(&a, &b);
     assert_eq!(number(&b.hear().1), 2, "what was sent meanwhile has waited");
     a.wait_until("it is up", |a| a.link(b.id).is_up);
-    assert_eq!(a.link(b.id).trouble, None);
+    assert_eq!(a.link(b.id).last_error, None);
     b.send(a.id, numbered(3));
     assert_eq!(number(&a.hear().1), 3);
 }
@@ -290,13 +290,13 @@ fn broker_may_learn_its_cluster_late() {
     assert_eq!(number(&b.hear().1), 2, "of the same cluster");
     b.know(&[]);
     a.wait_until("it is refused", |a| {
-        a.link(b.id).trouble.is_some_and(|why| why.contains("knows no broker 1"))
+        a.link(b.id).last_error.is_some_and(|why| why.contains("knows no broker 1"))
     });
     assert!(b.peers().links().is_empty());
     b.learn("B");
     b.know(&[(a.id, a.address)]);
     a.wait_until("it is refused", |a| {
-        a.link(b.id).trouble.is_some_and(|why| why.contains("\"B\""))
+        a.link(b.id).last_error.is_some_and(|why| why.contains("\"B\""))
     });
 }
 
@@ -382,7 +382,7 @@ fn vote_does_not_wait_behind_records_that_are_not_read() {
     let mut control = accept(Channel::Control);
 
     let records = Carried { batches: vec![batch(0, &vec![7; 24 << 20])] };
-    let news = News::Records { records, high: Offset(0), start: Offset(0) };
+    let news = FetchResult::Records { records, high: Offset(0), start: Offset(0) };
     let answer = ReplicaAnswer {
         correlation: 1,
         incarnation: Incarnation(1),

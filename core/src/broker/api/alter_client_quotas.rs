@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::security::quotas::QuotaError;
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::controller::security_changes;
 use crate::broker::controller::state::ActiveController;
@@ -11,7 +10,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::repeated_names;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
-use crate::security::quotas::{Entity, Quotas};
+use crate::security::quotas::{Entity, QuotaError, Quotas};
 use crate::security::state::{SecurityRecord, check_size};
 use crate::wire::ErrorCode;
 use crate::wire::messages::alter_client_quotas::{
@@ -20,12 +19,14 @@ use crate::wire::messages::alter_client_quotas::{
 
 /// Why the changes of one entity are refused.
 #[derive(Debug, thiserror::Error)]
-enum InvalidEntry { #[error("the name of an entity is empty")]
-EmptyName,
-#[error("a quota of {0} is named twice")]
-NamedTwice(Entity),
-#[error(transparent)]
-Quota(#[from] QuotaError) }
+enum InvalidEntry {
+    #[error("the name of an entity is empty")]
+    EmptyName,
+    #[error("a quota of {0} is named twice")]
+    NamedTwice(Entity),
+    #[error(transparent)]
+    Quota(#[from] QuotaError),
+}
 
 /// Handles AlterClientQuotas.
 pub(crate) fn handle(
@@ -66,7 +67,8 @@ fn alter(
     let results = request.entries.iter().map(|entry| {
         let error_message = changes(entry)
             .map(|changes| records.extend(changes.into_iter().filter(|_| !request.validate_only)))
-            .err().map(|why| why.to_string());
+            .err()
+            .map(|why| why.to_string());
         let error_code =
             if error_message.is_some() { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
         QuotaResult { error_code, error_message, entity: entry.entity.clone() }

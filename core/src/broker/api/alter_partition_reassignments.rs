@@ -57,7 +57,7 @@ pub(crate) fn handle(
     let mut records = Vec::new();
 
     for topic in &request.topics {
-        let told = reassign_topic(
+        let results = reassign_topic(
             metadata,
             controller,
             context.step.now.mono,
@@ -67,7 +67,7 @@ pub(crate) fn handle(
             &mut records,
         );
 
-        response.responses.push(told);
+        response.responses.push(results);
     }
 
     decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
@@ -86,7 +86,8 @@ fn reassign_topic<'a>(
     names: &mut Names<'a>,
     records: &mut Vec<MetadataRecord>,
 ) -> ReassignableTopicResponse {
-    let mut told = ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
+    let mut results =
+        ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
     let silent = controller.late_brokers(now);
     for asked in &topic.partitions {
         let named = (topic.name.as_str(), asked.partition_index);
@@ -108,12 +109,12 @@ fn reassign_topic<'a>(
         };
 
         let (error_code, error_message) = error_fields(decided);
-        told.partitions.push(ReassignablePartitionResponse {
+        results.partitions.push(ReassignablePartitionResponse {
             partition_index: asked.partition_index,
             error_code,
             error_message,
         });
     }
 
-    told
+    results
 }

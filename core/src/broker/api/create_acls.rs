@@ -53,9 +53,10 @@ fn create(
             records.push(SecurityRecord::AclCreated(acl));
             AclCreationResult::default()
         }
-        Err(why) => {
-            AclCreationResult { error_code: ErrorCode::INVALID_REQUEST, error_message: Some(why.to_string()) }
-        }
+        Err(why) => AclCreationResult {
+            error_code: ErrorCode::INVALID_REQUEST,
+            error_message: Some(why.to_string()),
+        },
     });
 
     Ok(CreateAclsResponse { results: results.collect(), ..Default::default() })

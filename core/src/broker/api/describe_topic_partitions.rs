@@ -108,17 +108,17 @@ fn page_entry(
     topic: &Topic,
     index: usize,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let told = metadata::partition_entry(metadata, logs, topic, index);
+    let advertised = metadata::partition_entry(metadata, logs, topic, index);
     DescribeTopicPartitionsResponsePartition {
         error_code: ErrorCode::NONE,
-        partition_index: told.partition_index,
-        leader_id: told.leader_id,
-        leader_epoch: told.leader_epoch,
-        replica_nodes: told.replica_nodes,
-        isr_nodes: told.isr_nodes,
+        partition_index: advertised.partition_index,
+        leader_id: advertised.leader_id,
+        leader_epoch: advertised.leader_epoch,
+        replica_nodes: advertised.replica_nodes,
+        isr_nodes: advertised.isr_nodes,
         eligible_leader_replicas: Some(ids(&topic.partitions[index].elr)),
         last_known_elr: Some(ids(&topic.partitions[index].last_known_elr)),
-        offline_replicas: told.offline_replicas,
+        offline_replicas: advertised.offline_replicas,
     }
 }
 

@@ -9,8 +9,8 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
-use crate::cluster::elections::elect;
-use crate::cluster::partition_change::Election;
+use crate::cluster::election_triggers::elect;
+use crate::cluster::leader_selection::Election;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::LogId;
 use crate::wire::ErrorCode;
@@ -23,19 +23,19 @@ use crate::wire::messages::elect_leaders::{
 #[derive(Debug, Default)]
 struct Elections {
     records: Vec<MetadataRecord>,
-    told: Vec<ReplicaElectionResult>,
+    results: Vec<ReplicaElectionResult>,
 }
 
 impl Elections {
     /// Adds the result of one partition to the topic that was begun last.
-    fn tell(&mut self, partition_id: i32, result: (ErrorCode, Option<String>)) {
+    fn add_result(&mut self, partition_id: i32, result: (ErrorCode, Option<String>)) {
         let (error_code, error_message) = result;
-        let topic = self.told.last_mut().expect("a topic was begun");
+        let topic = self.results.last_mut().expect("a topic was begun");
         topic.partition_result.push(PartitionResult { partition_id, error_code, error_message });
     }
 
     fn begin(&mut self, topic: &str) {
-        self.told
+        self.results
             .push(ReplicaElectionResult { topic: topic.to_string(), partition_result: Vec::new() });
     }
 }
@@ -61,11 +61,11 @@ pub(crate) fn handle(
         return context.reply(metadata, refused(ErrorCode::POLICY_VIOLATION));
     }
 
-    let Elections { records, told } = match &request.topic_partitions {
+    let Elections { records, results } = match &request.topic_partitions {
         Some(topics) => elect_named(metadata, controller, topics, election),
         None => elect_everywhere(metadata, controller, election),
     };
-    let response = ElectLeadersResponse { replica_election_results: told, ..Default::default() };
+    let response = ElectLeadersResponse { replica_election_results: results, ..Default::default() };
 
     decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
 }
@@ -103,7 +103,7 @@ fn elect_named(
     for TopicPartitions { topic, partitions } in topics {
         elections.begin(topic);
         for partition in partitions.iter().filter(|p| seen.insert((topic.as_str(), **p))) {
-            let told = match elect_one(metadata, controller, topic, *partition, election) {
+            let results = match elect_one(metadata, controller, topic, *partition, election) {
                 Ok(records) => {
                     elections.records.extend(records);
                     (ErrorCode::NONE, None)
@@ -111,7 +111,7 @@ fn elect_named(
                 Err((code, why)) => (code, Some(why)),
             };
 
-            elections.tell(*partition, told);
+            elections.add_result(*partition, results);
         }
     }
 
@@ -128,7 +128,7 @@ fn elect_everywhere(
     let view = controller.view(metadata);
     let mut elections = Elections::default();
     for (topic, partition, _) in view.image.partitions() {
-        let told = match elect_one(metadata, controller, &topic.name, partition, election) {
+        let results = match elect_one(metadata, controller, &topic.name, partition, election) {
             Ok(_) if elections.records.len() >= MAX_PARTITIONS => {
                 (ErrorCode::POLICY_VIOLATION, Some("Too many elections at once; try again.".into()))
             }
@@ -140,10 +140,10 @@ fn elect_everywhere(
             Err((code, why)) => (code, Some(why)),
         };
 
-        if elections.told.last().is_none_or(|last| last.topic != topic.name) {
+        if elections.results.last().is_none_or(|last| last.topic != topic.name) {
             elections.begin(&topic.name);
         }
-        elections.tell(partition, told);
+        elections.add_result(partition, results);
     }
 
     elections

@@ -6,6 +6,7 @@ use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::fetch_reads::READ_COMMITTED;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica::Replica;
 use crate::broker::repeated_names;
@@ -67,7 +68,7 @@ pub(crate) fn handle(
     let mut looks = 0;
     let twice = asked_twice(&request);
     let mut response = ListOffsetsResponse::default();
-    let committed = request.isolation_level == 1;
+    let isolation_level = request.isolation_level;
 
     for (t, topic) in request.topics.into_iter().enumerate() {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -77,7 +78,7 @@ pub(crate) fn handle(
             let result = if again {
                 Err(ErrorCode::INVALID_REQUEST)
             } else {
-                list_one(metadata, logs, &topic.name, asked, context.version_flags, committed)
+                list_one(metadata, logs, &topic.name, asked, context.version_flags, isolation_level)
             };
 
             if let Ok((log, Answer::Look(what, below, epoch))) = result {
@@ -156,14 +157,17 @@ fn list_one(
     topic: &str,
     asked: &ListOffsetsPartition,
     version_flags: VersionFlags,
-    committed: bool,
+    isolation_level: i8,
 ) -> Result<(LogId, Answer), ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
     let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
     fetch_reads::check_epoch(partition, asked.current_leader_epoch)?;
 
-    let end =
-        if committed { partition.log.last_stable_offset() } else { partition.log.high_watermark() };
+    let end = if isolation_level == READ_COMMITTED {
+        partition.log.last_stable_offset()
+    } else {
+        partition.log.high_watermark()
+    };
     if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
         // A new leader may not know the high watermark yet. Offsets that clients have seen must
         // not seem to go back (KIP-207).

@@ -29,31 +29,33 @@ pub(crate) const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
 /// configs.
 pub(crate) const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
 
+/// What a request asks for besides the topics that it names.
+#[derive(Clone, Copy)]
+struct Options {
+    /// Whether missing topics are created.
+    creates_topics: bool,
+    /// The value of `topic_authorized_operations`, before ACLs narrow it.
+    topic_operations: i32,
+}
+
 /// Handles a metadata request; may create topics.
 pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: MetadataRequest) {
-    let creates = request.allow_auto_topic_creation && parts.metadata.config().auto_create_topics;
-    let operations = request.include_topic_authorized_operations;
+    let options = Options {
+        creates_topics: request.allow_auto_topic_creation
+            && parts.metadata.config().auto_create_topics,
+        topic_operations: granted(request.include_topic_authorized_operations, TOPIC_OPERATIONS),
+    };
     let mut additions = topic_creation::additions(&parts.metadata, &parts.logs);
     let topics = if asks_for_all(&request, context.version_flags) {
         let topics = parts.metadata.image().topics();
-        topics.map(|t| topic_entry(&parts.metadata, &parts.logs, t, operations)).collect()
+        topics.map(|t| topic_entry(&parts.metadata, &parts.logs, t, options)).collect()
     } else if let Some(refused) = refuse_ids(&request, context.version_flags) {
         refused
     } else {
         let asked = request.topics.unwrap_or_default();
         asked
             .iter()
-            .map(|t| {
-                asked_topic(
-                    parts,
-                    context.step,
-                    t,
-                    context.client,
-                    creates,
-                    operations,
-                    &mut additions,
-                )
-            })
+            .map(|t| asked_topic(parts, context.step, t, context.client, options, &mut additions))
             .collect()
     };
     let Parts { metadata, metadata_log, controller, lifecycle, forwards, logs, waiting, .. } =
@@ -136,7 +138,7 @@ fn topic_entry(
     metadata: &Metadata,
     logs: &Logs,
     topic: &Topic,
-    operations: bool,
+    options: Options,
 ) -> MetadataResponseTopic {
     MetadataResponseTopic {
         name: Some(topic.name.clone()),
@@ -145,7 +147,7 @@ fn topic_entry(
         partitions: (0..topic.partitions.len())
             .map(|index| partition_entry(metadata, logs, topic, index))
             .collect(),
-        topic_authorized_operations: granted(operations, TOPIC_OPERATIONS),
+        topic_authorized_operations: options.topic_operations,
         ..Default::default()
     }
 }
@@ -179,31 +181,30 @@ fn asked_topic(
     step: &mut StepContext,
     asked: &MetadataRequestTopic,
     from: &Client,
-    creates: bool,
-    operations: bool,
+    options: Options,
     additions: &mut Additions,
 ) -> MetadataResponseTopic {
     let image = parts.metadata.image();
     let Some(name) = asked.name.as_deref().filter(|_| asked.topic_id.is_zero()) else {
         return match image.topic_by_id(asked.topic_id) {
-            Some(topic) => topic_entry(&parts.metadata, &parts.logs, topic, operations),
+            Some(topic) => topic_entry(&parts.metadata, &parts.logs, topic, options),
             None => no_topic(None, asked.topic_id, ErrorCode::UNKNOWN_TOPIC_ID),
         };
     };
     if let Some(topic) = image.topic(name) {
-        return topic_entry(&parts.metadata, &parts.logs, topic, operations);
+        return topic_entry(&parts.metadata, &parts.logs, topic, options);
     }
 
     let code = if topic_names::refuse(name).is_some() {
         ErrorCode::INVALID_TOPIC_EXCEPTION
-    } else if creates {
+    } else if options.creates_topics {
         step.audit().ask_first(name, from);
         topic_creation::auto_create(parts, step, name, parts.metadata.topic_shape(), additions)
     } else {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     };
 
-    let topic_authorized_operations = granted(operations, TOPIC_OPERATIONS);
+    let topic_authorized_operations = options.topic_operations;
     MetadataResponseTopic {
         topic_authorized_operations,
         ..no_topic(Some(name.to_string()), TopicId::ZERO, code)

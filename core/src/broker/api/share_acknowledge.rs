@@ -4,6 +4,7 @@ use crate::broker::authorization::refusals::refusal;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::shares;
+use crate::broker::shares::state::ShareApi;
 use crate::wire::messages::share_acknowledge::ShareAcknowledgeRequest;
 use crate::wire::messages::share_fetch::ShareFetchRequest;
 
@@ -26,7 +27,7 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: ShareA
         context.to,
         context.client,
         &fetch,
-        false,
+        ShareApi::Acknowledge,
     ) {
         context.reply(
             &parts.metadata,

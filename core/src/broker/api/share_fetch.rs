@@ -5,6 +5,7 @@ use crate::broker::authorization::refusals::refusal;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::shares;
+use crate::broker::shares::state::ShareApi;
 use crate::wire::Request;
 use crate::wire::messages::share_fetch::ShareFetchRequest;
 
@@ -16,7 +17,7 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: ShareF
         context.to,
         context.client,
         &request,
-        true,
+        ShareApi::Fetch,
     ) {
         context.reply(&parts.metadata, refusal(&Request::ShareFetch(request), code, &why));
     }

@@ -1,12 +1,13 @@
 //! UnregisterBroker: an operator removes a broker from the cluster permanently (KIP-631).
 
-use crate::broker::log_line::Subject;
 use crate::broker::api::alter_partition_reassignments;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level};
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
+use crate::cluster::api_error::ApiError;
 use crate::cluster::membership::unregister;
 use crate::ids::BrokerId;
 use crate::wire::ErrorCode;
@@ -20,11 +21,8 @@ pub(crate) fn handle(
     logs: &mut Logs,
     request: &UnregisterBrokerRequest,
 ) {
-    let decided = if metadata.is_alone() && request.broker_id == metadata.me().0 {
-        Err((ErrorCode::INVALID_REQUEST, "This broker is a cluster by itself.".to_string()))
-    } else if metadata.is_alone() {
-        let why = format!("Broker ID {} is not currently registered", request.broker_id);
-        Err((ErrorCode::BROKER_ID_NOT_REGISTERED, why))
+    let decided = if metadata.is_alone() {
+        Err(standalone_refusal(metadata, request.broker_id))
     } else {
         unregister(&controller.view(metadata), BrokerId(request.broker_id))
     };
@@ -60,4 +58,13 @@ pub(crate) fn handle(
     // The removed broker may have been the only one that does not support the next feature
     // level.
     feature_level::raise_feature_level(metadata, controller, logs, context.step);
+}
+
+/// Returns the error of a standalone broker, at which no broker is registered.
+fn standalone_refusal(metadata: &Metadata, broker: i32) -> ApiError {
+    if broker == metadata.me().0 {
+        return (ErrorCode::INVALID_REQUEST, "This broker is a cluster by itself.".into());
+    }
+
+    (ErrorCode::BROKER_ID_NOT_REGISTERED, format!("Broker ID {broker} is not currently registered"))
 }

@@ -31,8 +31,11 @@ use crate::wire::messages::renew_delegation_token::{
 /// The only type of principal.
 const USER: &str = "User";
 
-/// The most valid tokens, and the most that one user has requested. A user needs no ACL for them.
-const MOST: (usize, usize) = (10_000, 1_000);
+/// The most valid tokens. A user needs no ACL for them.
+const MAX_TOKENS: usize = 10_000;
+
+/// The most valid tokens that one user has requested.
+const MAX_TOKENS_OF_USER: usize = 1_000;
 
 /// The most bytes in the principals of a token.
 const MAX_BYTES: usize = 1_000;
@@ -86,7 +89,7 @@ impl<'a> Tokens<'a> {
         let (expired, valid): (Vec<_>, Vec<_>) =
             self.state.tokens.iter().partition(|(_, token)| token.expires < self.now);
         let own = valid.iter().filter(|(_, token)| self.client.is_user(&token.requester)).count();
-        require(valid.len() < MOST.0 && own < MOST.1, ErrorCode::POLICY_VIOLATION)?;
+        require(valid.len() < MAX_TOKENS && own < MAX_TOKENS_OF_USER, ErrorCode::POLICY_VIOLATION)?;
 
         let token = self.new_token(&id, request)?;
         records

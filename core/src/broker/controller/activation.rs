@@ -12,7 +12,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
-use crate::cluster::elections::settle_eligible;
+use crate::cluster::election_triggers::settle_eligible;
 use crate::cluster::image::Configs;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::records::ConfigOwner;
@@ -34,6 +34,8 @@ pub(crate) fn become_active(
     logs: &mut Logs,
     step: &mut StepContext,
 ) {
+    assert!(!metadata.is_alone(), "a standalone broker decides without an active controller");
+
     let session = metadata.config().cluster.session_ms;
     let mut liveness = Liveness::new(metadata.me(), metadata.draft(), session, step.now.mono)
         .with_heartbeat_interval(metadata.config().cluster.heartbeat_ms);

@@ -1,9 +1,9 @@
 //! The active controller's comparison of wall clocks: a broker with a wrong clock leads no
 //! partition that another replica can lead.
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
@@ -18,7 +18,7 @@ impl ActiveController {
     pub(crate) fn has_wrong_clock(&self, metadata: &Metadata, broker: BrokerId) -> bool {
         let verdict = self.active.as_ref().and_then(|active| {
             let most = metadata.config().cluster.clock_offset_ms;
-            active.clocks.judge(broker, most)
+            active.clocks.validate(broker, most)
         });
         matches!(verdict, Some(ClockVerdict::Wrong { .. }))
     }
@@ -53,7 +53,7 @@ pub(crate) fn check_clock(
         }
     }
 
-    controller.active.as_ref()?.clocks.judge(broker, most)
+    controller.active.as_ref()?.clocks.validate(broker, most)
 }
 
 fn leaders_to_move(

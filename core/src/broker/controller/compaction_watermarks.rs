@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
@@ -58,7 +58,7 @@ fn warn_of_left_behind(
     let Some(topic) = view.image.topic_by_id(log.topic) else { return };
 
     for broker in &raise.left_behind {
-        step.warn(Subject::broker(broker).line(format!(
+        step.warn(Subject::broker(*broker).line(format!(
             "{}-{}: compaction no longer waits for broker {broker}, which has been away for {} ms \
              (quipu.cleaner.replica.timeout.ms). When it returns, it copies the log anew",
             topic.name, log.partition, view.config.cleaner.replica_timeout_ms

@@ -7,7 +7,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::{listener_stores, repeated_names};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
-use crate::cluster::elections::{elect_leaderless, settle_eligible};
+use crate::cluster::election_triggers::{elect_leaderless, settle_eligible};
 use crate::cluster::image::Configs;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
@@ -140,7 +140,9 @@ fn decide_alterations(
     }
 
     match owner {
-        ConfigOwner::Topic(_) => validate_overrides(metadata.config(), &after).map_err(|why| invalid(why.to_string()))?,
+        ConfigOwner::Topic(_) => {
+            validate_overrides(metadata.config(), &after).map_err(|why| invalid(why.to_string()))?
+        }
         // The active controller uses this value to decide who may lead, so leaders must not
         // commit by another one (KIP-966).
         ConfigOwner::Broker(_) if !metadata.is_alone() && after.contains_key(MIN_ISR) => {

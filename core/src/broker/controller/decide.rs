@@ -53,6 +53,8 @@ pub(crate) fn decide(
     let entries: Vec<_> = values.into_iter().map(|v| (None, Some(v.into()))).collect();
     let batch = BatchBuilder::plain(step.now.wall, &entries);
     let appended = logs.append(metadata, step, LogId::METADATA, batch);
+    assert!(metadata.position().0 < appended.end, "a decision is applied before it is appended");
+
     let epoch = logs.partitions[&LogId::METADATA].epoch;
     metadata.append(records, appended.end, epoch);
 

@@ -6,11 +6,11 @@
 //! it is alive, and has written to its disk since the request. A controller that asks to be fenced
 //! itself resigns, and its successor decides.
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::pending_fences::FenceRequests;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;

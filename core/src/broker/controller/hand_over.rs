@@ -7,11 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::lifecycle::disk_reports::REPEAT_MS;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;

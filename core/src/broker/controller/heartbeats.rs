@@ -1,11 +1,11 @@
 //! The active controller's handling of heartbeats, and of the reports that they carry.
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{
     clock_checks, decide, feature_level, fence_requests, replication_factor, security_changes,
     voter_changes,
 };
+use crate::broker::log_line::Subject;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::heartbeats;
@@ -36,7 +36,9 @@ pub(crate) fn heartbeat(
     let standing = match decided {
         Some(Ok((standing, records))) => {
             if !records.is_empty() {
-                step.cluster_changed(Subject::broker(from).line(format!("broker {from} is {standing:?} now")));
+                step.cluster_changed(
+                    Subject::broker(from).line(format!("broker {from} is {standing:?} now")),
+                );
             }
 
             let joins = records

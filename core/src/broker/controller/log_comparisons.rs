@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::elections::{Choice, elect_chosen};
+use crate::cluster::election_triggers::{Choice, elect_chosen};
 use crate::cluster::log_comparison::{Comparison, LogReport, MetadataPosition, Verdict};
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};

@@ -29,94 +29,49 @@ pub(crate) fn handle(
         return;
     }
 
+    let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
     match message {
-        ToController::Register(request) => registrations::register(
-            &mut parts.metadata,
-            &mut parts.controller,
-            &parts.lifecycle,
-            &mut parts.logs,
-            step,
-            from,
-            &request,
-        ),
+        ToController::Register(request) => {
+            registrations::register(metadata, controller, lifecycle, logs, step, from, &request)
+        }
         ToController::Heartbeat(beat) => heartbeats::heartbeat(parts, step, from, beat),
         ToController::Report(beat, report) => heartbeats::reported(parts, step, from, beat, report),
         ToController::ProducerIds(run) => {
-            let lowest = coordinators::producer_ids::lowest_producer_id(&parts.metadata_log, step);
-            let decided = parts.controller.deciding(
-                &parts.metadata,
-                &parts.logs,
-                step.now.mono,
-                |view, _, _| producer_ids::grant_from(view, from, run.0, lowest),
-            );
+            let lowest = coordinators::producer_ids::lowest_producer_id(metadata_log, step);
+            let decided = controller.deciding(metadata, logs, step.now.mono, |view, _, _| {
+                producer_ids::grant_from(view, from, run.0, lowest)
+            });
 
             if let Some(Ok(record)) = decided {
-                decide(&mut parts.metadata, &mut parts.logs, step, vec![record]);
+                decide(metadata, logs, step, vec![record]);
             }
         }
-        ToController::Isr(run, proposals) => isr_changes::decide_isr(
-            &mut parts.metadata,
-            &mut parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            proposals,
-        ),
+        ToController::Isr(run, proposals) => {
+            isr_changes::decide_isr(metadata, controller, logs, step, from, run, proposals)
+        }
         ToController::Topics(names) => {
-            topic_creation::make_topics(parts, step, &names, parts.metadata.topic_shape())
+            let shape = metadata.topic_shape();
+            topic_creation::make_topics(parts, step, &names, shape)
         }
         ToController::ShapedTopics(names, shape) => {
             topic_creation::make_topics(parts, step, &names, shape)
         }
-        ToController::Lease(run, since) => {
-            grant_lease(&mut parts.metadata, &mut parts.logs, step, from, run, since)
+        ToController::Lease(run, since) => grant_lease(metadata, logs, step, from, run, since),
+        ToController::Logs(run, reports) => {
+            log_comparisons::compare_logs(metadata, controller, logs, step, from, run, reports)
         }
-        ToController::Logs(run, reports) => log_comparisons::compare_logs(
-            &mut parts.metadata,
-            &mut parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            reports,
-        ),
-        ToController::HandOver(run, request) => hand_over(
-            &mut parts.metadata,
-            &mut parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            request,
-        ),
-        ToController::NoRoom(run, full) => isr_changes::remove_full_follower(
-            &mut parts.metadata,
-            &parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            full,
-        ),
+        ToController::HandOver(run, request) => {
+            hand_over(metadata, controller, logs, step, from, run, request)
+        }
+        ToController::NoRoom(run, full) => {
+            isr_changes::remove_full_follower(metadata, controller, logs, step, from, run, full)
+        }
         ToController::Compacted(run, reports) => compaction_watermarks::compactions_reported(
-            &mut parts.metadata,
-            &mut parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            reports,
+            metadata, controller, logs, step, from, run, reports,
         ),
-        ToController::Damaged(run, logs) => isr_changes::replace_damaged(
-            &mut parts.metadata,
-            &parts.controller,
-            &mut parts.logs,
-            step,
-            from,
-            run,
-            logs,
-        ),
+        ToController::Damaged(run, damaged) => {
+            isr_changes::replace_damaged(metadata, controller, logs, step, from, run, damaged)
+        }
     }
 }
 

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
+use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::PartitionState;
-use crate::cluster::partition_change::Target;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::cluster::view::Movement;

@@ -76,7 +76,9 @@ pub(crate) fn commit_security(
 ) {
     // These lines have no limit, so that no flood of others can hide them.
     for record in &records {
-        context.step.note(Note::Audit(format!("{record} {}", audit_log::by(context.client)).into()));
+        context
+            .step
+            .note(Note::Audit(format!("{record} {}", audit_log::by(context.client)).into()));
     }
 
     let records = records.into_iter().map(MetadataRecord::Security).collect();

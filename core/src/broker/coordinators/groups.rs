@@ -48,7 +48,7 @@ pub(crate) fn group_request(context: RequestContext, parts: &mut Parts, mut requ
     }
 
     coordinators.groups.configure(metadata.image().group_configs());
-    let topics = TopicsFor { metadata: metadata, client: context.client };
+    let topics = TopicsFor { metadata, client: context.client };
     let mut decision = coordinators.groups.handle(
         context.step.now,
         context.to,

@@ -17,7 +17,7 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::creation_limits::Additions;
 use crate::ids::{LogId, Offset};
 use crate::peer::message::PeerMessage;
-use crate::share::coordinator::{Context, Question, Verdict};
+use crate::share::coordinator::{Context, ShareStateRequest, Verdict};
 
 /// The most answers that wait for one shard. Beyond that, nothing more is appended to a log that
 /// does not commit.
@@ -56,7 +56,7 @@ pub(crate) fn ask_share_coordinator(
     parts: &mut Parts,
     step: &mut StepContext,
     group: &str,
-    question: Question,
+    question: ShareStateRequest,
     asker: ShareRequester,
 ) -> bool {
     let Parts {
@@ -101,7 +101,7 @@ pub(crate) fn serve_share_state(
     step: &mut StepContext,
     asker: ReceivedRequest,
     group: &str,
-    question: Question,
+    question: ShareStateRequest,
 ) {
     let Parts { metadata, lifecycle, broker_requests, logs, coordinators, .. } = parts;
 

@@ -251,11 +251,11 @@ fn validate_write(
         }
     }
 
-    let judged = question.partitions.keys().chain(&unasked).filter_map(|place| {
+    let validated = question.partitions.keys().chain(&unasked).filter_map(|place| {
         let (code, why) = refusal_of(answers.get(place).copied(), stale.contains(place))?;
         Some((place.clone(), (write.version_flags().txn_error(code), why)))
     });
-    judged.collect()
+    validated.collect()
 }
 
 fn finish_write(parts: &mut Parts, step: &mut StepContext, write: TxnWrite, refused: &Refusals) {

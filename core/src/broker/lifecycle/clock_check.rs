@@ -24,10 +24,10 @@ impl Lifecycle {
 
         let limit = metadata.config().cluster.clock_offset_ms;
         let patience = metadata.config().cluster.heartbeat_ms.saturating_mul(VERDICT_BEATS);
-        self.clock.is_some_and(|judged| {
-            matches!(judged.verdict, ClockVerdict::Right { .. })
-                && now.mono < judged.at.mono.after_ms(patience)
-                && !judged.has_jumped(now, limit)
+        self.clock.is_some_and(|received| {
+            matches!(received.verdict, ClockVerdict::Right { .. })
+                && now.mono < received.at.mono.after_ms(patience)
+                && !received.has_jumped(now, limit)
         })
     }
 
@@ -49,7 +49,7 @@ pub(crate) fn take_verdict(
     verdict: ClockVerdict,
     clock: Timestamp,
 ) {
-    let before = lifecycle.clock.map(|judged| judged.verdict);
+    let before = lifecycle.clock.map(|received| received.verdict);
     lifecycle.clock = Some(ReceivedVerdict { verdict, at: Now { wall: clock, ..step.now } });
     let changed =
         before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));

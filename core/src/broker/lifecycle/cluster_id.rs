@@ -1,11 +1,11 @@
 //! The cluster that this broker belongs to: the one that its metadata log names, or the one that it
 //! was as a standalone broker.
 
-use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::records::MetadataRecord;
@@ -79,9 +79,14 @@ pub(crate) fn find_cluster(
 }
 
 /// Checks that the data directory belongs to no other cluster than the configured one.
-pub(crate) fn check_cluster_id(metadata: &Metadata, lifecycle: &Lifecycle) -> Result<(), StartRefusal> {
+pub(crate) fn check_cluster_id(
+    metadata: &Metadata,
+    lifecycle: &Lifecycle,
+) -> Result<(), StartRefusal> {
     match (lifecycle.cluster_id(), &metadata.config().cluster.id) {
-        (Some(found), Some(given)) if found != given => Err(StartRefusal::OtherCluster { found: found.to_owned(), given: given.clone() }),
+        (Some(found), Some(given)) if found != given => {
+            Err(StartRefusal::OtherCluster { found: found.to_owned(), given: given.clone() })
+        }
         _ => Ok(()),
     }
 }

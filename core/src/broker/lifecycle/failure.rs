@@ -1,12 +1,8 @@
 //! The end of all service, after a failure of the disk or a start that must be refused.
 
-use crate::broker::metadata_log::errors::StartRefusal;
-use crate::broker::controller::state::ActiveController;
 use crate::broker::interface::{Effect, Note};
 use crate::broker::lifecycle::phase::Phase;
-use crate::broker::lifecycle::state::Lifecycle;
-use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::logs::Logs;
+use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
@@ -36,9 +32,8 @@ pub(crate) fn end_service(parts: &mut Parts, step: &mut StepContext, note: Note,
 
 /// Stops a broker that must not run with its start options. Nothing was changed.
 pub(crate) fn refuse(parts: &mut Parts, step: &mut StepContext, refusal: &StartRefusal) {
-let Parts { metadata_log, controller, lifecycle, logs, waiting, .. } = parts;
-let why = refusal.to_string();
-
+    let Parts { metadata_log, controller, lifecycle, logs, waiting, .. } = parts;
+    let why = refusal.to_string();
 
     lifecycle.leave();
     metadata_log.leave_quorum();

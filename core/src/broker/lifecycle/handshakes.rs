@@ -1,17 +1,17 @@
-//! The greetings of the other brokers: cluster, directory, run, and the newest protocol version
+//! The handshakes of the other brokers: cluster, directory, run, and the newest protocol version
 //! that both sides support.
 //!
 //! ```text
-//! a broker on an older copy of its directory greets ──► it is ignored, and told why ──► it takes a new directory id, and catches up
-//! a cluster member greets a broker without a cluster ──► that broker forms no cluster
+//! a broker on an older copy of its directory connects ──► it is ignored, and told why ──► it takes a new directory id, and catches up
+//! a cluster member connects to a broker without a cluster ──► that broker forms no cluster
 //! ```
 
-use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::peer_identities::MAX_REMEMBERED;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::start_options;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -29,25 +29,25 @@ impl Lifecycle {
     /// Returns whether a broker runs on an older copy of its directory. Such a directory lacks the
     /// broker's latest votes and acknowledged records, so the broker's messages do not count.
     pub(crate) fn is_older_copy(&self, metadata: &Metadata, broker: BrokerId) -> bool {
-        self.peers.newest.get(&broker).is_some_and(|speaker| {
-            let PeerIdentity { directory, incarnation, runs, .. } = speaker;
+        self.peers.newest.get(&broker).is_some_and(|peer| {
+            let PeerIdentity { directory, incarnation, runs, .. } = peer;
             metadata.draft().is_older_copy(broker, *directory, *incarnation, runs)
         })
     }
 
-    /// Returns the data directory in a broker's last greeting.
+    /// Returns the data directory in a broker's last handshake.
     pub(crate) fn directory_of(&self, broker: BrokerId) -> Option<DirectoryId> {
-        self.peers.newest.get(&broker).map(|speaker| speaker.directory)
+        self.peers.newest.get(&broker).map(|peer| peer.directory)
     }
 
-    /// Returns the run in a broker's last greeting.
+    /// Returns the run in a broker's last handshake.
     pub(crate) fn run_of(&self, broker: BrokerId) -> Option<u64> {
-        self.peers.newest.get(&broker).map(|speaker| speaker.incarnation)
+        self.peers.newest.get(&broker).map(|peer| peer.incarnation)
     }
 
     /// Returns the runs that a broker's directory contains.
     pub(crate) fn runs_of(&self, metadata: &Metadata, broker: BrokerId) -> &[u64] {
-        let others = || self.peers.newest.get(&broker).map_or(&[][..], |speaker| &speaker.runs);
+        let others = || self.peers.newest.get(&broker).map_or(&[][..], |peer| &peer.runs);
         if broker == metadata.me() { &self.runs } else { others() }
     }
 }
@@ -70,14 +70,14 @@ pub(crate) fn directory_changed(
     lifecycle.beat_at(now);
 }
 
-/// Sends the current directory id and run in greetings from now on.
+/// Sends the current directory id and run in handshakes from now on.
 pub(crate) fn publish_identity(lifecycle: &Lifecycle, step: &mut StepContext) {
     let directory = lifecycle.identity.directory_id;
     let incarnation = lifecycle.run.0;
     step.emit(Effect::Identity { directory, incarnation, runs: lifecycle.runs.clone() });
 }
 
-/// Checks the greetings that arrived before the metadata log was replayed.
+/// Checks the handshakes that arrived before the metadata log was replayed.
 pub(crate) fn validate_handshakes(
     metadata: &Metadata,
     metadata_log: &mut MetadataLog,
@@ -96,7 +96,7 @@ pub(crate) fn report_later_run(
     step: &mut StepContext,
     broker: BrokerId,
 ) {
-    let directory = lifecycle.peers.newest.get(&broker).map(|speaker| speaker.directory);
+    let directory = lifecycle.peers.newest.get(&broker).map(|peer| peer.directory);
     let mark = metadata.draft().newest_mark(broker);
     if let Some((directory, incarnation)) = directory.zip(mark) {
         step.send(broker, PeerMessage::OlderCopy { directory, incarnation });
@@ -145,7 +145,7 @@ pub(crate) fn runs_on_older_copy(
     );
 }
 
-/// Handles another broker's greeting, or its answer to this broker's greeting.
+/// Handles another broker's handshake, or its answer to this broker's handshake.
 pub(crate) fn handshake_completed(
     metadata: &Metadata,
     metadata_log: &mut MetadataLog,
@@ -181,10 +181,10 @@ fn validate_handshake(
         )));
         report_later_run(metadata, lifecycle, step, broker);
     } else if let Some(quorum) = metadata_log.quorum_mut() {
-        quorum.greeted(step.now.mono);
+        quorum.handshake_completed(step.now.mono);
     }
 
-    let cluster = lifecycle.peers.newest.get(&broker).and_then(|speaker| speaker.cluster.clone());
+    let cluster = lifecycle.peers.newest.get(&broker).and_then(|peer| peer.cluster.clone());
     if let Some(cluster) = cluster {
         start_options::check_cluster_of_peer(
             metadata,

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::ids::BrokerId;
 use crate::peer::handshake::PeerIdentity;
 
-/// The most greetings that are remembered. No cluster has more brokers than this.
+/// The most handshakes that are remembered. No cluster has more brokers than this.
 pub(crate) const MAX_REMEMBERED: usize = 10_000;
 
-/// The newest greeting of each other broker.
+/// The newest handshake of each other broker.
 #[derive(Debug, Default)]
 pub(crate) struct PeerIdentities {
     pub(super) newest: BTreeMap<BrokerId, PeerIdentity>,
@@ -17,11 +17,11 @@ pub(crate) struct PeerIdentities {
 impl PeerIdentities {
     /// Returns whether a broker supports this version of the protocol.
     pub(crate) fn reads(&self, broker: BrokerId, protocol: u16) -> bool {
-        self.newest.get(&broker).is_some_and(|speaker| speaker.protocol >= protocol)
+        self.newest.get(&broker).is_some_and(|peer| peer.protocol >= protocol)
     }
 
-    /// Returns whether all brokers that have greeted support this version of the protocol.
+    /// Returns whether all brokers that have shaken hands support this version of the protocol.
     pub(crate) fn all_read(&self, protocol: u16) -> bool {
-        self.newest.values().all(|speaker| speaker.protocol >= protocol)
+        self.newest.values().all(|peer| peer.protocol >= protocol)
     }
 }

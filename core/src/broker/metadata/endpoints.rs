@@ -73,11 +73,11 @@ impl Metadata {
 
     fn advertised(&self, from: &Client, wanted: impl Fn(BrokerId, bool) -> bool) -> Vec<Reached> {
         let brokers = self.image().brokers().iter().filter(|(id, r)| wanted(**id, r.fenced));
-        let told = brokers.filter_map(|(id, registration)| {
+        let advertised = brokers.filter_map(|(id, registration)| {
             let at = self.endpoint_for(from, &registration.endpoints)?;
             Some((*id, at.host.clone(), at.port, registration.rack.clone()))
         });
-        told.collect()
+        advertised.collect()
     }
 
     /// Returns the endpoint with the name of the listener that this client uses (Kafka:

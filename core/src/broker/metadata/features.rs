@@ -1,9 +1,9 @@
 //! The feature level of the metadata: what it allows, refusing one that this release cannot read,
 //! and telling clients of it (KIP-584).
 
-use crate::broker::metadata_log::errors::NewerLevel;
 use crate::broker::interface::Effect;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::errors::NewerLevel;
 use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
@@ -42,7 +42,9 @@ impl Metadata {
     /// Checks that this release supports the feature level that a record raises the metadata to.
     pub(crate) fn check_feature_level(&self, record: &MetadataRecord) -> Result<(), NewerLevel> {
         match record {
-            MetadataRecord::FeatureLevelRaised { level } if *level > self.supports => Err(NewerLevel { level: *level, supported: self.supports }),
+            MetadataRecord::FeatureLevelRaised { level } if *level > self.supports => {
+                Err(NewerLevel { level: *level, supported: self.supports })
+            }
             _ => Ok(()),
         }
     }

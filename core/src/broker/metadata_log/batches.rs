@@ -1,10 +1,10 @@
 //! The batches of the metadata log: decoding their records, and checking their leader epochs.
 
-use crate::broker::metadata_log::errors::BatchError;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::errors::BatchError;
 use crate::cluster::records::MetadataRecord;
 use crate::record::iter::Record;
-use crate::record::{Batch, RecordError, Records};
+use crate::record::{Batch, Records};
 
 /// The most bytes that a batch of the broker's own logs may decompress to. The broker does not
 /// compress them, but a tool may have written compressed ones.
@@ -25,7 +25,12 @@ pub(crate) fn check_epoch(
     let known = || metadata.draft().metadata_leader().map(|(_, epoch)| epoch);
     let found = batch.header().leader_epoch;
 
-match opened.or_else(known) { Some(expected) if expected != found => Err(BatchError::WrongEpoch { offset: batch.header().base_offset, found, expected }), _ => Ok(()) }
+    match opened.or_else(known) {
+        Some(expected) if expected != found => {
+            Err(BatchError::WrongEpoch { offset: batch.header().base_offset, found, expected })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Decodes the records in a batch of the metadata log.
@@ -36,10 +41,13 @@ pub(crate) fn records_of(batch: &Batch) -> Result<Vec<MetadataRecord>, BatchErro
 /// Decodes one record of the metadata log.
 pub(crate) fn record_in(record: &Record) -> Result<MetadataRecord, BatchError> {
     let value = record.value.as_deref().unwrap_or_default();
-    MetadataRecord::decode(value).map_err(|cause| BatchError::UnknownRecord { offset: record.offset, cause })
+    MetadataRecord::decode(value)
+        .map_err(|cause| BatchError::UnknownRecord { offset: record.offset, cause })
 }
 
 /// Returns the records of a batch, still encoded.
-pub(crate) fn entries(batch: &Batch) -> Result<Vec<Record>, BatchError> { let offset = batch.header().base_offset;
+pub(crate) fn entries(batch: &Batch) -> Result<Vec<Record>, BatchError> {
+    let offset = batch.header().base_offset;
 
-Records::read_all(batch, REPLAY_BYTES).map_err(|cause| BatchError::Damaged { offset, cause }) }
+    Records::read_all(batch, REPLAY_BYTES).map_err(|cause| BatchError::Damaged { offset, cause })
+}

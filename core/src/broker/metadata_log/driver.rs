@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{activation, security_changes};
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::lifecycle::{cordon, failure};
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::voters::voters;
@@ -215,7 +215,10 @@ fn metadata_leader(
     }
     if !metadata.is_alone() {
         let who = leader.map_or("nobody yet".to_string(), |leader| format!("broker {leader}"));
-        step.cluster_changed(Subject { broker: leader, epoch: Some(epoch), ..Subject::default() }.line(format!("the metadata quorum is in epoch {epoch}, led by {who}")));
+        step.cluster_changed(
+            Subject { broker: leader, epoch: Some(epoch), ..Subject::default() }
+                .line(format!("the metadata quorum is in epoch {epoch}, led by {who}")),
+        );
     }
     let waiting = forwarding::keep_undecided(logs, &mut parts.waiting, step);
     controller.resign();

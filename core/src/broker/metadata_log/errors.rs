@@ -12,7 +12,10 @@ use crate::record::RecordError;
 pub(crate) enum BatchError {
     #[error("the batch at offset {offset} is damaged: {cause}")]
     Damaged { offset: Offset, cause: RecordError },
-    #[error("the batch at offset {offset} is damaged: its leader epoch is {found}, but the log is in epoch {expected}")]
+    #[error(
+        "the batch at offset {offset} is damaged: its leader epoch is {found}, but the log is in \
+         epoch {expected}"
+    )]
     WrongEpoch { offset: Offset, found: LeaderEpoch, expected: LeaderEpoch },
     #[error("{cause}, at offset {offset}")]
     UnknownRecord { offset: Offset, cause: MetadataRecordError },
@@ -22,13 +25,20 @@ pub(crate) enum BatchError {
 
 /// A feature level that only a later release can read.
 #[derive(Debug, thiserror::Error)]
-#[error("the metadata of this cluster has feature level {level}, but this release supports only levels up to {supported}: start the release that the other brokers run")]
-pub(crate) struct NewerLevel { pub(crate) level: FeatureLevel, pub(crate) supported: FeatureLevel }
+#[error(
+    "the metadata of this cluster has feature level {level}, but this release supports only \
+     levels up to {supported}: start the release that the other brokers run"
+)]
+pub(crate) struct NewerLevel {
+    pub(crate) level: FeatureLevel,
+    pub(crate) supported: FeatureLevel,
+}
 
 /// Why the metadata log cannot continue from a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
-    #[error("the metadata log begins at offset {start}, but {}: the metadata in between is missing. Restore the directory of __cluster_metadata. No topic was changed", newest_snapshot(*snapshot_end))]
+    #[error("the metadata log begins at offset {start}, but {}: the metadata in between is \
+             missing. Restore the directory of __cluster_metadata. No topic was changed", newest_snapshot(*snapshot_end))]
     Gap { start: Offset, snapshot_end: Option<Offset> },
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
@@ -37,9 +47,13 @@ pub(crate) enum RestoreError {
 /// Why a broker must not run with its configs and options.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartRefusal {
-    #[error("--recover-quorum makes broker {me} the only voter, but --voters does not name it. Add {me}@HOST:PORT to --voters of all brokers")]
+    #[error(
+        "--recover-quorum makes broker {me} the only voter, but --voters does not name it. Add \
+         {me}@HOST:PORT to --voters of all brokers"
+    )]
     RecoversWithoutVote { me: BrokerId },
-    #[error("broker {me} belongs to the cluster {cluster}, whose voters are {voters}; {}. Start it with --voters {voters}, or first remove a voter with `quipu cluster remove-voter`", unlisted(missing.as_deref()))]
+    #[error("broker {me} belongs to the cluster {cluster}, whose voters are {voters}; {}. Start \
+             it with --voters {voters}, or first remove a voter with `quipu cluster remove-voter`", unlisted(missing.as_deref()))]
     UnlistedVoters {
         me: BrokerId,
         cluster: String,
@@ -48,9 +62,16 @@ pub(crate) enum StartRefusal {
         /// The voters that the list lacks, or `None` if there is no list.
         missing: Option<Vec<BrokerId>>,
     },
-    #[error("the data directory belongs to the cluster {found}, but quipu.cluster.id (CLUSTER_ID, KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, or correct or remove the setting")]
+    #[error(
+        "the data directory belongs to the cluster {found}, but quipu.cluster.id (CLUSTER_ID, \
+         KAFKA_KRAFT_CLUSTER_ID) is {given}. Use this cluster's own volume, or correct or remove \
+         the setting"
+    )]
     OtherCluster { found: String, given: String },
-    #[error("this broker has lost its metadata, and has not finished copying it. Start it with --voters and without --recover-quorum, beside a broker that has the metadata")]
+    #[error(
+        "this broker has lost its metadata, and has not finished copying it. Start it with \
+         --voters and without --recover-quorum, beside a broker that has the metadata"
+    )]
     MetadataNotCopied,
     #[error(transparent)]
     Newer(#[from] NewerLevel),

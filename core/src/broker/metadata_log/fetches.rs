@@ -1,7 +1,7 @@
 //! Answers to other nodes that fetch the metadata log or its snapshot.
 
-use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::loads::{LoadPurpose, Loads};
@@ -51,9 +51,10 @@ pub(crate) fn metadata_read(
 ) {
     match result {
         Ok(batches) => serve(step, serving, batches),
-        Err(why) => {
-            step.warn(Subject::broker(serving.to).line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)))
-        }
+        Err(why) => step.warn(
+            Subject::broker(serving.to)
+                .line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
+        ),
     }
 }
 

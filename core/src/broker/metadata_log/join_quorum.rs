@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::broker::lifecycle::{cluster_id, failure, handshakes};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::metadata_log::errors::{LostElectionState, StartRefusal};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::voters::voters;
 use crate::broker::metadata_log::{crash_distrust, start_options, voters};
@@ -21,41 +22,23 @@ const LEADS_AFTER: Duration = Duration::from_millis(1_500);
 
 /// Joins the quorum, once the metadata on this broker's disk is replayed.
 pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
-    let Parts { metadata, metadata_log, controller, lifecycle, logs, waiting, .. } = parts;
-
-    if let Err(why) = start_options::check_voter_list(metadata, metadata_log) {
-        return failure::refuse(metadata_log, controller, lifecycle, logs, waiting, step, why);
-    }
-
-    if logs.reports.has_lost_metadata()
-        && (metadata.is_alone() || metadata_log.options.recover_quorum)
-    {
-        let why = "this broker has lost its metadata, and has not finished copying it. Start it \
-                   with --voters and without --recover-quorum, beside a broker that has the \
-                   metadata";
-        return failure::refuse(
-            metadata_log,
-            controller,
-            lifecycle,
-            logs,
-            waiting,
-            step,
-            why.into(),
-        );
-    }
-
-    cluster_id::find_cluster(metadata, lifecycle, logs, step);
-    if let Err(why) = cluster_id::check_cluster_id(metadata, lifecycle) {
-        return failure::refuse(metadata_log, controller, lifecycle, logs, waiting, step, why);
+    if let Err(refusal) = check_start(parts, step) {
+        return failure::refuse(parts, step, &refusal);
     }
 
     // A snapshot may contain addresses of brokers.
-    metadata.addresses_changed();
-    let me = Voter { id: metadata.me(), directory: lifecycle.identity().directory_id };
+    parts.metadata.addresses_changed();
+
     let election = match election_found(&parts.metadata, &mut parts.metadata_log, &parts.logs, step)
     {
         Ok(election) => election,
-        Err(why) => return failure::die(parts, step, why),
+        Err(why) => {
+            let why = format!(
+                "the votes of this broker are lost: {why}. Voting again could elect two leaders. \
+                 Empty the data directory, and the broker joins as a new one"
+            );
+            return failure::die(parts, step, why);
+        }
     };
 
     let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
@@ -69,6 +52,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
         if has_no_others(metadata, metadata_log) { Duration::ZERO } else { LEADS_AFTER };
 
     let listed = metadata.config().voters.keys().copied().collect();
+    let me = Voter { id: metadata.me(), directory: lifecycle.identity().directory_id };
     let config =
         Config { me, times: times(metadata.config()), seed: step.draw(), listed, leads_after };
 
@@ -92,6 +76,21 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     drive_quorum(parts, step, |quorum, now, log, out| quorum.tick(now, log, out));
 }
 
+/// Determines the cluster of this broker, and checks that its configs and options agree with it.
+fn check_start(parts: &mut Parts, step: &mut StepContext) -> Result<(), StartRefusal> {
+    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
+
+    start_options::check_voter_list(metadata, metadata_log)?;
+    if logs.reports.has_lost_metadata()
+        && (metadata.is_alone() || metadata_log.options.recover_quorum)
+    {
+        return Err(StartRefusal::MetadataNotCopied);
+    }
+
+    cluster_id::find_cluster(metadata, lifecycle, logs, step);
+    cluster_id::check_cluster_id(metadata, lifecycle)
+}
+
 /// Returns whether no other broker can know more about the cluster than this one, or none has
 /// to be asked.
 fn has_no_others(metadata: &Metadata, metadata_log: &MetadataLog) -> bool {
@@ -110,15 +109,15 @@ fn election_found(
     metadata_log: &mut MetadataLog,
     logs: &Logs,
     step: &mut StepContext,
-) -> Result<ElectionState, String> {
+) -> Result<ElectionState, LostElectionState> {
     let newest = logs.partitions[&LogId::METADATA].epoch;
     let kept = match std::mem::replace(&mut metadata_log.election_kept, Ok(None)) {
-        Ok(Some(bytes)) => ElectionState::decode(&bytes),
+        Ok(Some(bytes)) => ElectionState::decode(&bytes).map_err(Into::into),
         Ok(None) if metadata.is_alone() || newest == LeaderEpoch::default() => {
             Ok(ElectionState::default())
         }
-        Ok(None) => Err("quorum-state is empty, but there is a metadata log".to_string()),
-        Err(why) => Err(why),
+        Ok(None) => Err(LostElectionState::Empty),
+        Err(why) => Err(LostElectionState::Unreadable(why)),
     };
 
     let election = match kept {
@@ -130,12 +129,7 @@ fn election_found(
             ));
             ElectionState::default()
         }
-        Err(why) => {
-            return Err(format!(
-                "the votes of this broker are lost: {why}. Voting again could elect two leaders. \
-                 Empty the data directory, and the broker joins as a new one"
-            ));
-        }
+        Err(why) => return Err(why),
     };
 
     let is_behind = election.epoch < newest;

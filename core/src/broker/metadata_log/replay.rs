@@ -8,7 +8,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::interface::Effect;
@@ -16,7 +15,7 @@ use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
-
+use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
 use crate::broker::metadata_log::{batches, join_quorum};
@@ -28,12 +27,10 @@ use crate::cluster::image::MetadataImage;
 use crate::cluster::topic_names;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::log::Log;
-use crate::record::{Batch, Records};
+use crate::record::Batch;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{EpochStart, RecoveredLog, StoreOp};
-
-
 
 /// Replays batches that were read from the metadata log or the log of a coordinator, and reads the
 /// next ones below `upto`.
@@ -156,7 +153,8 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
     if let Some(damage) = &found.damage {
         return metadata_unusable(parts, step, format!("the metadata log is damaged: {damage}"));
     }
-    if let Err(why) = restore_snapshot(&mut parts.metadata, &mut parts.metadata_log, &found) { return metadata_unusable(parts, step, why.to_string());
+    if let Err(why) = restore_snapshot(&mut parts.metadata, &mut parts.metadata_log, &found) {
+        return metadata_unusable(parts, step, why.to_string());
     }
 
     parts.logs.truncations.found_at_start(step, &found, parts.metadata.is_alone());
@@ -216,9 +214,9 @@ fn begin_behind_snapshot(
     let log = &mut partitions.get_mut(&LogId::METADATA).expect("kept just now").log;
     log.restart(*at, Some(*epoch), tails);
 
-    let cuts = log.truncations();
+    let truncations = log.truncations();
     let op = StoreOp::Restart { log: LogId::METADATA, at: *at, epoch: Some(*epoch) };
-    logs.lanes.append(step, op, *at, cuts);
+    logs.lanes.append(step, op, *at, truncations);
 }
 
 fn make_metadata_log(parts: &mut Parts, step: &mut StepContext) {
@@ -247,10 +245,7 @@ fn replay(
     if log == LogId::METADATA && !metadata.is_alone() {
         // Only the quorum's leader can tell how much of the log is committed.
         let records = batches::records_of(batch)?;
-        records
-            .iter()
-            .try_for_each(|record| metadata.check_feature_level(record))
-            ?;
+        records.iter().try_for_each(|record| metadata.check_feature_level(record))?;
         batches::check_epoch(metadata, batch, &records)?;
 
         let header = batch.header();
@@ -258,9 +253,7 @@ fn replay(
         return Ok(());
     }
 
-    for entry in
-        batches::entries(batch)?
-    {
+    for entry in batches::entries(batch)? {
         if log != LogId::METADATA {
             shards::replay_shard_record(logs, coordinators, log, batch, entry);
         } else if !batch.header().is_control() {

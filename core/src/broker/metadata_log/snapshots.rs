@@ -97,9 +97,9 @@ pub(crate) fn begin_at_snapshot(
     replica.log.restart(of.end, Some(of.epoch), tails);
     replica.heard = (of.end, Offset(0));
 
-    let cuts = replica.log.truncations();
+    let truncations = replica.log.truncations();
     let op = StoreOp::Restart { log: LogId::METADATA, at: of.end, epoch: Some(of.epoch) };
-    logs.lanes.append(step, op, of.end, cuts);
+    logs.lanes.append(step, op, of.end, truncations);
     step.info(format!(
         "the metadata log ended at offset {end}, but its leader has already deleted the records \
          that follow: the log restarts at offset {}, the end of the leader's snapshot",

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::metadata_log::errors::StartRefusal;
-use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::errors::StartRefusal;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::step_context::StepContext;
 use crate::ids::BrokerId;
@@ -48,8 +48,13 @@ pub(crate) fn check_voter_list(
 
     let list = committed_voters(metadata);
     let list: Vec<String> = list.iter().map(|(id, address)| format!("{id}@{address}")).collect();
-    
-Err(StartRefusal::UnlistedVoters { me: metadata.me(), cluster: cluster.to_owned(), voters: list.join(","), missing: (!metadata.is_alone()).then_some(missing) })
+
+    Err(StartRefusal::UnlistedVoters {
+        me: metadata.me(),
+        cluster: cluster.to_owned(),
+        voters: list.join(","),
+        missing: (!metadata.is_alone()).then_some(missing),
+    })
 }
 
 /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it

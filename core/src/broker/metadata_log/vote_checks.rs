@@ -115,7 +115,7 @@ fn runs_elsewhere(
         return lifecycle.identity().directory_id != directory;
     }
     lifecycle.is_older_copy(metadata, broker)
-        || lifecycle.directory_of(broker).is_some_and(|greeted| greeted != directory)
+        || lifecycle.directory_of(broker).is_some_and(|named| named != directory)
 }
 
 fn way_out(

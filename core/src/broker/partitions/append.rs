@@ -1,14 +1,13 @@
 //! Appending a batch to a log, and sending it to the disk.
 
-use crate::log::OutOfSequence;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::config::TopicConfig;
 use crate::ids::{LogId, Offset};
-use crate::log::segments::Shape;
-use crate::log::{AppendContext, Appended};
+use crate::log::segments::RollParams;
+use crate::log::{AppendContext, Appended, OutOfSequence};
 use crate::mix::mix;
 use crate::record::Batch;
 use crate::replica::Role;
@@ -43,15 +42,15 @@ impl Logs {
         let appended = partition.log.append(&mut batch, &context, &mut self.tails);
         if let Role::Leads(leading) = &mut partition.role {
             leading.appended(step.now.mono, before);
-            self.news.push(log);
+            self.changed_for_followers.push(log);
         } else if log == LogId::METADATA {
             // The other voters may store the batch while this broker's disk is still busy with it.
             self.metadata_changed = true;
         }
 
-        let cuts = partition.log.truncations();
+        let truncations = partition.log.truncations();
         let start = partition.log.start();
-        self.write(step, log, batch, appended, cuts, start);
+        self.write(step, log, batch, appended, truncations, start);
         appended
     }
 
@@ -69,9 +68,9 @@ impl Logs {
         let appended = partition.log.follow(batch, shape, step.now.wall, &mut self.tails)?;
         partition.appended_at = metadata.position().0;
 
-        let cuts = partition.log.truncations();
+        let truncations = partition.log.truncations();
         let start = partition.log.start();
-        self.write(step, log, batch.clone(), appended, cuts, start);
+        self.write(step, log, batch.clone(), appended, truncations, start);
 
         if log != LogId::METADATA {
             let is_in_sync = metadata
@@ -90,7 +89,7 @@ impl Logs {
         log: LogId,
         batch: Batch,
         appended: Appended,
-        cuts: u64,
+        truncations: u64,
         start: Offset,
     ) {
         self.tasks.checkpoints.appended(log, batch.size());
@@ -100,19 +99,19 @@ impl Logs {
         }
 
         let op = StoreOp::Append { log, batches: vec![batch], roll: appended.roll };
-        self.lanes.append(step, op, appended.end, cuts);
+        self.lanes.append(step, op, appended.end, truncations);
         if appended.roll && start == appended.base {
             self.lanes.store(step, StoreOp::Trim { log, start });
         }
     }
 }
 
-fn roll_params(metadata: &Metadata, log: LogId) -> Shape {
+fn roll_params(metadata: &Metadata, log: LogId) -> RollParams {
     let config = metadata.topic_config(log.topic);
     // Only closed segments can be compacted.
     let compaction_ms = if config.compacts { config.max_compaction_lag_ms } else { i64::MAX };
     let age_ms = (config.segment_ms - jitter_ms(log, config)).min(compaction_ms);
-    Shape { bytes: u64::from(config.segment_bytes), age_ms }
+    RollParams { bytes: u64::from(config.segment_bytes), age_ms }
 }
 
 /// Returns how much earlier the segments of a log roll, in milliseconds, so that those of one topic

@@ -227,7 +227,7 @@ fn append_checked(
     terms: AppendRules<'_>,
     batch: Result<Batch, Refused>,
 ) -> Result<Verdict, Refused> {
-    let judged = match (batch, terms.refusal) {
+    let validated = match (batch, terms.refusal) {
         (Ok(batch), _) => Ok(append_in_sequence(metadata, logs, step, target, terms, batch)),
         (Err(refused), _)
             if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
@@ -238,13 +238,13 @@ fn append_checked(
         (Err(refused), None) => Err(refused),
     };
 
-    if !matches!(judged, Ok(Ok(_)))
+    if !matches!(validated, Ok(Ok(_)))
         && let Some(topic) = metadata.image().topic(target.topic)
     {
         logs.counters.produced.entry(topic.id).or_default().refused += 1;
     }
 
-    judged
+    validated
 }
 
 /// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused

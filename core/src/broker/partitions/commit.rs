@@ -28,6 +28,6 @@ pub(crate) fn committed(parts: &mut Parts, step: &mut StepContext, log: LogId) {
 
     share_state::share_state_committed(coordinators, step, log, high);
     shares.log_changed(log);
-    logs.news.push(log);
+    logs.changed_for_followers.push(log);
     fetch_completion::wake_fetches(metadata, logs, waiting, step, log);
 }

@@ -10,9 +10,9 @@
 //! Every replica compacts its own log, at its own time. A replaced segment stays on disk until a
 //! checkpoint, so the cleaner waits for one whenever it has written half a segment or more.
 
-use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::compaction_state::{Current, Stage};
 use crate::broker::partitions::lane::Completion;
@@ -249,7 +249,7 @@ impl Logs {
 /// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves
 /// them.
 fn supports_gaps(metadata: &Metadata) -> bool {
-    metadata.is_alone() || metadata.image().level() >= FeatureLevel::GAPS
+    metadata.has_feature(FeatureLevel::GAPS)
 }
 
 /// Handles the result of a step of the cleaner.
@@ -285,7 +285,10 @@ pub(crate) fn cleaned(
         Err(CleanerError::Failed(why) | CleanerError::Damaged(why)) => {
             let name =
                 parts.logs.partitions.get(&current.log).map_or("", |partition| &partition.topic);
-            step.warn(Subject::log(current.log).line(format!("{name}-{} is not compacted: {why}", current.log.partition)));
+            step.warn(
+                Subject::log(current.log)
+                    .line(format!("{name}-{} is not compacted: {why}", current.log.partition)),
+            );
             parts.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
 
             // The checkpoint also tells the broker of the space that the cleaner has given

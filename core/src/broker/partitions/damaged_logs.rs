@@ -15,8 +15,8 @@
 //! epoch has all committed records, and cannot take this broker for in sync before it has all of
 //! them again.
 
-use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica::Replica;
@@ -67,7 +67,11 @@ impl Logs {
                 )
             };
 
-            step.warn(Subject::replica(partition).line(format!("{name} is offline: {damage}. The log was not truncated. {remedy}")));
+            step.warn(
+                Subject::replica(partition).line(format!(
+                    "{name} is offline: {damage}. The log was not truncated. {remedy}"
+                )),
+            );
         } else if let Some(why) = met_before.filter(|_| !is_shared) {
             self.damaged.note_beyond_repair(step, partition, &why);
         }

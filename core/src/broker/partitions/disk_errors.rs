@@ -1,13 +1,13 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
 //! other error stops the broker.
 
-use crate::broker::log_line::Subject;
 use crate::broker::controller::fence_requests;
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::lifecycle;
 use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::phase::Phase;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::partitions::disk_timing;

@@ -5,8 +5,8 @@
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
 //! an unclean election has given it up.
 
-use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::truncation_reports;

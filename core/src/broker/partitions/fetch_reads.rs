@@ -20,7 +20,7 @@ use crate::wire::records::Records;
 use crate::wire::version_flags::VersionFlags;
 
 /// The value of `isolation_level` for read_committed.
-const READ_COMMITTED: i8 = 1;
+pub(crate) const READ_COMMITTED: i8 = 1;
 
 /// A response as far as it is known, and whether it may wait for more records.
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub(crate) struct RequestedPartition<'a> {
     topic_id: TopicId,
     pub(crate) partition: &'a FetchPartition,
     /// What the client was told last, in a session whose responses contain only changes.
-    told: Option<LastSent>,
+    last_sent: Option<LastSent>,
 }
 
 /// What a client wants to read, and what it supports.
@@ -161,7 +161,7 @@ pub(crate) fn asked<'a>(
             topic: &place.topic,
             topic_id: place.topic_id,
             partition: &known.asked,
-            told: Some(known.told),
+            last_sent: Some(known.last_sent),
         }));
     }
 
@@ -170,7 +170,7 @@ pub(crate) fn asked<'a>(
             topic: &topic.topic,
             topic_id: topic.topic_id,
             partition,
-            told: None,
+            last_sent: None,
         })
     }))
 }
@@ -206,7 +206,7 @@ pub(crate) fn plan(
         };
 
         let data = plan.take(log, reader, read);
-        if asked.told.is_none_or(|told| told.is_news(&data)) {
+        if asked.last_sent.is_none_or(|last_sent| last_sent.is_changed(&data)) {
             plan.add(asked.topic, asked.topic_id, data);
         }
     }

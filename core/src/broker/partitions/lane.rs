@@ -38,7 +38,7 @@ pub(crate) struct Append {
     pub(crate) end: Offset,
     /// How often the log had been truncated: an append from before a truncation says nothing about
     /// the log after it.
-    pub(crate) cuts: u64,
+    pub(crate) truncations: u64,
 }
 
 /// What waits for an operation that is not an append.
@@ -94,8 +94,8 @@ impl Lane {
     }
 
     /// Notes where a log ends after the operation that was sent last.
-    pub(super) fn note_append(&mut self, log: LogId, end: Offset, cuts: u64) {
-        self.appends.push_back(Append { mark: self.sent, log, end, cuts });
+    pub(super) fn note_append(&mut self, log: LogId, end: Offset, truncations: u64) {
+        self.appends.push_back(Append { mark: self.sent, log, end, truncations });
     }
 
     /// Notes where a log starts after the operation that was sent last.

@@ -88,9 +88,15 @@ impl Lanes {
         self.closed && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. })
     }
 
-    /// Sends an append, restart or truncation. `end` and `cuts` are the log's end and its number of
-    /// truncations after it.
-    pub(crate) fn append(&mut self, step: &mut StepContext, op: StoreOp, end: Offset, cuts: u64) {
+    /// Sends an append, restart or truncation. `end` and `truncations` are the log's end and its
+    /// number of truncations after it.
+    pub(crate) fn append(
+        &mut self,
+        step: &mut StepContext,
+        op: StoreOp,
+        end: Offset,
+        truncations: u64,
+    ) {
         let (StoreOp::Append { log, .. }
         | StoreOp::Restart { log, .. }
         | StoreOp::Truncate { log, .. }) = op
@@ -100,7 +106,7 @@ impl Lanes {
         let lane = self.layout.of_log(log);
 
         self.store_in(step, lane, op);
-        self.get(lane).note_append(log, end, cuts);
+        self.get(lane).note_append(log, end, truncations);
     }
 
     /// Advances the start offset of a log.
@@ -197,6 +203,7 @@ impl Lanes {
         done: WriteSequence,
         largest_round: usize,
     ) -> Instant {
+        assert!(done <= self.last, "lane {lane:?} confirms {done:?}, which was never sent");
         let (began, bytes) = self.get(lane).end_round(now, done);
 
         if lane == RECORDS_LANE {

@@ -1,8 +1,8 @@
 //! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
 //! offset is on disk at every in-sync replica.
 
-use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::replication::state::Replication;
@@ -25,7 +25,7 @@ impl Logs {
             }
 
             match &partition.role {
-                Role::Leads(_) => self.news.push(log),
+                Role::Leads(_) => self.changed_for_followers.push(log),
                 Role::Follows(_) => self.tasks.checkpoints.trimmed(),
                 Role::Idle => {}
             }

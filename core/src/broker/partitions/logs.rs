@@ -52,7 +52,7 @@ pub(crate) struct Logs {
     /// The partitions to check before the step ends, since something about them has changed.
     pub(crate) touched: BTreeSet<LogId>,
     /// The partitions led here that may have something new for their followers.
-    pub(crate) news: Vec<LogId>,
+    pub(crate) changed_for_followers: Vec<LogId>,
     /// The lags of the followers of the partitions that are led here.
     pub(crate) follower_lags: FollowerLags,
     pub(crate) counters: Counters,
@@ -93,7 +93,7 @@ impl Logs {
             truncate_retries: TruncateRetries::default(),
             moved: BTreeSet::new(),
             touched: BTreeSet::new(),
-            news: Vec::new(),
+            changed_for_followers: Vec::new(),
             follower_lags: FollowerLags::default(),
             counters: Counters::default(),
             space: DiskSpace::new(found.space),

@@ -1,10 +1,10 @@
 //! This broker's role in each partition, by the committed metadata: leader, follower or none.
 
-use crate::broker::log_line::Subject;
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica::Replica;
@@ -123,7 +123,7 @@ pub(crate) fn take_role(
     if partition.epoch >= state.leader_epoch {
         if let Role::Leads(leading) = &mut partition.role {
             if leading.reassigned(&state.replicas) {
-                logs.news.push(log);
+                logs.changed_for_followers.push(log);
                 logs.touched.insert(log);
             }
             if leading.decided(&state.isr, state.partition_epoch) {
@@ -234,7 +234,7 @@ fn lead_partition(parts: &mut Parts, step: &mut StepContext, log: LogId, state: 
     logs.truncations.leads(log, partition.log.end());
     let is_shard = StateTopic::named(&partition.topic).is_some();
     logs.touched.insert(log);
-    logs.news.push(log);
+    logs.changed_for_followers.push(log);
 
     // With a single replica, there is nothing to wait for.
     high_watermark::advance(parts, step, log);
@@ -274,7 +274,7 @@ fn close_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) -
         replication.unfollow(following.leader(), log);
     }
 
-    logs.news.push(log);
+    logs.changed_for_followers.push(log);
     partition.log.clear_tail(&mut logs.tails);
     let (waiting, parked) = who_waits(&mut partition, step.now.mono, &mut logs.gaps);
     logs.tasks.checkpoints.forget(log);

@@ -41,7 +41,7 @@ impl Logs {
     pub(crate) fn truncate_on_disk(&mut self, step: &mut StepContext, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let end = partition.log.end();
-        let cuts = partition.log.truncations();
+        let truncations = partition.log.truncations();
         let op = StoreOp::Truncate { log, to: end };
 
         // For a log that could not restart, this does it. For any other log, the truncation does
@@ -49,7 +49,7 @@ impl Logs {
         // that found no room may be committed by others, and stay in this log for them, without
         // being on this disk.
         if partition.log.flushed() < partition.log.start() {
-            self.lanes.append(step, op, end, cuts);
+            self.lanes.append(step, op, end, truncations);
         } else {
             self.lanes.store(step, op);
         }

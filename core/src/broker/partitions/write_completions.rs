@@ -34,11 +34,12 @@ pub(crate) fn stored(
         Ok(stored) => stored,
         Err(why) => return disk_errors::disk_died(parts, step, why),
     };
-    let Parts { logs, loads, replication, .. } = parts;
+    let Parts { metadata, logs, loads, replication, .. } = parts;
 
-    disk_timing::round_ended(&parts.metadata, logs, loads, replication, step, lane, stored.done);
-    (logs.space.free, logs.space.total) = (stored.free_bytes, stored.total_bytes);
-    logs.watch_space(&parts.metadata, step);
+    disk_timing::round_ended(metadata, logs, loads, replication, step, lane, stored.done);
+    logs.space.free = stored.free_bytes;
+    logs.space.total = stored.total_bytes;
+    logs.watch_space(metadata, step);
 
     while let Some(append) = parts.logs.lanes.get(lane).next_append(stored.done) {
         if !stored.failed.iter().any(|f| f.log == append.log) {
@@ -57,8 +58,7 @@ pub(crate) fn stored(
     }
     parts.logs.segments_replaced(&stored);
     while let Some(waiting) = parts.logs.lanes.get(lane).next_wait(stored.done) {
-        let metadata = stored.failed.iter().any(|failure| failure.log == LogId::METADATA);
-        operation_done(parts, step, waiting, stored.kept, !metadata);
+        operation_done(parts, step, waiting, &stored);
     }
     parts.logs.free_more(step, lane, &stored);
 }
@@ -66,8 +66,11 @@ pub(crate) fn stored(
 fn flushed(parts: &mut Parts, step: &mut StepContext, append: Append) {
     // A write from before a truncation says nothing about the records that are at these offsets
     // now.
-    let current =
-        parts.logs.partitions.get_mut(&append.log).filter(|p| p.log.truncations() == append.cuts);
+    let current = parts
+        .logs
+        .partitions
+        .get_mut(&append.log)
+        .filter(|p| p.log.truncations() == append.truncations);
     let Some(partition) = current else { return };
 
     partition.log.flushed_to(append.end);
@@ -80,7 +83,7 @@ fn flushed(parts: &mut Parts, step: &mut StepContext, append: Append) {
         }
         Role::Leads(_) => {
             parts.logs.touched.insert(append.log);
-            parts.logs.news.push(append.log);
+            parts.logs.changed_for_followers.push(append.log);
             locally_durable(parts, step, append.log);
         }
         Role::Follows(following) => {
@@ -104,15 +107,10 @@ fn locally_durable(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     shards::shard_flushed(parts, step, log, flushed);
 }
 
-/// Handles the end of an operation that something waits for. `kept`: the recovery point has
-/// advanced. `metadata`: no operation on the metadata log has failed.
-fn operation_done(
-    parts: &mut Parts,
-    step: &mut StepContext,
-    waiting: Completion,
-    kept: bool,
-    metadata: bool,
-) {
+/// Handles the end of an operation that something waits for, in a round with this result.
+fn operation_done(parts: &mut Parts, step: &mut StepContext, waiting: Completion, stored: &Stored) {
+    let kept = stored.kept;
+
     match waiting {
         // The disk is full: a start after a crash would find the old log start offsets.
         Completion::Answer(answer) if !kept => {
@@ -141,7 +139,10 @@ fn operation_done(
             metadata_log::snapshots::write_snapshot(&parts.metadata_log, &mut parts.logs, step)
         }
         Completion::BeforeSnapshot => snapshot_stored(parts, step, false),
-        Completion::Snapshot => snapshot_stored(parts, step, metadata),
+        Completion::Snapshot => {
+            let has_failed = stored.failed.iter().any(|failure| failure.log == LogId::METADATA);
+            snapshot_stored(parts, step, !has_failed);
+        }
         Completion::Replaced => parts.logs.segment_placed(step),
         Completion::CompactionSaved => parts.logs.compaction_saved(step, kept),
         Completion::CopyFinished(log) => {

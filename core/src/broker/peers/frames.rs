@@ -1,8 +1,8 @@
 //! Kafka's requests and responses as frames inside messages between brokers.
 
-use crate::wire::{Response, WireError, encode_response};
 use crate::wire::frame::{RequestHeader, encode_request};
 use crate::wire::{ApiKey, Out, Request as Api};
+use crate::wire::{Response, WireError, encode_response};
 
 /// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
 /// clients use by now.
@@ -44,10 +44,7 @@ pub(crate) fn joined(mut out: Out) -> Vec<u8> {
 }
 
 /// Encodes a response in a version of its API.
-pub(crate) fn encode(
-    response: &Response,
-    version: i16,
-) -> Result<Vec<u8>, WireError> {
+pub(crate) fn encode(response: &Response, version: i16) -> Result<Vec<u8>, WireError> {
     let mut out = Out::new();
     encode_response(&mut out, 0, version, response)?;
 

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::wire::{ApiKey, Unreadable};
-use crate::broker::log_line::Subject;
 use crate::broker::controller::cordons;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::interface::Request;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::parts::Parts;
@@ -26,13 +25,16 @@ use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage, Reque
 use crate::wire::Request as Api;
 use crate::wire::frame::{RequestHeader, decode_request};
 use crate::wire::version_flags::VersionFlags;
+use crate::wire::{ApiKey, Unreadable};
 
 /// Why the active controller cannot answer a forwarded request.
 #[derive(Debug, thiserror::Error)]
-enum BadForward { #[error("{} is not its to answer", .0.name())]
-NotForController(ApiKey),
-#[error("the request cannot be read: {0}")]
-Unreadable(Unreadable) }
+enum BadForward {
+    #[error("{} is not its to answer", .0.name())]
+    NotForController(ApiKey),
+    #[error("the request cannot be read: {0}")]
+    Unreadable(Unreadable),
+}
 
 /// Handles a request of another broker, or of this one to itself.
 pub(crate) fn serve_broker(
@@ -56,7 +58,10 @@ pub(crate) fn serve_broker(
     let (header, api) = match decode_request(&Bytes::from(frame)) {
         Ok(read) => read,
         Err(why) => {
-            return step.warn(Subject::broker(from).line(format!("a request of broker {from} cannot be read: {why}")));
+            return step.warn(
+                Subject::broker(from)
+                    .line(format!("a request of broker {from} cannot be read: {why}")),
+            );
         }
     };
     let number = parts.broker_requests.next_number();

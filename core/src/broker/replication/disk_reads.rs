@@ -11,7 +11,7 @@ use crate::ids::{BrokerId, LogId, LogRange};
 use crate::peer::message::Carried;
 use crate::record::Batch;
 use crate::replica::fetch_responses::LEFT_TO_CATCH_UP;
-use crate::replica::messages::{News, PartitionAnswer, ReplicaAnswer};
+use crate::replica::messages::{FetchResult, PartitionAnswer, ReplicaAnswer};
 use crate::time::Instant;
 
 /// The room in an answer that a read takes while its size is not known. It bounds the reads of one
@@ -161,8 +161,8 @@ impl ReadQueue {
 
 fn record_bytes(answer: &PartitionAnswer<Carried>) -> usize {
     match &answer.news {
-        News::Records { records, .. } => records.batches.iter().map(Batch::size).sum(),
-        News::Diverging(..) | News::Restart(_) | News::Refused(_) => 0,
+        FetchResult::Records { records, .. } => records.batches.iter().map(Batch::size).sum(),
+        FetchResult::Diverging(..) | FetchResult::Restart(_) | FetchResult::Refused(_) => 0,
     }
 }
 

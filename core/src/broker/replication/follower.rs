@@ -2,10 +2,10 @@
 //! logs, and reports what is on disk.
 
 use crate::broker::interface::Note;
+use crate::broker::log_line::{LogLine, Subject};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::backpressure;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::log_line::{LogLine, Subject};
 use crate::broker::parts::Parts;
 use crate::broker::replication::state::Replication;
 use crate::broker::replication::{follower_log, old_records, throttled_replicas};
@@ -16,7 +16,9 @@ use crate::peer::message::{Carried, PeerMessage};
 use crate::record::Batch;
 use crate::replica::Role;
 use crate::replica::follower::FollowerStep;
-use crate::replica::messages::{News, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal};
+use crate::replica::messages::{
+    FetchResult, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal,
+};
 
 /// Handles a leader's answer.
 pub(crate) fn leader_answers(
@@ -32,7 +34,7 @@ pub(crate) fn leader_answers(
         let Some(partition) = parts.logs.partitions.get_mut(&log) else { continue };
         let Role::Follows(following) = &mut partition.role else { continue };
         let PartitionAnswer { epoch, news, about } = answer;
-        if throttled && let News::Records { records, .. } = &news {
+        if throttled && let FetchResult::Records { records, .. } = &news {
             parts.replication.throttle.took(
                 now,
                 log,
@@ -40,7 +42,7 @@ pub(crate) fn leader_answers(
             );
         }
         let high = match &news {
-            News::Records { high, .. } if epoch == following.epoch() => Some(*high),
+            FetchResult::Records { high, .. } if epoch == following.epoch() => Some(*high),
             _ => None,
         };
 

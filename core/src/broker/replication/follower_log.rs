@@ -23,13 +23,13 @@ pub(crate) fn truncate_follower(logs: &mut Logs, step: &mut StepContext, log: Lo
     )));
 
     let flushed = partition.log.flushed();
-    let cuts = partition.log.truncations();
+    let truncations = partition.log.truncations();
     let op = StoreOp::Truncate { log, to };
 
     // Pending writes say nothing about the truncated log, and no other write may follow for
     // long. Once the truncation is done, the whole log is known to be on disk.
     if flushed < to {
-        logs.lanes.append(step, op, to, cuts);
+        logs.lanes.append(step, op, to, truncations);
     } else {
         logs.lanes.store(step, op);
     }
@@ -54,9 +54,9 @@ pub(crate) fn restart_follower(
         partition.topic, log.partition
     )));
 
-    let cuts = partition.log.truncations();
+    let truncations = partition.log.truncations();
     logs.compactions.forget(log);
-    logs.lanes.append(step, StoreOp::Restart { log, at, epoch: None }, at, cuts);
+    logs.lanes.append(step, StoreOp::Restart { log, at, epoch: None }, at, truncations);
 }
 
 /// Returns whether the leader may lack committed records because of an unclean election after
@@ -90,7 +90,10 @@ pub(crate) fn take_batches(
 ) {
     for batch in batches {
         if let Err(why) = logs.append_as_is(metadata, step, log, batch) {
-            return step.warn(Subject::log(log).line(format!("ignored records from the leader of {log:?}: {why}")));
+            return step.warn(
+                Subject::log(log)
+                    .line(format!("ignored records from the leader of {log:?}: {why}")),
+            );
         }
     }
 

@@ -10,7 +10,7 @@ use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
 use crate::ids::{BrokerId, LogId};
 use crate::replica::isr::NotChanged;
-use crate::replica::leader::LeaderTerms;
+use crate::replica::leader::LeaderContext;
 use crate::replica::messages::{Follower, ReplicaFlushed};
 use crate::replica::{Partition, Role};
 use crate::time::Instant;
@@ -99,7 +99,7 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
             logs.follower_lags.note(now, leading, &partition.log);
             allowance += logs.follower_lags.allowance(now, leading, lag_max);
         }
-        let shrink_terms = LeaderTerms { lag_max: lag_max + allowance, ..terms };
+        let shrink_terms = LeaderContext { lag_max: lag_max + allowance, ..terms };
 
         leading
             .resend(now, &terms)
@@ -112,15 +112,17 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         replication.watch(log);
     }
     if let Some(proposal) = proposal {
-        step.info(Subject::replica(partition).line(isr_log::describe(now, log, partition, &proposal)));
+        step.info(
+            Subject::replica(partition).line(isr_log::describe(now, log, partition, &proposal)),
+        );
         replication.proposals.push((log, proposal));
     }
     completion::deleted(metadata, logs, waiting, step, log, low);
 }
 
 /// Returns what the decisions of a partition's leader depend on.
-fn leader_context(metadata: &Metadata, log: LogId) -> LeaderTerms<'_> {
-    LeaderTerms {
+fn leader_context(metadata: &Metadata, log: LogId) -> LeaderContext<'_> {
+    LeaderContext {
         lag_max: metadata.config().cluster.lag_max,
         min_isr: metadata.min_isr(log),
         retry: metadata.config().cluster.fetch_patience,

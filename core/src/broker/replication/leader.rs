@@ -1,7 +1,7 @@
 //! The leader's end of replication: it answers the fetches of followers, from memory and disk.
 
-use crate::broker::log_line::Subject;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
@@ -20,7 +20,7 @@ use crate::record::Batch;
 use crate::replica::fetch_responses::Received;
 use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::messages::{
-    Follower, Incarnation, News, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
+    FetchResult, Follower, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
     ReplicaRefusal,
 };
 use crate::replica::{Partition, Role};
@@ -122,13 +122,12 @@ pub(crate) fn follower_read(
             continue_reading(&parts.logs, &mut parts.loads, &mut parts.replication, step, id);
         }
         Err(error) => {
-            reading.slot(log).news = News::Refused(ReplicaRefusal::Offline);
+            reading.slot(log).news = FetchResult::Refused(ReplicaRefusal::Offline);
             parts.replication.could_not_read(now, log);
             if let Some(Partition { topic, .. }) = parts.logs.partitions.get(&log) {
-                step.warn(Subject::partition(topic, log.partition).and_broker(follower).line(format!(
-                    "{topic}-{} cannot be read for a follower: {error}",
-                    log.partition
-                )));
+                step.warn(Subject::partition(topic, log.partition).and_broker(follower).line(
+                    format!("{topic}-{} cannot be read for a follower: {error}", log.partition),
+                ));
             }
 
             continue_reading(&parts.logs, &mut parts.loads, &mut parts.replication, step, id);
@@ -263,14 +262,14 @@ fn add_records(
 
     let Some(reading) = replication.readings.get_mut(&id) else { return };
     match &mut reading.slot(log).news {
-        News::Records { records, .. } if is_current => records.batches = batches,
+        FetchResult::Records { records, .. } if is_current => records.batches = batches,
         // In a later epoch, compaction may have removed tombstones that this follower needs.
-        news => *news = News::Refused(ReplicaRefusal::Fenced),
+        news => *news = FetchResult::Refused(ReplicaRefusal::Fenced),
     }
 }
 
 fn refused(at: &Position, why: ReplicaRefusal) -> FollowerRead<Carried> {
-    let answer = PartitionAnswer::new(at.epoch, News::Refused(why));
+    let answer = PartitionAnswer::new(at.epoch, FetchResult::Refused(why));
     FollowerRead { answer, bytes: 0, more: false, in_sync: false, quota: Share::None }
 }
 
@@ -279,7 +278,7 @@ fn refused(at: &Position, why: ReplicaRefusal) -> FollowerRead<Carried> {
 fn found(
     partition: &Replica,
     at: &Position,
-    news: News<crate::replica::leader::RecordRange>,
+    news: FetchResult<crate::replica::leader::RecordRange>,
     read: &mut Option<LogRange>,
     ReadLimits { most, rests, is_throttled }: ReadLimits,
 ) -> FollowerRead<Carried> {

@@ -8,7 +8,7 @@ use crate::broker::replication::disk_reads::Reading;
 use crate::broker::replication::throttle::Throttle;
 use crate::config::ClusterConfig;
 use crate::ids::{BrokerId, LogId};
-use crate::replica::fetch_requests::{Asking, FetchLimits};
+use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
 use crate::replica::fetch_responses::Serving;
 use crate::replica::isr::Proposal;
 use crate::replica::messages::Incarnation;
@@ -20,7 +20,7 @@ pub(crate) struct Replication {
     limits: FetchLimits,
     /// The pending fetch at each leader. It is kept for the whole run, since the numbers of fetches
     /// must not repeat.
-    pub(crate) asking: BTreeMap<BrokerId, Asking>,
+    pub(crate) asking: BTreeMap<BrokerId, ReplicaFetcher>,
     /// The parked fetches of followers.
     pub(crate) serving: Serving,
     pub(crate) throttle: Throttle,
@@ -105,13 +105,16 @@ impl Replication {
     /// Starts to follow a partition.
     pub(crate) fn follow(&mut self, leader: BrokerId, run: Incarnation, log: LogId) {
         let limits = self.limits;
-        self.asking.entry(leader).or_insert_with(|| Asking::new(leader, run, limits)).follow(log);
+        self.asking
+            .entry(leader)
+            .or_insert_with(|| ReplicaFetcher::new(leader, run, limits))
+            .follow(log);
     }
 
     /// Continues as another run, and fetches all followed partitions anew.
     pub(crate) fn new_run(&mut self, run: Incarnation) {
         for (leader, asking) in &mut self.asking {
-            let mut anew = Asking::new(*leader, run, self.limits);
+            let mut anew = ReplicaFetcher::new(*leader, run, self.limits);
             asking.followed().for_each(|log| anew.follow(log));
             *asking = anew;
         }
@@ -148,7 +151,7 @@ impl Replication {
 
     /// Returns the next deadline of replication.
     pub(crate) fn next_timer(&self) -> Option<Instant> {
-        let asked = self.asking.values().filter_map(Asking::next_deadline).min();
+        let asked = self.asking.values().filter_map(ReplicaFetcher::next_deadline).min();
         let room = self.without_room.values().map(|(_, at)| *at).min();
         [asked, self.serving.next_deadline(), room, self.throttle.next_deadline()]
             .into_iter()

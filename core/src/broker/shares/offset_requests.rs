@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::caller::{Client, ReplyTo};
 use crate::cluster::image::MetadataImage;
 use crate::ids::{BrokerId, LogId, TopicId};
-use crate::share::coordinator::{Question, Summary};
+use crate::share::coordinator::{ShareStateRequest, Summary};
 use crate::time::Instant;
 use crate::wire::messages::{
     alter_share_group_offsets as alter, delete_share_group_offsets as delete,
@@ -37,7 +37,7 @@ pub(crate) struct OffsetRequest {
 #[derive(Clone, Debug)]
 pub(crate) enum OffsetStage {
     /// To the share coordinator of a group.
-    State(String, Question),
+    State(String, ShareStateRequest),
     /// To a leader, for high watermarks.
     Ends(BrokerId, Vec<LogId>),
 }
@@ -105,7 +105,7 @@ impl OffsetRequest {
     pub(super) fn described(
         &self,
         image: &MetadataImage,
-        group: &describe::AskedGroup,
+        group: &describe::RequestedGroup,
         sees: impl Fn(&str) -> bool,
     ) -> Vec<describe::AnsweredTopic> {
         let known = self.of(&group.group_id);
@@ -116,14 +116,14 @@ impl OffsetRequest {
                 .name
                 .clone();
 
-            Some(describe::AskedTopic {
+            Some(describe::RequestedTopic {
                 topic_name,
                 partitions: same.iter().map(|one| one.log.partition).collect(),
             })
         });
 
         let topics = group.topics.clone().unwrap_or_else(|| all.collect()).into_iter().map(
-            |describe::AskedTopic { topic_name, partitions }| {
+            |describe::RequestedTopic { topic_name, partitions }| {
                 let (topic_id, error_code) = match sees(&topic_name) {
                     true => (topic_id(image, &topic_name), ErrorCode::NONE),
                     false => (TopicId::ZERO, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -147,10 +147,10 @@ pub(crate) fn altered(
 ) -> (Vec<(LogId, i64)>, alter::AlterShareGroupOffsetsResponse) {
     let mut starts = BTreeMap::new();
     let mut responses = Vec::new();
-    for alter::AskedTopic { topic_name, partitions } in &request.topics {
+    for alter::RequestedTopic { topic_name, partitions } in &request.topics {
         let topic_id = topic_id(image, topic_name);
-        let results =
-            partitions.iter().map(|&alter::AskedPartition { partition_index, start_offset }| {
+        let results = partitions.iter().map(
+            |&alter::RequestedPartition { partition_index, start_offset }| {
                 let log = LogId { topic: topic_id, partition: partition_index };
                 let error_code = match image.partition(log) {
                     None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -160,7 +160,8 @@ pub(crate) fn altered(
 
                 starts.extend(error_code.is_none().then_some((log, start_offset)));
                 alter::AnsweredPartition { partition_index, error_code, error_message: None }
-            });
+            },
+        );
 
         responses.push(alter::AnsweredTopic {
             topic_name: topic_name.clone(),

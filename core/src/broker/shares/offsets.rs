@@ -20,7 +20,7 @@ use crate::caller::ReplyTo;
 use crate::coordinator::{Answer, Decision};
 use crate::ids::{BrokerId, LogId};
 use crate::security::acl::{Operation, ResourceType};
-use crate::share::coordinator::{Question, Verdict};
+use crate::share::coordinator::{ShareStateRequest, Verdict};
 use crate::wire::messages::describe_share_group_offsets::{
     AnsweredGroup, DescribeShareGroupOffsetsResponse,
 };
@@ -168,7 +168,8 @@ pub(crate) fn offsets_answered(
         (waiting.steps.pop_front(), verdict)
     {
         let mut by_leader: BTreeMap<BrokerId, Vec<LogId>> = BTreeMap::new();
-        for log in all.iter().map(|one| one.log).filter(|_| question == Question::Describe) {
+        for log in all.iter().map(|one| one.log).filter(|_| question == ShareStateRequest::Describe)
+        {
             let leader = parts.metadata.image().partition(log).and_then(|state| state.leader);
             leader.into_iter().for_each(|leader| by_leader.entry(leader).or_default().push(log));
         }
@@ -208,7 +209,7 @@ fn offset_questions(
     parts: &mut Parts,
     step: &mut StepContext,
     request: &Api,
-) -> Result<Vec<(String, Question)>, ErrorCode> {
+) -> Result<Vec<(String, ShareStateRequest)>, ErrorCode> {
     let groups = &mut parts.coordinators.groups;
     let image = parts.metadata.image();
     Ok(match request {
@@ -224,26 +225,26 @@ fn offset_questions(
                 .iter()
                 .map(|group| &group.group_id)
                 .filter(exists)
-                .map(|id| (id.clone(), Question::Describe))
+                .map(|id| (id.clone(), ShareStateRequest::Describe))
                 .collect()
         }
         Api::DeleteGroups(r) => {
             let empty =
                 r.groups_names.iter().filter(|id| groups.check_empty_share_group(id).is_ok());
-            empty.map(|id| (id.clone(), Question::Delete(None))).collect()
+            empty.map(|id| (id.clone(), ShareStateRequest::Delete(None))).collect()
         }
         Api::DeleteShareGroupOffsets(r) => {
             groups.check_empty_share_group(&r.group_id)?;
             let topics =
                 r.topics.iter().filter_map(|asked| Some(image.topic(&asked.topic_name)?.id));
-            vec![(r.group_id.clone(), Question::Delete(Some(topics.collect())))]
+            vec![(r.group_id.clone(), ShareStateRequest::Delete(Some(topics.collect())))]
         }
         Api::AlterShareGroupOffsets(r) => {
             parts.metadata.check_consumer_groups().map_err(|(code, _)| code)?;
             let created = groups.need_empty_share_group(step.now, &r.group_id)?;
             let (starts, _) = offset_requests::altered(image, r);
             decisions::carry_out(parts, step, StateTopic::GroupOffsets, created);
-            vec![(r.group_id.clone(), Question::Reset(starts))]
+            vec![(r.group_id.clone(), ShareStateRequest::Reset(starts))]
         }
         other => panic!("{} is not about offsets of share groups", other.key()),
     })

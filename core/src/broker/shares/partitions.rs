@@ -13,7 +13,7 @@ use crate::broker::step_context::StepContext;
 use crate::config::consumer_groups::ShareRules;
 use crate::ids::LogId;
 use crate::quoted::quoted;
-use crate::share::coordinator::{Question, Verdict};
+use crate::share::coordinator::{ShareStateRequest, Verdict};
 use crate::share::in_flight::InFlight;
 use crate::share::snapshot::Snapshot;
 use crate::wire::ErrorCode;
@@ -172,9 +172,9 @@ fn store_share(parts: &mut Parts, step: &mut StepContext, key: &Key) {
     shares.alarms.set(Alarm::Partition(key.clone()), next.unwrap_or(now.after_ms(IDLE_MS)));
     let question = match &partition.records {
         _ if partition.asked.is_some() || now < partition.pause.1 => return,
-        None => Question::Claim(key.0, leader_epoch),
+        None => ShareStateRequest::Claim(key.0, leader_epoch),
         Some(_) if version == partition.stored => return,
-        Some(records) => Question::Write(
+        Some(records) => ShareStateRequest::Write(
             key.0,
             Snapshot {
                 version: version as i32,

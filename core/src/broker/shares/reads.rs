@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::broker::log_line::Subject;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::shares::state::{Key, Piece, Shares};
@@ -61,7 +61,10 @@ pub(crate) fn share_read_failed(
     match error {
         Some(ReadError::Damaged(why)) => logs.log_damaged(lifecycle, step, key.0, &why),
         Some(error @ ReadError::Io(_)) => {
-            step.warn(Subject::log(key.0).line(format!("{:?} cannot be read for a share group: {error}", key.0)));
+            step.warn(
+                Subject::log(key.0)
+                    .line(format!("{:?} cannot be read for a share group: {error}", key.0)),
+            );
             logs.read_failed(metadata, step, key.0, &error.to_string());
         }
         Some(ReadError::Gone(_)) | None => {}

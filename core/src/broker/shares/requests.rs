@@ -6,7 +6,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::shares::acquire;
 use crate::broker::shares::acquire::acquire;
-use crate::broker::shares::state::{Alarm, Key, ShareRequest, Shares, Wants};
+use crate::broker::shares::state::{Alarm, Key, ShareApi, ShareRequest, Shares, Wants};
 use crate::broker::step_context::StepContext;
 use crate::caller::{Client, ReplyTo};
 use crate::cluster::api_error::ApiError;
@@ -46,12 +46,15 @@ impl Shares {
         metadata: &Metadata,
         conn: ConnId,
         r: &ShareFetchRequest,
-        is_fetch: bool,
+        api: ShareApi,
     ) -> Result<SessionId, ApiError> {
-        let (group, member) = validate(r, is_fetch)?;
+        let (group, member) = validate(r, api)?;
         let id = self
             .sessions
-            .take_up(conn, group, member,
+            .take_up(
+                conn,
+                group,
+                member,
                 r.share_session_epoch,
                 metadata.config().groups.share.max_sessions,
             )
@@ -63,7 +66,7 @@ impl Shares {
 
         for log in self
             .sessions
-            .update(id, named(r).map(|(log, _)| log).filter(|_| is_fetch), forgotten)
+            .update(id, named(r).map(|(log, _)| log).filter(|_| api == ShareApi::Fetch), forgotten)
             .map_err(explained)?
         {
             // An operator may have reset the group while it was empty. A write finds that out.
@@ -90,11 +93,11 @@ pub(crate) fn share_request(
     to: ReplyTo,
     from: &Arc<Client>,
     r: &ShareFetchRequest,
-    is_fetch: bool,
+    api: ShareApi,
 ) -> Result<(), ApiError> {
     let Parts { metadata, shares, .. } = parts;
 
-    let id = shares.take_up(metadata, to.connection(), r, is_fetch)?;
+    let id = shares.take_up(metadata, to.connection(), r, api)?;
     let number = shares.next_number();
     let session = shares.sessions.get_mut(id).expect("it was just taken up");
     let group = session.group.clone();
@@ -113,7 +116,7 @@ pub(crate) fn share_request(
             from,
             group: group.clone(),
             session: id,
-            is_fetch,
+            api,
             wants,
             logs,
             parts: Default::default(),
@@ -196,7 +199,7 @@ fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[Acknowledgemen
 }
 
 /// Validates a request, and returns its group and its member.
-fn validate(r: &ShareFetchRequest, is_fetch: bool) -> Result<(&str, &str), ApiError> {
+fn validate(r: &ShareFetchRequest, api: ShareApi) -> Result<(&str, &str), ApiError> {
     let [group, member] = [&r.group_id, &r.member_id].map(|id| id.as_deref().unwrap_or_default());
     if !(1..=MAX_SHARE_ID_BYTES).contains(&group.len())
         || !(1..=MAX_ID_BYTES).contains(&member.len())
@@ -208,7 +211,7 @@ fn validate(r: &ShareFetchRequest, is_fetch: bool) -> Result<(&str, &str), ApiEr
                  {MAX_ID_BYTES}."
             ),
         ));
-    } else if r.share_session_epoch == OPENS && !is_fetch {
+    } else if r.share_session_epoch == OPENS && api != ShareApi::Fetch {
         return Err(explained(ErrorCode::INVALID_SHARE_SESSION_EPOCH));
     } else if r.share_session_epoch == OPENS && named(r).any(|(_, batches)| !batches.is_empty()) {
         return Err((

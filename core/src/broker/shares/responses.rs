@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::broker::metadata::state::Metadata;
 use crate::broker::reply::reply;
-use crate::broker::shares::state::{Alarm, ShareRequest, Shares};
+use crate::broker::shares::state::{Alarm, ShareApi, ShareRequest, Shares};
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
 use crate::share::snapshot::Span;
@@ -110,13 +110,13 @@ impl Shares {
 
         self.forget(number, &request);
         let to = request.to;
-        let is_fetch = request.is_fetch;
+        let api = request.api;
         let fetched = share_response(metadata, request, lock_ms);
         reply(
             metadata,
             step,
             to,
-            if is_fetch { fetched.into() } else { acknowledged(fetched).into() },
+            if api == ShareApi::Fetch { fetched.into() } else { acknowledged(fetched).into() },
         );
     }
 }

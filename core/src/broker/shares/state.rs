@@ -87,7 +87,7 @@ pub(crate) struct ShareRequest {
     pub from: Arc<Client>,
     pub group: Arc<str>,
     pub session: SessionId,
-    pub is_fetch: bool,
+    pub api: ShareApi,
     /// Set while it waits for records.
     pub wants: Option<Wants>,
     /// The partitions that it fetches from.
@@ -97,6 +97,13 @@ pub(crate) struct ShareRequest {
     /// The partitions whose state must be stored first, each with whether that is for
     /// acknowledgements.
     pub unstored: BTreeMap<LogId, bool>,
+}
+
+/// The API of a member's request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShareApi {
+    Fetch,
+    Acknowledge,
 }
 
 /// What a fetch still has room for.

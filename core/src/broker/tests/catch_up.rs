@@ -6,7 +6,7 @@ use super::trio::Trio;
 use crate::broker::interface::Backpressure;
 use crate::ids::Offset;
 use crate::peer::message::PeerMessage;
-use crate::replica::messages::News;
+use crate::replica::messages::FetchResult;
 
 #[test]
 fn one_answer_has_records_of_many_partitions_from_disk() {
@@ -34,7 +34,7 @@ fn one_answer_has_records_of_many_partitions_from_disk() {
         let PeerMessage::ReplicaAnswer(answer) = message else { return 0 };
         let news = answer.partitions.iter().map(|(_, slot)| &slot.news);
         news.filter(
-            |news| matches!(news, News::Records { records, .. } if !records.batches.is_empty()),
+            |news| matches!(news, FetchResult::Records { records, .. } if !records.batches.is_empty()),
         )
         .count()
     };

@@ -36,7 +36,7 @@ fn first_segment() -> CleanedSegment {
     let span = SegmentSpan { base: Offset(0), bytes: 10, first_timestamp, max_timestamp };
     CleanedSegment {
         span,
-        birth: 1,
+        generation: 1,
         replaces: vec![(Offset(0), 2)],
         end: Offset(1),
         has_aborted: false,

@@ -9,7 +9,7 @@ use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::peer::message::PeerMessage;
 use crate::quorum::Voter;
-use crate::quorum::messages::{Body, Fetch, Message, Question};
+use crate::quorum::messages::{Body, Fetch, Message, QuorumRequest};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::wire::messages::describe_cluster::DescribeClusterRequest;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -183,7 +183,7 @@ fn node_with_a_new_directory_is_an_observer() {
     trio.run(500);
     let by = Voter { id, directory: [77; 16] };
     let tip = OffsetAndEpoch { epoch: LeaderEpoch(-1), end: Offset(0) };
-    let fetch = Question::Fetch(Fetch { by, tip, flushed: Offset(0) });
+    let fetch = QuorumRequest::Fetch(Fetch { by, tip, flushed: Offset(0) });
     let epoch = trio.rigs[leader].broker.quorum().unwrap().epoch;
     let message =
         PeerMessage::Quorum(Message { correlation: 1, epoch, body: Body::Question(fetch) });

@@ -244,7 +244,7 @@ fn broker_that_cannot_register_again_sends_clients_away() {
     trio.rigs[stranded].send(MetadataRequest::default());
     assert_eq!(trio.rigs[stranded].closed, [""; 0], "a registered broker still knows its leaders");
 
-    trio.act(stranded, |parts, step| begin_new_run(parts, step));
+    trio.act(stranded, begin_new_run);
     trio.rigs[stranded].send(MetadataRequest::default());
     assert!(matches!(&trio.rigs[stranded].closed[..], [why] if why.contains("register again")));
 }

@@ -57,7 +57,7 @@ pub(crate) fn reply_fetch(
 ) {
     let mut response = plan.response;
     response.session_id =
-        session.map_or(0, |session| waiting.fetches.sessions.told(session, &response));
+        session.map_or(0, |session| waiting.fetches.sessions.response_sent(session, &response));
     reply(metadata, step, to, response.into());
 }
 

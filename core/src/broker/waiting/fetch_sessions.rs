@@ -81,7 +81,7 @@ pub(crate) struct SessionPartition {
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) asked: FetchPartition,
-    pub(crate) told: LastSent,
+    pub(crate) last_sent: LastSent,
 }
 
 /// What a client was last told about a partition.
@@ -103,7 +103,7 @@ impl LastSent {
     }
 
     /// Returns whether a response contains something that the client does not know.
-    pub(crate) fn is_news(self, data: &PartitionData) -> bool {
+    pub(crate) fn is_changed(self, data: &PartitionData) -> bool {
         let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
         has_records
             || data.preferred_read_replica >= 0
@@ -118,7 +118,7 @@ impl Known {
         // A failed read replaces a response after it was noted here. The client may have read on at
         // another leader.
         if asked.current_leader_epoch != self.asked.current_leader_epoch {
-            self.told = LastSent::Nothing;
+            self.last_sent = LastSent::Nothing;
         }
         self.asked = asked;
     }
@@ -141,7 +141,7 @@ impl Session {
                 let known = self.partitions.entry(place);
                 known
                     .and_modify(|known| known.ask_again(asked.clone()))
-                    .or_insert(Known { asked, told: LastSent::Nothing });
+                    .or_insert(Known { asked, last_sent: LastSent::Nothing });
             }
         }
 
@@ -318,7 +318,7 @@ impl FetchSessions {
 
     /// Remembers what a response tells the client. Returns the session id, or 0 if the session has
     /// ended.
-    pub(crate) fn told(&mut self, id: SessionId, response: &FetchResponse) -> i32 {
+    pub(crate) fn response_sent(&mut self, id: SessionId, response: &FetchResponse) -> i32 {
         let Some(session) = self.sessions.get_mut(&id) else { return 0 };
         for topic in &response.responses {
             let mut place = SessionPartition {
@@ -330,7 +330,7 @@ impl FetchSessions {
             for data in &topic.partitions {
                 place.partition = data.partition_index;
                 if let Some(known) = session.partitions.get_mut(&place) {
-                    known.told = LastSent::by(data);
+                    known.last_sent = LastSent::by(data);
                 }
                 if data.records.as_ref().is_some_and(|records| !records.is_empty()) {
                     session.served = Some(place.clone());

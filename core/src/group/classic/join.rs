@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::answers::{join_refused, joined};
 use super::members::{Member, member_bytes};
 use super::state::{ClassicGroup, State};
-use crate::caller::{ReplyTo, Client};
+use crate::caller::{Client, ReplyTo};
 use crate::group::context::ShardContext;
 use crate::group::history::History;
 use crate::group::records::Id;

@@ -1,8 +1,9 @@
 //! Reads the messages of the logins of simulated clients, without the broker's SASL code.
 
 use bytes::Bytes;
-use quipu_core::exchange::sasl::Step;
-use quipu_core::wire::{self, ApiKey, Request, Response};
+use quipu_core::exchange::sasl::FrameAction;
+use quipu_core::wire;
+use quipu_core::wire::{ApiKey, Request, Response};
 
 /// The name and the password with which a client logs in.
 #[derive(Clone, Debug)]
@@ -62,10 +63,12 @@ fn read_text(text: &str) -> Message {
 }
 
 /// Returns whether the client is told that its message was right.
-pub(super) fn is_accepted(step: &Step) -> bool {
+pub(super) fn is_accepted(step: &FrameAction) -> bool {
     match step {
-        Step::Reply(_, Response::SaslHandshake(response)) => response.error_code.is_none(),
-        Step::Reply(_, Response::SaslAuthenticate(response)) => response.error_code.is_none(),
+        FrameAction::Reply(_, Response::SaslHandshake(response)) => response.error_code.is_none(),
+        FrameAction::Reply(_, Response::SaslAuthenticate(response)) => {
+            response.error_code.is_none()
+        }
         _ => false,
     }
 }

@@ -12,7 +12,7 @@ mod throttles_need_a_cause;
 
 use bytes::Bytes;
 use quipu_core::caller::Client;
-use quipu_core::exchange::sasl::Step;
+use quipu_core::exchange::sasl::FrameAction;
 use quipu_core::ids::ConnId;
 use quipu_core::security::state::SecurityState;
 use quipu_core::time::Instant;
@@ -25,7 +25,7 @@ pub(crate) enum Traffic<'a> {
     /// A listener with SASL has accepted it. A login lasts `reauth_ms`, or for ever if that is 0.
     Secured { reauth_ms: u64 },
     /// Its SASL session has decided about a frame.
-    Checked { frame: &'a Bytes, step: &'a Step },
+    Checked { frame: &'a Bytes, step: &'a FrameAction },
     /// A request for the machine was read, and waits so long for its quota.
     Read { client: &'a Client, frame: &'a Bytes, wait_ms: i32 },
     /// The request that was read last reaches the machine.

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use quipu_core::ids::ConnId;
 use quipu_core::security::state::SecurityState;
 
-use super::login_messages::{self, Identity, Message};
-use super::{ConnectionClaim, Finding, Spot, Traffic};
+use super::login_messages::{Identity, Message};
+use super::{ConnectionClaim, Finding, Spot, Traffic, login_messages};
 use crate::accounts;
 use crate::claims::load::Named;
 
@@ -103,7 +103,7 @@ impl ConnectionClaim for PasswordsDecide {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::exchange::sasl::Step;
+    use quipu_core::exchange::sasl::FrameAction;
     use quipu_core::security::scram::Scram;
     use quipu_core::security::state::SecurityRecord;
 
@@ -118,7 +118,7 @@ mod tests {
 
     /// Judges a login with the password "old", which is replaced between the challenge and the
     /// proof.
-    fn proof_after(change: Option<&str>, step: &Step) -> Result<Finding, String> {
+    fn proof_after(change: Option<&str>, step: &FrameAction) -> Result<Finding, String> {
         let mut bench = Bench::new(PasswordsDecide::default());
         bench.security.apply(&set(Some("old")));
         bench.checked(&handshake("SCRAM-SHA-256"), &accepted()).unwrap();

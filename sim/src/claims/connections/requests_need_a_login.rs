@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::exchange::sasl::Step;
+use quipu_core::exchange::sasl::FrameAction;
 use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 
-use super::login_messages::{self, Message};
-use super::{ConnectionClaim, Finding, Spot, Traffic};
+use super::login_messages::Message;
+use super::{ConnectionClaim, Finding, Spot, Traffic, login_messages};
 use crate::claims::load::Named;
 
 /// The claim.
@@ -32,7 +32,12 @@ impl Connection {
             .is_some_and(|at| self.reauth_ms == 0 || now.0 - at.0 <= self.reauth_ms * 1_000)
     }
 
-    fn checked(&mut self, now: Instant, message: Message, step: &Step) -> Result<Finding, String> {
+    fn checked(
+        &mut self,
+        now: Instant,
+        message: Message,
+        step: &FrameAction,
+    ) -> Result<Finding, String> {
         let accepted_at = login_messages::is_accepted(step).then_some(now);
 
         match message {
@@ -43,7 +48,7 @@ impl Connection {
             }
             Message::ScramFirst(identity) => self.user = identity.user,
             Message::ScramProof => self.logged_in_at = accepted_at,
-            Message::Request if self.has_login(now) && !matches!(step, Step::Pass) => {
+            Message::Request if self.has_login(now) && !matches!(step, FrameAction::Pass) => {
                 return Err(format!("a request of {} is refused while the login lasts", self.user));
             }
             Message::Request | Message::Negotiation => {}
@@ -92,7 +97,7 @@ mod tests {
     };
 
     /// Returns a connection on which alice has sent her password. A login lasts for a second.
-    fn after_login(step: &Step) -> Bench<RequestsNeedALogin> {
+    fn after_login(step: &FrameAction) -> Bench<RequestsNeedALogin> {
         let mut bench = Bench::new(RequestsNeedALogin::default());
         bench.see(&Traffic::Secured { reauth_ms: 1_000 }).unwrap();
         bench.checked(&message("\0alice\0secret"), step).unwrap();

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use quipu_core::caller::Client;
-use quipu_core::exchange::replies::Ask;
-use quipu_core::exchange::sasl::Step;
+use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::sasl::FrameAction;
 use quipu_core::ids::ConnId;
 use quipu_core::security::quotas::{Entity, Name, QuotaType, Rate};
 use quipu_core::security::state::{SecurityRecord, SecurityState};
@@ -44,7 +44,7 @@ impl<C: ConnectionClaim> Bench<C> {
         )
     }
 
-    pub(super) fn checked(&mut self, frame: &Bytes, step: &Step) -> Result<Finding, String> {
+    pub(super) fn checked(&mut self, frame: &Bytes, step: &FrameAction) -> Result<Finding, String> {
         self.see(&Traffic::Checked { frame, step })
     }
 
@@ -91,12 +91,12 @@ pub(super) fn message(text: &'static str) -> Bytes {
     encode(&SaslAuthenticateRequest { auth_bytes: text.into() }.into())
 }
 
-pub(super) fn accepted() -> Step {
-    Step::Reply(Ask::default(), SaslAuthenticateResponse::default().into())
+pub(super) fn accepted() -> FrameAction {
+    FrameAction::Reply(RequestInfo::default(), SaslAuthenticateResponse::default().into())
 }
 
-pub(super) fn refused() -> Step {
-    Step::Fail(String::new(), None)
+pub(super) fn refused() -> FrameAction {
+    FrameAction::Fail(String::new(), None)
 }
 
 /// Returns a frame of this size with the API key of Produce.

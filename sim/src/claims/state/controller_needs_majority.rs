@@ -7,7 +7,7 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Input;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, Question};
+use quipu_core::quorum::messages::{Body, QuorumRequest};
 
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::scene::Scene;
@@ -56,7 +56,7 @@ impl Claim for ControllerNeedsMajority {
         self.brokers[server].woken = matches!(input, Input::Wake);
         self.brokers[server].now = match input {
             Input::Peer { from, message: PeerMessage::Quorum(message) }
-                if matches!(message.body, Body::Question(Question::Fetch(_))) =>
+                if matches!(message.body, Body::Question(QuorumRequest::Fetch(_))) =>
             {
                 Some(*from)
             }

@@ -36,7 +36,7 @@ impl Claim for LeadersHaveCommitted {
     fn told_among(&mut self, _: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         match effect {
             Effect::Note(Note::LeaderLacksCommitted(why)) if !cluster.partitions.has_losses() => {
-                Err(why.clone())
+                Err(why.to_string())
             }
             _ => Ok(()),
         }

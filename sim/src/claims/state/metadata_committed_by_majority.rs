@@ -6,7 +6,7 @@ use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::conflict::Conflict;
-use quipu_core::quorum::messages::{Body, Question};
+use quipu_core::quorum::messages::{Body, QuorumRequest};
 use quipu_core::storage::ops::StoreOp;
 
 use crate::batch::Written;
@@ -46,7 +46,7 @@ impl MetadataCommittedByMajority {
         let before = *said;
         *said = match effect {
             Effect::Send { message: PeerMessage::Quorum(message), .. } => match &message.body {
-                Body::Question(Question::Fetch(fetch)) => before.max(fetch.flushed.0),
+                Body::Question(QuorumRequest::Fetch(fetch)) => before.max(fetch.flushed.0),
                 Body::Flushed(to) => before.max(to.0),
                 _ => before,
             },

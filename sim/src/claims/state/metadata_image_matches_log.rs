@@ -13,7 +13,8 @@ use quipu_core::security::scram::{Credential, Scram};
 use quipu_core::security::state::SecurityRecord;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
-use crate::batch::{self, Written};
+use crate::batch;
+use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::SimDisk;
@@ -165,7 +166,13 @@ fn read(batch: &Batch) -> Result<Vec<(i64, MetadataRecord)>, String> {
     let records = Records::read_all(batch, 1 << 20).map_err(|e| e.to_string())?;
     records
         .into_iter()
-        .map(|r| Ok((r.offset.0, MetadataRecord::decode(&r.value.unwrap_or_default())?)))
+        .map(|r| {
+            Ok((
+                r.offset.0,
+                MetadataRecord::decode(&r.value.unwrap_or_default())
+                    .map_err(|error| error.to_string())?,
+            ))
+        })
         .collect()
 }
 

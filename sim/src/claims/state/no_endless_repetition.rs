@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::replica::messages::News;
+use quipu_core::replica::messages::FetchResult;
 
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
@@ -60,10 +60,10 @@ impl Said {
         let (times, what) = match effect {
             Effect::Note(Note::Warn(line) | Note::LeaderLacksCommitted(line)) => {
                 self.begin_second(now);
-                (self.lines.entry(line.clone()).or_default(), line.clone())
+                (self.lines.entry(line.to_string()).or_default(), line.to_string())
             }
             Effect::Send { to, message: PeerMessage::ReplicaAnswer(answer) } => {
-                let refused = |news: &News<_>| matches!(news, News::Refused(_));
+                let refused = |news: &FetchResult<_>| matches!(news, FetchResult::Refused(_));
                 if answer.partitions.is_empty()
                     || !answer.partitions.iter().all(|(_, of)| refused(&of.news))
                 {

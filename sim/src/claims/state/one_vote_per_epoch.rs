@@ -12,7 +12,7 @@ use quipu_core::broker::interface::{Effect, Input};
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::ElectionState;
-use quipu_core::quorum::messages::{Body, Question, QuorumAnswer};
+use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
 use quipu_core::storage::ops::StoreOp;
 
 use crate::claims::{Claim, Cluster, Verdict};
@@ -94,7 +94,7 @@ impl Claim for OneVotePerEpoch {
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
         if let Input::Peer { from, message: PeerMessage::Quorum(message) } = input
-            && let Body::Question(Question::Vote(vote)) = &message.body
+            && let Body::Question(QuorumRequest::Vote(vote)) = &message.body
             && !vote.pre
         {
             self.brokers[server].asked.insert((*from, message.correlation), vote.candidate.id.0);
@@ -106,7 +106,10 @@ impl Claim for OneVotePerEpoch {
         let own = &mut self.brokers[scene.server];
         let (to, message) = match effect {
             Effect::Store { op: StoreOp::Election { state }, .. } => {
-                own.kept.push((state.clone(), ElectionState::decode(state)?));
+                own.kept.push((
+                    state.clone(),
+                    ElectionState::decode(state).map_err(|error| error.to_string())?,
+                ));
                 return Ok(());
             }
             Effect::Send { to, message: PeerMessage::Quorum(message) } if !own.mute => {
@@ -118,7 +121,7 @@ impl Claim for OneVotePerEpoch {
             Body::Answer(QuorumAnswer::Vote { granted: true, .. }) => {
                 own.asked.remove(&(*to, message.correlation))
             }
-            Body::Question(Question::Vote(vote)) if !vote.pre => Some(vote.candidate.id.0),
+            Body::Question(QuorumRequest::Vote(vote)) if !vote.pre => Some(vote.candidate.id.0),
             _ => None,
         };
         let directory = cluster.metadata.directory(scene.server);
@@ -135,7 +138,7 @@ impl Claim for OneVotePerEpoch {
 fn stands(metadata: &CommittedMetadata, server: usize, effect: &Effect) -> Verdict {
     match effect {
         Effect::Send { message: PeerMessage::Quorum(message), .. }
-            if matches!(message.body, Body::Question(Question::Vote(_)))
+            if matches!(message.body, Body::Question(QuorumRequest::Vote(_)))
                 && !metadata.may_vote(server) =>
         {
             Err(format!(
@@ -195,7 +198,7 @@ mod tests {
             candidate: Voter { id: BrokerId(4), directory: [0; 16] },
             tip: log_end,
         };
-        let body = Body::Question(Question::Vote(vote));
+        let body = Body::Question(QuorumRequest::Vote(vote));
         let message = PeerMessage::Quorum(Message { correlation: 1, epoch: LeaderEpoch(1), body });
         let effect = Effect::Send { to: BrokerId(1), message };
         assert!(stands(&CommittedMetadata::formed_among(4, 3), 3, &effect).is_err());

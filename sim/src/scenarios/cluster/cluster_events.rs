@@ -9,7 +9,7 @@ use quipu_core::broker::view::QuorumView;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::{BrokerId, LogId, Offset};
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::quorum::messages::{Body, Message, Question, QuorumAnswer, Vote};
+use quipu_core::quorum::messages::{Body, Message, QuorumAnswer, QuorumRequest, Vote};
 use quipu_core::storage::ops::StoreOp;
 
 use super::network::Letter;
@@ -58,7 +58,7 @@ impl ClusterEvents {
     pub(super) fn hears(&mut self, letter: &Letter) {
         if let PeerMessage::Quorum(Message {
             correlation,
-            body: Body::Question(Question::Vote(vote)),
+            body: Body::Question(QuorumRequest::Vote(vote)),
             ..
         }) = &letter.message
         {
@@ -134,13 +134,13 @@ impl ClusterEvents {
     fn said(&self, at: usize, to: BrokerId, message: &Message) -> Option<String> {
         let epoch = message.epoch;
         match &message.body {
-            Body::Question(Question::Vote(vote)) if vote.pre => {
+            Body::Question(QuorumRequest::Vote(vote)) if vote.pre => {
                 Some(format!("asks for pre-votes after epoch {epoch}"))
             }
-            Body::Question(Question::Vote(_)) => {
+            Body::Question(QuorumRequest::Vote(_)) => {
                 Some(format!("stands for election in epoch {epoch}"))
             }
-            Body::Question(Question::End { .. }) => {
+            Body::Question(QuorumRequest::End { .. }) => {
                 Some(format!("resigns as quorum leader in epoch {epoch}"))
             }
             Body::Answer(QuorumAnswer::Vote { granted, .. }) => {

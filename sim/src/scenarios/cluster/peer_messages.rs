@@ -4,21 +4,21 @@ use quipu_core::ids::LogId;
 use quipu_core::peer::message::{
     Carried, ForwardOutcome, FromController, PeerMessage, ToController,
 };
-use quipu_core::quorum::messages::{Body, Question, QuorumAnswer};
+use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
 use quipu_core::record::Batch;
 use quipu_core::replica::divergence::OffsetAndEpoch;
-use quipu_core::replica::messages::{News, PartitionAnswer, ReplicaAnswer};
+use quipu_core::replica::messages::{FetchResult, PartitionAnswer, ReplicaAnswer};
 
 /// Returns the kind of a message, by which lines of scenarios select it.
 pub(super) fn kind(message: &PeerMessage) -> &'static str {
     match message {
         PeerMessage::Quorum(message) => match &message.body {
-            Body::Question(Question::Vote(vote)) if vote.pre => "pre-vote",
-            Body::Question(Question::Vote(_)) => "vote",
-            Body::Question(Question::Begin) => "begin",
-            Body::Question(Question::End { .. }) => "end",
-            Body::Question(Question::Fetch(_)) => "fetch",
-            Body::Question(Question::Piece(_)) => "snapshot-fetch",
+            Body::Question(QuorumRequest::Vote(vote)) if vote.pre => "pre-vote",
+            Body::Question(QuorumRequest::Vote(_)) => "vote",
+            Body::Question(QuorumRequest::Begin) => "begin",
+            Body::Question(QuorumRequest::End { .. }) => "end",
+            Body::Question(QuorumRequest::Fetch(_)) => "fetch",
+            Body::Question(QuorumRequest::Piece(_)) => "snapshot-fetch",
             Body::Answer(QuorumAnswer::Vote { .. }) => "voted",
             Body::Answer(QuorumAnswer::Records { .. }) => "records",
             Body::Answer(QuorumAnswer::Diverging(_)) => "diverging",
@@ -67,7 +67,10 @@ fn kind_of_answer(message: &FromController) -> &'static str {
 }
 
 fn diverges(answer: &ReplicaAnswer<Carried>) -> bool {
-    answer.partitions.iter().any(|(_, partition)| matches!(partition.news, News::Diverging(..)))
+    answer
+        .partitions
+        .iter()
+        .any(|(_, partition)| matches!(partition.news, FetchResult::Diverging(..)))
 }
 
 /// Returns a message in words.
@@ -148,18 +151,18 @@ fn of_replicas(message: &PeerMessage) -> String {
 
 fn quorum(body: &Body) -> String {
     match body {
-        Body::Question(Question::Vote(vote)) => format!(", {}", log_end(vote.tip)),
-        Body::Question(Question::Fetch(fetch)) => {
+        Body::Question(QuorumRequest::Vote(vote)) => format!(", {}", log_end(vote.tip)),
+        Body::Question(QuorumRequest::Fetch(fetch)) => {
             format!(", {}, flushed {}", log_end(fetch.tip), fetch.flushed)
         }
-        Body::Question(Question::Begin | Question::End { .. })
+        Body::Question(QuorumRequest::Begin | QuorumRequest::End { .. })
         | Body::Answer(QuorumAnswer::Heard) => String::new(),
         Body::Answer(QuorumAnswer::Vote { granted: true, .. }) => ": yes".into(),
         Body::Answer(QuorumAnswer::Vote { granted: false, .. }) => ": no".into(),
         Body::Answer(QuorumAnswer::Records { batches, high }) => {
             format!(": {}high watermark {high}", records(batches))
         }
-        Body::Question(Question::Piece(wanted)) => {
+        Body::Question(QuorumRequest::Piece(wanted)) => {
             format!(", of the snapshot up to {} from byte {} on", wanted.of.end, wanted.from)
         }
         Body::Answer(QuorumAnswer::Snapshot(of)) => {
@@ -183,15 +186,15 @@ fn quorum(body: &Body) -> String {
 
 fn news(log: &LogId, answer: &PartitionAnswer<Carried>) -> String {
     let what = match &answer.news {
-        News::Records { records: carried, high, .. } => {
+        FetchResult::Records { records: carried, high, .. } => {
             format!("{}high watermark {high}", records(&carried.batches))
         }
         // The `..` is for the planted bug A10, with which this variant has another field.
-        News::Diverging(agreed, ..) => {
+        FetchResult::Diverging(agreed, ..) => {
             format!("they may agree up to {} of epoch {}", agreed.end, agreed.epoch)
         }
-        News::Restart(at) => format!("begins at {at}"),
-        News::Refused(why) => format!("{why:?}"),
+        FetchResult::Restart(at) => format!("begins at {at}"),
+        FetchResult::Refused(why) => format!("{why:?}"),
     };
     format!("{} in leader epoch {}: {what}", place(log), answer.epoch)
 }

@@ -69,7 +69,7 @@ impl Server {
 /// Returns the partition and the offset of each record that a new segment lacks, if it is of the
 /// compacted topic.
 fn left_out(disk: &SimDisk, segment: &CleanedSegment) -> Option<Vec<(i32, i64)>> {
-    let name = format!("/{:020}.{}.cleaned", segment.span.base.0, segment.birth);
+    let name = format!("/{:020}.{}.cleaned", segment.span.base.0, segment.generation);
     let path = disk.paths().into_keys().find(|path| path.ends_with(&name))?;
     let log = log_of(path.strip_suffix(&name)?)?;
     if !path.starts_with(&format!("{COMPACTED}-{}-", log.partition)) {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
 use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
-use quipu_core::exchange::request_decoding::{self, Entry};
-use quipu_core::exchange::sasl::{Context, Step};
+use quipu_core::exchange::request_decoding;
+use quipu_core::exchange::request_decoding::Entry;
+use quipu_core::exchange::sasl::{Context, FrameAction};
 use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 
@@ -74,10 +75,10 @@ impl Server {
         process.observe(around.watch, now.mono, conn, &Traffic::Checked { frame, step: &step });
 
         let (reply, failure) = match step {
-            Step::Pass => return true,
-            Step::Reply(ask, response) => (Some((ask, response)), None),
-            Step::ReplyBare(_) => unreachable!("simulated clients send headers"),
-            Step::Fail(why, reply) => (reply, Some(why)),
+            FrameAction::Pass => return true,
+            FrameAction::Reply(ask, response) => (Some((ask, response)), None),
+            FrameAction::ReplyBare(_) => unreachable!("simulated clients send headers"),
+            FrameAction::Fail(why, reply) => (reply, Some(why)),
         };
         if let (Some((ask, response)), Some(session)) = (reply, process.sessions.get_mut(&conn)) {
             let seq = session.replies.open(ask);
