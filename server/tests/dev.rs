@@ -102,7 +102,13 @@ impl Drop for Running {
 /// the leader.
 fn leader_in(line: &str) -> Option<(String, String)> {
     let (by, what) = line.split_once(" | ")?;
-    Some((by.to_string(), what.split_once("led by broker ")?.1.to_string()))
+    let (_, rest) = what.split_once("led by broker ")?;
+
+    // The fields of the event follow its text.
+    let (leader, fields) = rest.split_once(' ')?;
+    assert!(fields.starts_with(&format!("broker={leader} epoch=")), "{line}");
+
+    Some((by.to_string(), leader.to_string()))
 }
 
 /// Waits until the three brokers have formed their cluster. Returns its leader.

@@ -33,6 +33,9 @@ const RUNTIME: [&str; 6] =
 const VAGUE: [&str; 10] =
     ["manager", "handler", "util", "utils", "helper", "helpers", "common", "data", "info", "impl"];
 
+/// Terms with such a word that users know from flags and configs.
+const FIELD_TERMS: [&str; 1] = ["data dir"];
+
 /// Returns uses of I/O, threads, randomness and the like in the packages below `core/`. Their unit
 /// tests follow the same rule.
 pub(crate) fn forbidden_in_core(repository: &Repository) -> Vec<String> {
@@ -169,7 +172,7 @@ pub(crate) fn vague_names(repository: &Repository) -> Vec<String> {
         let defined = file.tokens.definitions.iter().map(|name| (name.text.as_str(), name.line));
 
         for (name, line) in defined.chain([(stem, 1)]) {
-            if let Some(word) = words(name).iter().find(|word| VAGUE.contains(&word.as_str())) {
+            if let Some(word) = vague_word(name) {
                 let place = file.at(line);
                 violations
                     .push(format!("{place}: `{name}`: `{word}` says nothing; name what it is"));
@@ -178,6 +181,13 @@ pub(crate) fn vague_names(repository: &Repository) -> Vec<String> {
     }
 
     violations
+}
+
+/// Returns a vague word of a name, unless it is part of a term that users know.
+fn vague_word(name: &str) -> Option<String> {
+    let plain = FIELD_TERMS.iter().fold(words(name).join(" "), |name, term| name.replace(term, ""));
+
+    plain.split(' ').find(|word| VAGUE.contains(word)).map(String::from)
 }
 
 /// Returns the words of a CamelCase or snake_case name, in lower case.

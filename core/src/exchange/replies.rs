@@ -8,7 +8,7 @@ use crate::wire::Response;
 
 /// The data of a request that is needed to write its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RequestInfo {
+pub struct OpenRequest {
     /// The version of the response.
     pub version: i16,
     /// The correlation id.
@@ -25,7 +25,7 @@ pub struct RequestInfo {
 
 #[derive(Debug)]
 struct Slot {
-    request: RequestInfo,
+    request: OpenRequest,
     answer: Option<Response>,
 }
 
@@ -45,7 +45,7 @@ pub struct Replies {
 
 impl Replies {
     /// Adds a request and returns its number on this connection.
-    pub fn open(&mut self, request: RequestInfo) -> u64 {
+    pub fn open(&mut self, request: OpenRequest) -> u64 {
         if self.closed {
             // The request will not be answered, so its bytes are returned to the budget at once.
             self.settled += request.bytes;
@@ -93,7 +93,7 @@ impl Replies {
     }
 
     /// Removes and returns the next response to be sent, if it is complete.
-    pub fn pop(&mut self) -> Option<(RequestInfo, Response)> {
+    pub fn pop(&mut self) -> Option<(OpenRequest, Response)> {
         self.front()?;
         let answer = self.slots.front_mut()?.answer.take()?;
         Some((self.shift(), answer))
@@ -118,7 +118,7 @@ impl Replies {
         self.closed
     }
 
-    fn shift(&mut self) -> RequestInfo {
+    fn shift(&mut self) -> OpenRequest {
         let Slot { request, .. } = self.slots.pop_front().expect("there is a first slot");
         self.first += 1;
         self.bytes -= request.bytes;
@@ -128,17 +128,17 @@ impl Replies {
     }
 }
 
-/// The former name of [`RequestInfo`].
-#[deprecated(note = "renamed to `RequestInfo`")]
-pub type Ask = RequestInfo;
+/// The former name of [`OpenRequest`].
+#[deprecated(note = "renamed to `OpenRequest`")]
+pub type Ask = OpenRequest;
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::wire::messages::heartbeat::HeartbeatResponse;
 
-    fn request(correlation: i32, silent: bool) -> RequestInfo {
-        RequestInfo { version: 0, correlation, bytes: 10, silent, ..RequestInfo::default() }
+    fn request(correlation: i32, silent: bool) -> OpenRequest {
+        OpenRequest { version: 0, correlation, bytes: 10, silent, ..OpenRequest::default() }
     }
 
     fn answer() -> Response {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::broker::interface::Request;
 use crate::exchange::batch_checks::Unchecked;
-use crate::exchange::replies::RequestInfo;
+use crate::exchange::replies::OpenRequest;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
@@ -22,7 +22,7 @@ pub enum Entry {
     /// A request for the machine.
     Ask {
         /// The data for writing the response.
-        ask: RequestInfo,
+        ask: OpenRequest,
         /// `client.id`, empty if the client sent none.
         client_id: String,
         /// The differences of this version of the request from the newest.
@@ -33,7 +33,7 @@ pub enum Entry {
     /// A request that is answered without the machine: ApiVersions.
     Answer {
         /// The data for writing the response.
-        ask: RequestInfo,
+        ask: OpenRequest,
         /// The response.
         response: Response,
         /// The name and version of the client software.
@@ -44,7 +44,7 @@ pub enum Entry {
 /// A decoded frame whose record batches are still being checked, one after the other.
 #[derive(Debug)]
 pub struct Decoded {
-    ask: RequestInfo,
+    ask: OpenRequest,
     client_id: String,
     version_flags: VersionFlags,
     asked: RequestKind,
@@ -79,11 +79,11 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
     let (header, request) = match wire::decode_request(frame) {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
-            let ask = RequestInfo {
+            let ask = OpenRequest {
                 version: 0,
                 correlation: correlation_id,
                 bytes,
-                ..RequestInfo::default()
+                ..OpenRequest::default()
             };
 
             let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
@@ -97,7 +97,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         Err(unreadable) => return Err(unreadable),
     };
 
-    let ask = RequestInfo {
+    let ask = OpenRequest {
         version: header.version,
         correlation: header.correlation_id,
         bytes,

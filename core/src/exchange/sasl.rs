@@ -18,7 +18,7 @@ use self::error::LoginError;
 pub use self::error::RealmError;
 use self::mechanisms::{Challenge, Login, Mechanism, Progress, Realm, Secrets, Verifier};
 use crate::broker::interface::Request;
-use crate::exchange::replies::RequestInfo;
+use crate::exchange::replies::OpenRequest;
 use crate::exchange::request_decoding::{self, Entry};
 use crate::quoted::quoted;
 use crate::record::check::Rules;
@@ -74,11 +74,11 @@ pub enum FrameAction {
     /// Handle it as a request of the user.
     Pass,
     /// Send this response.
-    Reply(RequestInfo, Response),
+    Reply(OpenRequest, Response),
     /// Send this frame, which has no header.
     ReplyBare(Bytes),
     /// Log the reason, wait, send the response if there is one, and close the connection.
-    Fail(String, Option<(RequestInfo, Response)>),
+    Fail(String, Option<(OpenRequest, Response)>),
 }
 
 impl Session {
@@ -159,7 +159,7 @@ impl Session {
         }
     }
 
-    fn handshake(&mut self, ask: RequestInfo, name: &str) -> FrameAction {
+    fn handshake(&mut self, ask: OpenRequest, name: &str) -> FrameAction {
         let offered = self.realm.mechanisms();
         let mechanisms: Vec<String> =
             offered.iter().map(|(mechanism, _)| mechanism.name().into()).collect();

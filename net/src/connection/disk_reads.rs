@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::{LogRange, Offset};
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Stretch;
@@ -23,7 +23,7 @@ use crate::stats::add;
 /// Encodes a response whose records are on disk. Reads the records, unless they were read ahead.
 pub(super) async fn read_records(
     conn: &Connection,
-    ask: RequestInfo,
+    ask: OpenRequest,
     mut answer: wire::Response,
 ) -> Result<(VecDeque<Bytes>, Taken), End> {
     let asked = records::one_on_disk(&answer);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::caller::FormerUser;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::exchange::sasl::{FRAME_BYTES, FrameAction, Session};
 use quipu_core::wire;
 use quipu_core::wire::{Out, Response, WireError};
@@ -170,7 +170,7 @@ impl LoggedIn {
     }
 }
 
-fn encode(ask: RequestInfo, response: &Response) -> Result<Bytes, LoginError> {
+fn encode(ask: OpenRequest, response: &Response) -> Result<Bytes, LoginError> {
     let mut out = Out::new();
     wire::encode_response(&mut out, ask.correlation, ask.version, response)
         .map_err(LoginError::Encoding)?;

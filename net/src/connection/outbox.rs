@@ -6,7 +6,7 @@ use std::io::IoSlice;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::{Replies, RequestInfo};
+use quipu_core::exchange::replies::{OpenRequest, Replies};
 use quipu_core::wire;
 
 use crate::connection::read_ahead::Ahead;
@@ -79,7 +79,7 @@ impl Outbox {
     /// Encodes the next responses until there is enough for one write. Calls `sending` with each.
     pub(crate) fn gather(
         &mut self,
-        mut sending: impl FnMut(&RequestInfo, &mut wire::Response),
+        mut sending: impl FnMut(&OpenRequest, &mut wire::Response),
     ) -> Result<Next, wire::WireError> {
         while let Some(answer) = self.replies.front() {
             if self.ready_bytes >= GATHER_BYTES {
@@ -100,7 +100,7 @@ impl Outbox {
     /// Encodes a response after those that are ready.
     pub(crate) fn encode(
         &mut self,
-        ask: RequestInfo,
+        ask: OpenRequest,
         answer: &wire::Response,
     ) -> Result<(), wire::WireError> {
         wire::encode_response(&mut self.out, ask.correlation, ask.version, answer)?;
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn throttling_response_is_sent_at_once_with_the_throttle_time() {
         let mut outbox = Outbox::of(None);
-        let ask = RequestInfo { version: 4, correlation: 1, ..RequestInfo::default() };
+        let ask = OpenRequest { version: 4, correlation: 1, ..OpenRequest::default() };
         for throttle_time_ms in [0, 700, 200] {
             let seq = outbox.replies.open(ask);
             let answer = HeartbeatResponse { throttle_time_ms, ..Default::default() };

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::wire;
 
 use crate::connection::disk_reads::{read_records, start_read_ahead};
@@ -111,7 +111,7 @@ async fn write_until_done(
 /// What the writer task does next.
 enum Action {
     Write(VecDeque<Bytes>),
-    Read(RequestInfo, wire::Response),
+    Read(OpenRequest, wire::Response),
     /// Nothing is left, and the connection has its socket back. Contains the read-ahead to begin,
     /// if any.
     Done(Option<Order>),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::caller::Client;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 use quipu_core::wire;
@@ -74,7 +74,7 @@ impl Connection {
     }
 
     /// Opens a slot for the response to a request. Returns its sequence number.
-    pub(crate) fn open(&self, ask: RequestInfo) -> u64 {
+    pub(crate) fn open(&self, ask: OpenRequest) -> u64 {
         let arrived = Instant(self.last_active.load(Relaxed));
         if ask.silent {
             self.shell
@@ -83,7 +83,7 @@ impl Connection {
                 .handled(wire::ApiKey::Produce, self.shell.clock.mono().since(arrived));
         }
 
-        self.outbox().replies.open(RequestInfo { arrived: Some(arrived), ..ask })
+        self.outbox().replies.open(OpenRequest { arrived: Some(arrived), ..ask })
     }
 
     /// Puts a response into its slot. Returns whether a flush is needed.
@@ -127,7 +127,7 @@ impl Connection {
     }
 
     /// Counts a response that is about to be sent, and applies its throttle time.
-    pub(crate) fn sending(&self, ask: &RequestInfo, answer: &mut wire::Response) {
+    pub(crate) fn sending(&self, ask: &OpenRequest, answer: &mut wire::Response) {
         let took = ask.arrived.map(|arrived| self.shell.clock.mono().since(arrived));
         self.shell.stats.by_api.answered(answer, took.unwrap_or_default());
         let Shell { quotas, clock, .. } = &*self.shell;

@@ -84,7 +84,8 @@ fn only_stores_of_listeners_are_stored_dynamically() {
                 Some("1"),
             );
 
-            let is_refused = format!("{altered:?}").contains("Cannot update");
+            let is_refused =
+                altered.as_ref().is_err_and(|why| why.to_string().contains("Cannot update"));
             assert_eq!(is_refused, split_store_config(&name).is_none(), "{name}: {altered:?}");
         }
     }

@@ -11,7 +11,7 @@ use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::producer_queue::ProducerQueue;
 use quipu_core::exchange::quota_meter::QuotaMeter;
-use quipu_core::exchange::replies::{Replies, RequestInfo};
+use quipu_core::exchange::replies::{OpenRequest, Replies};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::{BrokerId, ConnId};
 use quipu_core::peer::handshake::{Me, PeerIdentity};
@@ -96,7 +96,7 @@ pub(super) struct Delayed {
 
 /// A request that was read, and has not reached the machine.
 pub(super) struct ReadRequest {
-    pub(super) ask: RequestInfo,
+    pub(super) ask: OpenRequest,
     pub(super) version_flags: VersionFlags,
     pub(super) request: Request,
 }

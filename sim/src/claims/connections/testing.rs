@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quipu_core::caller::Client;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::exchange::sasl::FrameAction;
 use quipu_core::ids::ConnId;
 use quipu_core::security::quotas::{Entity, Name, QuotaType, Rate};
@@ -92,7 +92,7 @@ pub(super) fn message(text: &'static str) -> Bytes {
 }
 
 pub(super) fn accepted() -> FrameAction {
-    FrameAction::Reply(RequestInfo::default(), SaslAuthenticateResponse::default().into())
+    FrameAction::Reply(OpenRequest::default(), SaslAuthenticateResponse::default().into())
 }
 
 pub(super) fn refused() -> FrameAction {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
-use quipu_core::exchange::replies::RequestInfo;
+use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::ConnId;
 use quipu_core::storage::reader::Reader;
 use quipu_core::wire;
@@ -49,7 +49,7 @@ impl Server {
         &mut self,
         around: &mut Around<'_>,
         conn: ConnId,
-        ask: RequestInfo,
+        ask: OpenRequest,
         mut answer: wire::Response,
     ) {
         let Some(process) = &mut self.process else { return };
