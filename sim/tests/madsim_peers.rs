@@ -15,7 +15,7 @@ use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 use quipu_core::record::BatchBuilder;
 use quipu_core::time::Timestamp;
-use quipu_net::peer::{Heard, PeerLimits, PeerOptions, Peers};
+use quipu_net::peer::{PeerEvent, PeerLimits, PeerOptions, Peers};
 use tokio::time::sleep;
 
 /// The number of each message that a broker has received from the other one.
@@ -107,7 +107,7 @@ async fn talk(id: BrokerId, heard: Numbers, lives: Arc<Mutex<u64>>) {
     };
     let deliver = move |from, said| {
         assert_eq!(from, other);
-        let Heard::Said(messages) = said else { return };
+        let PeerEvent::Messages(messages) = said else { return };
         heard.lock().unwrap().entry(id).or_default().extend(messages.iter().map(number));
     };
     let peers = Peers::start(options, deliver).await.expect("an address of its own");

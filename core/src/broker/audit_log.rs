@@ -87,7 +87,12 @@ impl AuditLog {
 
 impl Audit<'_> {
     /// Ends a request that was remembered, and returns what its response reports as done.
+    #[inline]
     pub(crate) fn answered(&mut self, to: ReplyTo, response: &Response) -> Option<Changes> {
+        if self.log.asked.is_empty() {
+            return None;
+        }
+
         let AuditedRequest { from, words, .. } = self.log.asked.remove(&to)?;
         let lines = done(response, &words);
 

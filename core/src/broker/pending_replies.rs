@@ -60,7 +60,13 @@ impl PendingReplies {
     }
 
     /// Forgets a request that gets its response now, and returns what must be changed in that.
+    #[inline]
     pub(crate) fn answered(&mut self, to: ReplyTo) -> Option<Amendment> {
+        // Most requests are in neither map.
+        if self.undecided.is_empty() && self.amendments.is_empty() {
+            return None;
+        }
+
         self.undecided.remove(&to);
         self.amendments.remove(&to)
     }
@@ -104,6 +110,7 @@ impl PendingReplies {
         }
     }
 
+    #[inline]
     pub(crate) fn next_broker_response(&mut self) -> Option<(BrokerId, PeerMessage)> {
         self.broker_responses.pop_front()
     }
@@ -113,10 +120,12 @@ impl PendingReplies {
         self.internal_responses.push_back((number, Some(response)));
     }
 
+    #[inline]
     pub(crate) fn next_internal_response(&mut self) -> Option<(u64, Option<Response>)> {
         self.internal_responses.pop_front()
     }
 
+    #[inline]
     pub(crate) fn has_internal_responses(&self) -> bool {
         !self.internal_responses.is_empty()
     }

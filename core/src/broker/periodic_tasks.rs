@@ -41,6 +41,7 @@ pub(crate) fn start_timers(metadata: &Metadata, logs: &mut Logs, step: &mut Step
 
 /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
 /// handle is under way, only the recovery point advances.
+#[inline]
 pub(crate) fn checkpoint_when_much(
     metadata: &Metadata,
     metadata_log: &mut MetadataLog,

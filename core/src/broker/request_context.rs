@@ -31,6 +31,7 @@ impl<'step> RequestContext<'_, 'step> {
     }
 
     /// Answers the request now.
+    #[inline]
     pub(crate) fn reply(self, metadata: &Metadata, response: Response) {
         reply(metadata, self.step, self.to, response);
     }

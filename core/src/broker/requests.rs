@@ -22,6 +22,7 @@ const NOT_FOR_THE_MACHINE: &str = "this request is answered by the connection, n
 
 /// Handles a client's request, or delays it for a moment if it asks for a leader that may be
 /// gone.
+#[inline]
 pub(crate) fn receive(parts: &mut Parts, step: &mut StepContext, held: HeldRequest) {
     if leader_doubts::should_delay(
         &parts.waiting,
@@ -45,7 +46,10 @@ pub(crate) fn route(parts: &mut Parts, step: &mut StepContext, mut held: HeldReq
     }
 
     let HeldRequest { to, from, version_flags, request } = held;
-    if matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_))) {
+
+    // A standalone broker has no other leader to name.
+    let may_get_hints = matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_)));
+    if may_get_hints && !parts.metadata.is_alone() {
         step.replies().leader_hints.asked(to.connection(), &from);
     }
 
@@ -73,6 +77,7 @@ pub(crate) fn route(parts: &mut Parts, step: &mut StepContext, mut held: HeldReq
 
 /// Answers the requests that have waited long enough, or all of them once no broker is in
 /// doubt: a broker that is gone is fenced by then, and others lead.
+#[inline]
 pub(crate) fn answer_delayed_metadata(parts: &mut Parts, step: &mut StepContext) {
     if parts.waiting.metadata.waiting.is_empty() {
         return;
@@ -88,6 +93,7 @@ pub(crate) fn answer_delayed_metadata(parts: &mut Parts, step: &mut StepContext)
 }
 
 /// Answers a client request now, unless the broker is still starting, or is stopping or dead.
+#[inline]
 fn serve(parts: &mut Parts, step: &mut StepContext, held: HeldRequest) {
     if self_fencing::turns_away(
         &parts.metadata,

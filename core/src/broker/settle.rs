@@ -38,13 +38,15 @@ fn settle_once(parts: &mut Parts, step: &mut StepContext) {
 
         parts.metadata.publish_peer_addresses(step);
         requests::answer_delayed_metadata(parts, step);
-        replication::leader::serve_followers(parts, step);
-        replication::follower::fetch_from_leaders(
-            &parts.metadata,
-            &mut parts.logs,
-            &mut parts.replication,
-            step,
-        );
+        if !parts.replication.is_idle() {
+            replication::leader::serve_followers(parts, step);
+            replication::follower::fetch_from_leaders(
+                &parts.metadata,
+                &mut parts.logs,
+                &mut parts.replication,
+                step,
+            );
+        }
 
         if !step.has_own_messages() {
             break;

@@ -59,6 +59,7 @@ impl<'a> StepContext<'a> {
     }
 
     /// Asks the shell to do something.
+    #[inline]
     pub(crate) fn emit(&mut self, effect: Effect) {
         self.out.push(effect);
     }
@@ -84,15 +85,18 @@ impl<'a> StepContext<'a> {
     }
 
     /// Takes the next message that this broker has sent to itself.
+    #[inline]
     pub(crate) fn next_own_message(&mut self) -> Option<PeerMessage> {
         self.outbox.own_messages.pop_front()
     }
 
+    #[inline]
     pub(crate) fn has_own_messages(&self) -> bool {
         !self.outbox.own_messages.is_empty()
     }
 
     /// Returns what [`reply`](crate::broker::reply::reply) needs to know about unanswered requests.
+    #[inline]
     pub(crate) fn replies(&mut self) -> &mut PendingReplies {
         &mut self.outbox.replies
     }
@@ -108,11 +112,13 @@ impl<'a> StepContext<'a> {
         self.audit().abandoned(to);
     }
 
+    #[inline]
     pub(crate) fn audit(&mut self) -> Audit<'_> {
         self.outbox.audit_log.at(self.now.mono, self.out)
     }
 
     /// Reports an event. A warning that was repeated too often is dropped.
+    #[inline]
     pub(crate) fn note(&mut self, note: Note) {
         if let Note::Warn(line) | Note::LeaderLacksCommitted(line) = &note
             && !self.outbox.warnings.allows(self.now.mono, line)

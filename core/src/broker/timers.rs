@@ -169,7 +169,7 @@ impl Part for ActiveController {
         settle::settle_queues(parts, step);
 
         let Parts { metadata, controller, lifecycle, logs, .. } = parts;
-        fencing::wake_active(metadata, controller, lifecycle, logs, step);
+        fencing::fence_expired_brokers(metadata, controller, lifecycle, logs, step);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}

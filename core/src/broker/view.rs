@@ -151,7 +151,7 @@ impl Broker {
     }
 
     /// Returns how this broker introduces itself to its peers. It names no cluster yet:
-    /// [`Effect::Cluster`] does.
+    /// [`Effect::Cluster`](crate::broker::interface::Effect::Cluster) does.
     pub fn me(&self) -> Me {
         let incarnation = self.parts.lifecycle.run().0;
         let directory = self.parts.lifecycle.identity().directory_id;

@@ -225,6 +225,11 @@ impl Serving {
         Some(ReplicaAnswer::resync(session.last, session.incarnation))
     }
 
+    /// Returns whether no follower has fetched.
+    pub fn is_empty(&self) -> bool {
+        self.sessions.is_empty()
+    }
+
     /// Returns how many partitions wait for the quota, over all fetches.
     pub fn resting(&self) -> usize {
         self.sessions.values().map(FollowerSession::resting).sum()

@@ -29,7 +29,7 @@ mod segment;
 mod writer;
 
 pub use error::{ReadError, StorageError};
-pub use files::identity::{self, FreshIdentity};
+pub use files::meta_properties::{self as identity, FreshIdentity};
 pub use files::names;
 pub use options::StoreOptions;
 pub use reader::Reader;

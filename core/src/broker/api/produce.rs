@@ -10,6 +10,7 @@ use crate::broker::request_context::RequestContext;
 use crate::broker::waiting::unverified_writes::TxnWrite;
 
 /// Handles Produce. Records of a transaction may first have to be confirmed by its coordinator.
+#[inline]
 pub(crate) fn handle(context: RequestContext, parts: &mut Parts, mut produce: Produce) {
     parts.metadata.name_produced(&mut produce);
 

@@ -18,6 +18,7 @@ const STALE: &str = "this broker has not reached the controller for quipu.acl.ma
 
 /// Takes out of a request what its client may not do. Returns false if the request is done
 /// with.
+#[inline]
 pub(crate) fn authorize(
     metadata: &Metadata,
     step: &mut StepContext,

@@ -120,7 +120,7 @@ pub(crate) fn decide_registration(
 /// would remain in an ISR, it waits until one of them is heard from or has been silent for too
 /// long as well. Otherwise a controller that is cut off would leave each partition to the
 /// replica that it heard from last, which may have lost its disk meanwhile.
-pub(crate) fn wake_active(
+pub(crate) fn fence_expired_brokers(
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     lifecycle: &Lifecycle,

@@ -46,7 +46,7 @@ pub(crate) fn register(
     {
         active.returning.insert(from, request.clone());
         // Brokers that are gone leave the ISR first.
-        fencing::wake_active(metadata, controller, lifecycle, logs, step);
+        fencing::fence_expired_brokers(metadata, controller, lifecycle, logs, step);
         return fencing::let_return(metadata, controller, lifecycle, logs, step);
     }
 

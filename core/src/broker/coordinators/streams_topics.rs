@@ -46,6 +46,7 @@ impl TopicCreations {
     }
 
     /// Takes the next request to route.
+    #[inline]
     pub(crate) fn next_request(&mut self) -> Option<HeldRequest> {
         self.unrouted.pop_front()
     }

@@ -12,7 +12,7 @@ use crate::config::cordon::cordons;
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::BROKER;
 
-/// The numbers of [`AlterOp::Set`] and [`AlterOp::Delete`] in the protocol.
+/// The numbers of `AlterOp::Set` and `AlterOp::Delete` in the protocol.
 pub(crate) const SET: i8 = 0;
 
 const DELETE: i8 = 1;

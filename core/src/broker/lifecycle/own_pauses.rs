@@ -11,6 +11,7 @@ use crate::time::Instant;
 
 impl Lifecycle {
     /// Begins the time of grace if this step is long after the broker's own heartbeat was due.
+    #[inline]
     pub(crate) fn notice_pause(&mut self, metadata: &Metadata, now: Instant) {
         let config = &metadata.config().cluster;
         let grace_ms = (config.session_ms / 3).max(config.heartbeat_ms + config.heartbeat_ms / 2);

@@ -83,6 +83,7 @@ pub(crate) fn standing_received(
 
 /// Closes the connection of a request if the broker has withdrawn, and returns whether it did.
 /// Tools may still ask what is wrong.
+#[inline]
 pub(crate) fn turns_away(
     metadata: &Metadata,
     controller: &ActiveController,

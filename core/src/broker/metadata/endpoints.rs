@@ -45,6 +45,7 @@ impl Metadata {
 
     /// Publishes the addresses of the other brokers if they have changed. The addresses of voters
     /// come from the configs, all others from the registrations.
+    #[inline]
     pub(crate) fn publish_peer_addresses(&mut self, step: &mut StepContext) {
         if !std::mem::take(&mut self.addresses_stale) {
             return;

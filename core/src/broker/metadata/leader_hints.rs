@@ -31,9 +31,9 @@ impl Metadata {
     }
 
     /// Adds the current leaders to a response, for partitions that this broker does not lead.
+    #[inline]
     pub(crate) fn add_hints(&self, hints: &LeaderHints, conn: ConnId, response: &mut Response) {
-        // A standalone broker has no other leader to name.
-        let Some(from) = hints.clients.get(&conn).filter(|_| !self.is_alone()) else { return };
+        let Some(from) = hints.clients.get(&conn) else { return };
 
         match response {
             Response::Produce(response) => self.hint_produce(from, response),

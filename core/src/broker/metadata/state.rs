@@ -231,6 +231,7 @@ impl Metadata {
     }
 
     /// Takes the image that a snapshot has replaced, to apply the differences.
+    #[inline]
     pub(crate) fn take_replaced_image(&mut self) -> Option<MetadataImage> {
         self.replaced_image.take()
     }

@@ -249,7 +249,7 @@ fn append_checked(
 
 /// Appends a batch or refuses it. Remembers the sequence number of a batch that was refused
 /// with a retriable error: the producer has already sent the batches that follow it
-/// ([`crate::replica::gaps`]).
+/// ([`crate::replica::refused_batches`]).
 fn append_in_sequence(
     metadata: &Metadata,
     logs: &mut Logs,

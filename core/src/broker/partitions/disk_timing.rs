@@ -91,6 +91,7 @@ pub(crate) fn disk_responded(
 }
 
 /// Tests a stalled disk that owes nothing overdue any more, unless a test is under way.
+#[inline]
 pub(crate) fn test_stalled_disk(
     metadata: &Metadata,
     logs: &mut Logs,

@@ -3,6 +3,7 @@
 pub(super) mod disk_reads;
 pub(super) mod follower;
 pub(super) mod follower_log;
+pub(super) mod follower_truncation;
 pub(super) mod high_watermark;
 pub(super) mod isr_log;
 pub(super) mod leader;

@@ -158,4 +158,9 @@ impl Replication {
             .flatten()
             .min()
     }
+
+    /// Returns whether this broker has no followers and has followed no leader, as a standalone one.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.asking.is_empty() && self.serving.is_empty() && self.proposals.is_empty()
+    }
 }

@@ -47,6 +47,7 @@ pub(crate) fn wake_fetches(
     }
 }
 
+#[inline]
 pub(crate) fn reply_fetch(
     metadata: &Metadata,
     waiting: &mut DelayedRequests,

@@ -11,6 +11,7 @@ use crate::wire::Request as Api;
 
 /// Returns whether a request asks for leaders while one of them may be gone, and can wait for
 /// its successor.
+#[inline]
 pub(crate) fn should_delay(
     waiting: &DelayedRequests,
     step: &StepContext,

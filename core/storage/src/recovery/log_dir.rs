@@ -10,7 +10,7 @@ use crate::error::StorageError;
 use crate::error::{RecoveryPointError, Refusal};
 use crate::files::checksummed_file::{self, remove_dir_if_there};
 use crate::files::election::{self, Kept};
-use crate::files::identity::{self, FreshIdentity};
+use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
 use crate::files::{crash_file, high_watermark_file, names, unreadable_records};
 use crate::locks::{read, write};
@@ -156,7 +156,7 @@ fn identify<D: Disk>(
     root: &Root,
     fresh: &FreshIdentity,
 ) -> Result<Identity, StorageError> {
-    if let Some(found) = identity::load(disk)? {
+    if let Some(found) = meta_properties::load(disk)? {
         fresh.check(&found)?;
         return Ok(found);
     }
@@ -173,7 +173,7 @@ fn identify<D: Disk>(
     )?;
 
     let identity = fresh.make();
-    identity::save(disk, &identity)?;
+    meta_properties::save(disk, &identity)?;
     Ok(identity)
 }
 

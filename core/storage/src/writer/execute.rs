@@ -11,7 +11,7 @@ use quipu_protocol::ids::{LogId, WriteSequence};
 use crate::compaction::replace;
 use crate::disk::{Disk, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
-use crate::files::{crash_file, election, high_watermark_file, identity, synced_ends};
+use crate::files::{crash_file, election, high_watermark_file, meta_properties, synced_ends};
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
 use crate::writer::diverged_tails::save_diverged_tails;
@@ -243,7 +243,7 @@ impl<D: Disk> Store<D> {
             }
             StoreOp::Election { state } => self.write_election(&state),
             StoreOp::Directory { directory_id } => {
-                Ok(identity::change_directory_id(&self.shared.disk, directory_id)?)
+                Ok(meta_properties::change_directory_id(&self.shared.disk, directory_id)?)
             }
             StoreOp::ForgetCrash => {
                 self.unsaved_crash = None;

@@ -10,7 +10,7 @@ use quipu_protocol::time::Timestamp;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::identity::FreshIdentity;
+use crate::files::meta_properties::FreshIdentity;
 use crate::lanes::LaneLayout;
 use crate::locks::read;
 use crate::ops::Recovered;
