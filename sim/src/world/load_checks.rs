@@ -100,7 +100,8 @@ impl LoadChecks {
                      are {sample:?}"
                 )
             }),
-            None if self.expected.is_stable && sums.outside_isr == 0 => {
+            // Split votes may delay the first election, and with it the topic, past the start.
+            None if self.expected.is_stable && sums.outside_isr == 0 && has_topic(servers) => {
                 self.first_sample = Some(sample);
             }
             None => {}
@@ -126,6 +127,11 @@ impl LoadChecks {
             format!("{done} records were acknowledged, and {least} had to be")
         });
     }
+}
+
+/// Returns whether the loaded topic has been created.
+fn has_topic(servers: &Servers) -> bool {
+    servers.newest().is_some_and(|broker| broker.image().topic(TOPIC).is_some())
 }
 
 /// Returns the records that can be expected of the links that are used. Plans count on a leader at
