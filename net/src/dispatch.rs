@@ -61,11 +61,15 @@ impl Driver {
                 | Effect::Send { .. } => {
                     unreachable!("these are taken over under the lock")
                 }
-                Effect::Cluster(cluster) => self.peers().set_cluster(&cluster),
-                Effect::Identity { directory, incarnation, runs } => {
-                    self.peers().set_identity(directory, incarnation, runs)
+                Effect::Cluster(cluster) => {
+                    self.update_handshakes(|peers| peers.set_cluster(&cluster))
                 }
-                Effect::OldestProtocol(oldest) => self.peers().set_oldest_protocol(oldest),
+                Effect::Identity { directory, incarnation, runs } => {
+                    self.update_handshakes(|peers| peers.set_identity(directory, incarnation, runs))
+                }
+                Effect::OldestProtocol(oldest) => {
+                    self.update_handshakes(|peers| peers.set_oldest_protocol(oldest))
+                }
             }
         }
 

@@ -127,9 +127,16 @@ impl Driver {
             self.close_lanes();
         }
 
-        let result = result.map_err(|failure| failure.to_string());
         self.drive([Input::Stored { lane: lane.id, result }]);
         if has_failed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Changes what this broker says in its handshakes. A standalone broker has no links, and makes
+    /// none.
+    pub(crate) fn update_handshakes(&self, update: impl FnOnce(&Peers)) {
+        if let Some(peers) = self.peers.get() {
+            update(peers);
+        }
     }
 
     /// Returns the links to other brokers. Panics on a broker that has none.

@@ -16,8 +16,11 @@ use crate::rt::{self, ReadSide, WriteSide};
 
 pub use crate::rt::Socket;
 
-/// A handshake under way. The error is for people, and empty if the other side left without a word.
-pub type Handshake<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+/// A handshake under way.
+pub type Handshake<'a, T> = Pin<Box<dyn Future<Output = Result<T, HandshakeFailure>> + Send + 'a>>;
+
+/// An error of the code that implements TLS and logins. The shell only shows it.
+pub type SecurityError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Secures connections that were accepted.
 pub trait Acceptor: Debug + Send + Sync {
@@ -37,7 +40,7 @@ pub struct User {
 /// The keystores and truststores of all listeners, which dynamic configs can replace.
 pub trait Stores: Debug + Send + Sync {
     /// Fails unless the stores of these configs can be used. This reads files, and may block.
-    fn check(&self, configs: &StoreConfigs) -> Result<(), String>;
+    fn check(&self, configs: &StoreConfigs) -> Result<(), SecurityError>;
     /// Makes all later handshakes use the stores of these configs. This must not block.
     fn set(&self, configs: &StoreConfigs);
 }
@@ -73,15 +76,15 @@ pub struct Security {
     pub former_owner: Option<fn(&str) -> Option<String>>,
 }
 
-/// The reason why an accepted connection was not secured.
+/// The reason why a connection was not secured.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AcceptError {
+pub enum HandshakeFailure {
     /// The other side has left without a word, as a check of the port does.
     #[error("it closed the connection")]
     Left,
-    /// The [`Acceptor`] has rejected the handshake, for this reason.
+    /// The handshake was rejected, for this reason.
     #[error("{0}")]
-    Rejected(String),
+    Rejected(SecurityError),
 }
 
 impl Security {
@@ -94,14 +97,11 @@ impl Security {
     pub(crate) async fn accept(
         &self,
         halves: (ReadSide, WriteSide),
-    ) -> Result<((ReadSide, WriteSide), Option<User>), AcceptError> {
+    ) -> Result<((ReadSide, WriteSide), Option<User>), HandshakeFailure> {
         let Some(acceptor) = &self.acceptor else { return Ok((halves, None)) };
 
-        match acceptor.accept(rt::join(halves)).await {
-            Ok((socket, user)) => Ok((rt::split(socket), user)),
-            Err(why) if why.is_empty() => Err(AcceptError::Left),
-            Err(why) => Err(AcceptError::Rejected(why)),
-        }
+        let (socket, user) = acceptor.accept(rt::join(halves)).await?;
+        Ok((rt::split(socket), user))
     }
 
     /// Opens and secures a connection. The caller limits the time.

@@ -9,6 +9,7 @@ use quipu_core::wire::Request;
 
 use crate::driver::Driver;
 use crate::rt;
+use crate::security::SecurityError;
 
 /// The longest time for reading the files.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -24,7 +25,7 @@ pub(crate) enum StoreChangeError {
     NoTls,
     /// The files cannot be loaded, for this reason.
     #[error("{0}")]
-    Unusable(String),
+    Unusable(SecurityError),
     /// Reading the files has taken too long.
     #[error("the stores were not read within {} s: check their volume", TIMEOUT.as_secs())]
     TimedOut,

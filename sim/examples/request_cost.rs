@@ -124,7 +124,7 @@ impl Process {
             }
         }
         if !self.ops.is_empty() {
-            let result = self.store.run(&mut self.ops).map_err(|error| error.to_string());
+            let result = self.store.run(&mut self.ops);
             self.step(Input::Stored { lane: LaneId(0), result });
         }
     }

@@ -6,6 +6,7 @@ use quipu_core::broker::interface::{Caller, Effect, Input, Note, Request};
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::{LaneId, LogId, LookupId, Offset, WriteSequence};
 use quipu_core::storage::compaction::progress::CleanerOrder;
+use quipu_core::storage::error::LogDirFailure;
 use quipu_core::storage::ops::{Recovered, StoreOp, Stored, TIDIED_AT_ONCE};
 use quipu_core::wire::messages::fetch::FetchResponse;
 use quipu_core::wire::messages::produce::ProduceResponse;
@@ -196,7 +197,7 @@ impl UnderWay {
         }
     }
 
-    fn stored(&mut self, lane: LaneId, result: &Result<Stored, String>) {
+    fn stored(&mut self, lane: LaneId, result: &Result<Stored, LogDirFailure>) {
         let Ok(stored) = result else { return sometimes("disk: a round failed") };
         self.orders.retain(|(of, mark, _)| *of != lane || *mark > stored.done);
         if !stored.kept {

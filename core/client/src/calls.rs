@@ -108,7 +108,7 @@ impl Calls {
                     cluster.doubt();
                 }
 
-                let failure = Failure::local(lost.text());
+                let failure = lost.failure();
                 if matches!(lost, Lost::Unknown(_)) && !only_reads(call.request.key()) {
                     return finish(net, call.tag, Err(CallError::Unknown(failure)));
                 }
@@ -196,13 +196,13 @@ impl Call {
         coordinators: &mut Coordinators,
         what: &Coordinated,
     ) -> Way {
-        match (coordinators.of(net, what), coordinators.trouble(what)) {
+        match (coordinators.of(net, what), coordinators.last_error(what)) {
             (Some(id), _) => Way::To(Peer::Broker(id)),
             (None, Some(failure)) if failure.code.is_err() && !failure.code.retriable() => {
                 Way::Nowhere(failure.clone())
             }
-            (None, trouble) => {
-                self.last = trouble.cloned().or(self.last.take());
+            (None, last_error) => {
+                self.last = last_error.cloned().or(self.last.take());
                 Way::Wait
             }
         }

@@ -29,7 +29,7 @@ pub(crate) struct Cluster {
     not_before: Instant,
     fetched: Option<Instant>,
     /// Why the last metadata request failed.
-    trouble: Option<Failure>,
+    last_error: Option<Failure>,
 }
 
 /// A topic that a role of the client uses.
@@ -133,7 +133,7 @@ impl Cluster {
             }
             None if !patient && self.wanted.get(topic).is_some_and(|w| !w.asked) => {
                 let text = format!("topic {topic}: no broker answered the metadata request");
-                Known::Never(self.trouble.clone().unwrap_or_else(|| Failure::local(text)))
+                Known::Never(self.last_error.clone().unwrap_or_else(|| Failure::local(text)))
             }
             _ => Known::NotYet,
         }
@@ -219,13 +219,13 @@ impl Cluster {
         self.pending_request = None;
         match done.result {
             Ok(Response::Metadata(r)) if r.error_code.is_none() => {
-                self.trouble = None;
+                self.last_error = None;
                 self.learn(net, r);
             }
             Ok(Response::Metadata(r)) => self.failed(Failure::broker(r.error_code, "metadata")),
             Ok(_) => self
                 .failed(Failure::local("a broker sent the wrong response to a metadata request")),
-            Err(lost) => self.failed(Failure::local(lost.text())),
+            Err(lost) => self.failed(lost.failure()),
         }
 
         // Each request waits longer than the one before. A period without requests resets the
@@ -241,7 +241,7 @@ impl Cluster {
     }
 
     fn failed(&mut self, why: Failure) {
-        self.trouble = Some(why);
+        self.last_error = Some(why);
         self.stale = true;
     }
 
@@ -318,7 +318,7 @@ impl Cluster {
 
     /// Returns true if the last metadata request succeeded.
     pub(crate) fn is_known(&self) -> bool {
-        self.fetched.is_some() && self.trouble.is_none()
+        self.fetched.is_some() && self.last_error.is_none()
     }
 }
 

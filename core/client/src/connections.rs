@@ -1,6 +1,7 @@
 //! The connections of a client. Requests are sent to their broker in a suitable version, and their
 //! results are collected.
 
+use crate::interface::Failure;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
@@ -119,7 +120,7 @@ impl Net {
                 self.done.push_back(Done {
                     request_id: id,
                     owner: outbound.owner,
-                    result: Err(Lost::NotSent(text)),
+                    result: Err(Lost::NotSent(Failure::local(text))),
                 });
             }
         }
@@ -314,8 +315,9 @@ impl Net {
     }
 
     fn heard(&mut self, conn: ConnId, sent: &Sent, frame: Bytes) {
-        let unreadable =
-            |error| Lost::Unknown(format!("the broker's response cannot be read: {error}"));
+        let unreadable = |error| {
+            Lost::Unknown(Failure::local(format!("the broker's response cannot be read: {error}")))
+        };
         let result = frame::decode(sent.key, sent.version, &frame).map_err(unreadable);
         let broken = result.is_err();
         self.done.push_back(Done { request_id: sent.request_id, owner: sent.owner, result });
@@ -373,7 +375,7 @@ impl Net {
     }
 
     /// Handles a connection that could not be opened, or has ended.
-    pub(crate) fn disconnected(&mut self, conn: ConnId, why: &str) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId, why: &Failure) {
         let Some(link) = self.links.remove(&conn) else { return };
         if self.routes.get(&(link.peer, link.line)) == Some(&conn) {
             self.routes.remove(&(link.peer, link.line));
@@ -390,8 +392,9 @@ impl Net {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
 
+        let failure = Failure { text: format!("{addr}: {why}"), ..why.clone() };
         for sent in link.in_flight.into_iter().filter(|s| s.owner != Owner::Link) {
-            let lost = Lost::Unknown(format!("{addr}: {why}"));
+            let lost = Lost::Unknown(failure.clone());
             self.done.push_back(Done {
                 request_id: sent.request_id,
                 owner: sent.owner,
@@ -400,14 +403,14 @@ impl Net {
         }
 
         for (id, outbound, _) in link.waiting {
-            let lost = Lost::NotSent(format!("{addr}: {why}"));
+            let lost = Lost::NotSent(failure.clone());
             self.done.push_back(Done { request_id: id, owner: outbound.owner, result: Err(lost) });
         }
     }
 
     fn close(&mut self, conn: ConnId, why: &str) {
         self.out.push(ClientEffect::Close { conn });
-        self.disconnected(conn, why);
+        self.disconnected(conn, &Failure::local(why));
     }
 
     /// Fails requests that could not be sent in time, and closes connections that have timed out or
@@ -416,7 +419,8 @@ impl Net {
         let now = self.now.mono;
         for link in self.links.values_mut() {
             for (id, outbound) in link.take_overdue(now) {
-                let lost = Lost::NotSent(format!("{}: no connection in time", link.addr));
+                let lost =
+                    Lost::NotSent(Failure::local(format!("{}: no connection in time", link.addr)));
                 self.done.push_back(Done {
                     request_id: id,
                     owner: outbound.owner,

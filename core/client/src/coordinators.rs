@@ -77,7 +77,7 @@ impl Coordinators {
     }
 
     /// Returns the last error of the search for a coordinator.
-    pub(crate) fn trouble(&self, what: &Coordinated) -> Option<&Failure> {
+    pub(crate) fn last_error(&self, what: &Coordinated) -> Option<&Failure> {
         self.searches.get(what).and_then(|s| s.failure.as_ref())
     }
 
@@ -92,7 +92,7 @@ impl Coordinators {
         let found = match done.result {
             Ok(Response::FindCoordinator(r)) => read(r, what),
             Ok(_) => Err(Failure::local("a broker sent the wrong response to FindCoordinator")),
-            Err(lost) => Err(Failure::local(lost.text())),
+            Err(lost) => Err(lost.failure()),
         };
 
         match found {

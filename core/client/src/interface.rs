@@ -26,8 +26,8 @@ pub enum ClientInput {
     Disconnected {
         /// The connection. Connections that the client has closed itself are ignored.
         conn: ConnId,
-        /// The reason, for error messages.
-        why: String,
+        /// The reason.
+        why: Failure,
     },
     /// A whole frame has arrived, without its length prefix.
     Received {
@@ -314,17 +314,24 @@ pub struct Failure {
     pub code: ErrorCode,
     /// The error message.
     pub text: String,
+    /// True if the broker closed the connection without a response.
+    pub is_closed_by_broker: bool,
 }
 
 impl Failure {
+    /// Returns a failure with an error code and a message.
+    pub fn new(code: ErrorCode, text: impl Into<String>) -> Failure {
+        Failure { code, text: text.into(), is_closed_by_broker: false }
+    }
+
     /// Returns a failure in the client or the network.
     pub fn local(text: impl Into<String>) -> Failure {
-        Failure { code: ErrorCode::NONE, text: text.into() }
+        Failure::new(ErrorCode::NONE, text)
     }
 
     /// Returns a failure from a broker's error code. `what` names the object that has failed.
     pub fn broker(code: ErrorCode, what: impl fmt::Display) -> Failure {
-        Failure { code, text: format!("{what}: {code}") }
+        Failure::new(code, format!("{what}: {code}"))
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the parts of a client ask of its connections: requests with their time limits, and their
 //! results.
 
+use crate::interface::Failure;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::{Request, Response};
 
@@ -85,18 +86,19 @@ pub(crate) struct Done {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     /// The request was never sent.
-    NotSent(String),
+    NotSent(Failure),
     /// The broker does not support the request, so it was not sent.
     Unsupported(String),
     /// The request was sent. Whether it had an effect is unknown.
-    Unknown(String),
+    Unknown(Failure),
 }
 
 impl Lost {
-    /// Returns the error message.
-    pub(crate) fn text(&self) -> &str {
+    /// Returns the failure to report.
+    pub(crate) fn failure(&self) -> Failure {
         match self {
-            Lost::NotSent(text) | Lost::Unsupported(text) | Lost::Unknown(text) => text,
+            Lost::NotSent(failure) | Lost::Unknown(failure) => failure.clone(),
+            Lost::Unsupported(text) => Failure::local(text),
         }
     }
 }

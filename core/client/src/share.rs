@@ -229,7 +229,7 @@ impl ShareConsumer {
             Ok(Response::ShareGroupHeartbeat(r)) => (r.error_code, r.error_message),
             Ok(Response::ShareFetch(r)) => (r.error_code, r.error_message),
             Err(CallError::Unsupported(why)) => return Err(Failure::local(why)),
-            Err(CallError::Failed(Failure { code, text })) => (code, Some(text)),
+            Err(CallError::Failed(Failure { code, text, .. })) => (code, Some(text)),
             Ok(_) | Err(CallError::Unknown(_)) => return Ok(()),
         };
 
@@ -239,10 +239,10 @@ impl ShareConsumer {
             }
             _ if code.is_none() || code.retriable() => {}
             _ => {
-                return Err(Failure {
+                return Err(Failure::new(
                     code,
-                    text: format!("{code}: {}", why.as_deref().unwrap_or(code.message())),
-                });
+                    format!("{code}: {}", why.as_deref().unwrap_or(code.message())),
+                ));
             }
         }
 

@@ -240,7 +240,10 @@ impl Bench {
     /// Breaks a connection.
     pub(crate) fn cut(&mut self, conn: ConnId) {
         self.open.remove(&conn);
-        self.step(ClientInput::Disconnected { conn, why: "connection reset".into() });
+        self.step(ClientInput::Disconnected {
+            conn,
+            why: crate::Failure::local("connection reset"),
+        });
     }
 
     /// Returns the events since the last call.

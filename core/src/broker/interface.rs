@@ -16,6 +16,7 @@ use crate::record::Batch;
 use crate::record::check::{Refused, Rules};
 use crate::security::quotas::Quotas;
 use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
+use crate::storage::error::LogDirFailure;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup, StoreOp, Stored};
 use crate::storage::reader::Chunks;
@@ -58,7 +59,7 @@ pub enum Input {
         /// The lane.
         lane: LaneId,
         /// The result of the round. An error is final: the log directory has failed.
-        result: Result<Stored, String>,
+        result: Result<Stored, LogDirFailure>,
     },
     /// Batches that were read back for the state machine itself.
     Loaded {

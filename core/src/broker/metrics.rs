@@ -132,8 +132,7 @@ impl Broker {
                 .log(LogId::METADATA)
                 .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
-            takes_part: self.parts.metadata.is_alone()
-                || self.parts.lifecycle.takes_part(&self.parts.metadata),
+            takes_part: self.parts.lifecycle.takes_part(&self.parts.metadata),
             lost_votes: self.parts.metadata_log.lost_votes().report().map(str::to_string),
             refusal: if self.parts.lifecycle.is_registered(&self.parts.metadata) {
                 String::new()

@@ -7,6 +7,7 @@ pub mod bounds;
 mod controller;
 mod coordinators;
 mod counters;
+mod dispatch;
 pub mod interface;
 mod lifecycle;
 mod listener_stores;

@@ -172,10 +172,8 @@ fn checkpoint(
     logs: &mut Logs,
     step: &mut StepContext,
 ) {
-    // On a standalone broker, nobody waits for a start offset to be stored.
-    let unkept = !metadata.is_alone() && logs.lanes.has_trims();
     if logs.tasks.checkpoints.step != Stage::None
-        || logs.tasks.checkpoints.busy.is_empty() && !unkept
+        || logs.tasks.checkpoints.busy.is_empty() && !logs.lanes.has_trims()
     {
         return;
     }

@@ -14,6 +14,15 @@ use crate::quorum::voters::{Voter, Voters};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 
+/// The two rounds of an election (KIP-996).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    /// Asks whether the voters would vote, without a new epoch.
+    PreVote,
+    /// Asks for their votes in the next epoch.
+    Vote,
+}
+
 impl Quorum {
     /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the
     /// epoch of the last record.
@@ -38,14 +47,18 @@ impl Quorum {
 
             let named = matches!(self.role, QuorumRole::Unattached { named: true, .. });
             // A pre-vote is of no use if this node's own vote is enough.
-            self.canvass(now, !named && self.voters.needed() > 1, log, out);
+            let round =
+                if !named && self.voters.needed() > 1 { Round::PreVote } else { Round::Vote };
+            self.canvass(now, round, log, out);
         } else {
             self.ask_around(now, log, out);
         }
     }
 
-    fn canvass(&mut self, now: Instant, pre: bool, log: &Log, out: &mut Vec<Output>) {
+    fn canvass(&mut self, now: Instant, round: Round, log: &Log, out: &mut Vec<Output>) {
         let me = self.config.me;
+        let pre = round == Round::PreVote;
+
         if !pre {
             let epoch = LeaderEpoch(self.election.epoch.0 + 1);
             self.elect(ElectionState { epoch, voted: Some(me), leader: None }, out);
@@ -142,7 +155,7 @@ impl Quorum {
         }
 
         if canvass.pre {
-            self.canvass(now, false, log, out);
+            self.canvass(now, Round::Vote, log, out);
         } else if self.is_kept() {
             let forming = matches!(self.voters, Voters::Forming(_));
             let forms = forming.then(|| canvass.granted.clone());

@@ -301,7 +301,7 @@ pub struct Recovered {
     pub logs: Vec<RecoveredLog>,
     /// The election state of the metadata quorum that was written last, `None` if there is none, or
     /// the reason why it cannot be read.
-    pub election: Result<Option<Bytes>, String>,
+    pub election: Result<Option<Bytes>, BothSlotsDamaged>,
     /// The high watermarks that were written last. They may be lower than the real ones, never
     /// higher.
     pub marks: BTreeMap<LogId, Offset>,
@@ -448,3 +448,8 @@ pub struct Found {
     /// The leader epoch of the record.
     pub epoch: LeaderEpoch,
 }
+
+/// The election state is lost.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("quorum-state is damaged in both of its places")]
+pub struct BothSlotsDamaged;

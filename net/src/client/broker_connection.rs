@@ -6,6 +6,7 @@ use std::io::{self, IoSlice};
 use bytes::{Buf, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::{AbortHandle, abortable};
+use quipu_client::Failure;
 use quipu_client::{Address, ClientInput};
 use quipu_core::ids::ConnId;
 
@@ -73,7 +74,10 @@ impl BrokerConnection {
     ) -> BrokerConnection {
         let (outgoing, chunks) = mpsc::unbounded_channel();
         let (running, task) = abortable(async move {
-            let why = run(conn, &addr, &security, frame_max, &inputs, chunks).await.to_string();
+            let end = run(conn, &addr, &security, frame_max, &inputs, chunks).await;
+            let is_closed_by_broker = matches!(end, Disconnect::ClosedByBroker);
+            let why = Failure { is_closed_by_broker, ..Failure::local(end.to_string()) };
+
             let _ = inputs.send(ClientInput::Disconnected { conn, why }).await;
         });
         Spawner::current().spawn(running.map(drop));

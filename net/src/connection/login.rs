@@ -15,7 +15,8 @@ use crate::driver::Driver;
 use crate::phase::Phase;
 use crate::rt;
 use crate::rt::{ReadSide, WriteSide};
-use crate::security::{AcceptError, Security, User};
+use crate::security::SecurityError;
+use crate::security::{HandshakeFailure, Security, User};
 use crate::socket_writes::write_all;
 
 /// The longest time for a whole login.
@@ -40,7 +41,7 @@ pub(crate) enum LoginError {
     Left,
     /// The TLS handshake has failed, for this reason.
     #[error("{0}")]
-    Tls(String),
+    Tls(SecurityError),
     /// The SASL session has failed, for this reason.
     #[error("{0}")]
     Sasl(String),
@@ -58,11 +59,11 @@ pub(crate) enum LoginError {
     Encoding(WireError),
 }
 
-impl From<AcceptError> for LoginError {
-    fn from(error: AcceptError) -> LoginError {
+impl From<HandshakeFailure> for LoginError {
+    fn from(error: HandshakeFailure) -> LoginError {
         match error {
-            AcceptError::Left => LoginError::Left,
-            AcceptError::Rejected(why) => LoginError::Tls(why),
+            HandshakeFailure::Left => LoginError::Left,
+            HandshakeFailure::Rejected(why) => LoginError::Tls(why),
         }
     }
 }

@@ -9,7 +9,7 @@ use quipu_core::peer::handshake::HandshakeError;
 use quipu_core::peer::stream_prefix::ForeignStream;
 
 use crate::connect_error::ConnectError;
-use crate::security::AcceptError;
+use crate::security::HandshakeFailure;
 
 /// A frame that cannot be read, with the reason that its decoder gives.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -110,7 +110,7 @@ pub(super) enum AdmitError {
 pub(super) enum InboundError {
     /// The connection was not secured.
     #[error(transparent)]
-    Tls(AcceptError),
+    Tls(HandshakeFailure),
     /// The handshake has taken too long.
     #[error("it sent no greeting in time")]
     TimedOut,

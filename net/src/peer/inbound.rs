@@ -20,7 +20,7 @@ use crate::peer::stream::Stream;
 use crate::phase::Phase;
 use crate::rt;
 use crate::rt::{Either, OwnedSemaphorePermit, ReadSide, WriteSide};
-use crate::security::AcceptError;
+use crate::security::HandshakeFailure;
 use crate::socket_writes::write_all;
 use crate::stats::add;
 
@@ -115,7 +115,7 @@ async fn handshake(
     halves: (ReadSide, WriteSide),
 ) -> Result<Option<(InboundConnection, Stream, WriteSide)>, InboundError> {
     let ((read, mut write), _) = match shared.security.accept(halves).await {
-        Err(AcceptError::Left) => return Ok(None),
+        Err(HandshakeFailure::Left) => return Ok(None),
         accepted => accepted.map_err(InboundError::Tls)?,
     };
 

@@ -517,8 +517,7 @@ pub(crate) fn accepted(code: ErrorCode, message: &Option<String>) -> Result<(), 
 /// Returns the likely remedy for a request without a response.
 fn hint(error: &CallError) -> &'static str {
     match error {
-        // `Failure` has no field that tells a closed connection from other failures.
-        CallError::Failed(Failure { text, .. }) if text.contains("closed the connection") => {
+        CallError::Failed(Failure { is_closed_by_broker: true, .. }) => {
             " (does this listener want TLS or SASL? see --command-config)"
         }
         CallError::Failed(Failure { code: ErrorCode::NONE, .. }) => " (is --bootstrap right?)",

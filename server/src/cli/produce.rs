@@ -202,7 +202,8 @@ impl ProduceArgs {
             None => Box::new(BufReader::with_capacity(1 << 16, io::stdin())),
         };
 
-        Ok(read_lines(input, self.whole, self.max_bytes))
+        let read = if self.whole { read_whole } else { read_lines };
+        Ok(read(input, self.max_bytes))
     }
 
     /// Converts a line to a record, or returns what is wrong with it.
@@ -253,26 +254,39 @@ impl ProduceArgs {
     }
 }
 
-/// Reads the input on a thread that may block. Returns its lines as they arrive, or the `whole`
-/// input as one.
+/// Reads the input on a thread that may block. Returns all of it as one record.
+fn read_whole(
+    input: Box<dyn BufRead + Send>,
+    max_bytes: usize,
+) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+    let (send, whole) = mpsc::channel(1);
+
+    std::thread::spawn(move || {
+        let mut all = Vec::new();
+        let read = input.take(read_limit(max_bytes)).read_to_end(&mut all);
+        if !matches!(read, Ok(0)) {
+            // After an error elsewhere, there is no receiver any more.
+            let _ = send.blocking_send(read.map(|_| all));
+        }
+    });
+
+    whole
+}
+
+/// Returns how many bytes to read of a record, so that one that is too long is noticed.
+fn read_limit(max_bytes: usize) -> u64 {
+    (max_bytes as u64).saturating_add(2)
+}
+
+/// Reads the input on a thread that may block. Returns its lines as they arrive.
 pub(crate) fn read_lines(
     input: Box<dyn BufRead + Send>,
-    whole: bool,
     max_bytes: usize,
 ) -> mpsc::Receiver<io::Result<Vec<u8>>> {
     let (send, lines) = mpsc::channel(LINES_AHEAD);
-    let limit = (max_bytes as u64).saturating_add(2);
-    std::thread::spawn(move || {
-        if whole {
-            let mut all = Vec::new();
-            let read = input.take(limit).read_to_end(&mut all);
-            if !matches!(read, Ok(0)) {
-                // After an error elsewhere, there is no receiver any more.
-                let _ = send.blocking_send(read.map(|_| all));
-            }
-            return;
-        }
+    let limit = read_limit(max_bytes);
 
+    std::thread::spawn(move || {
         let mut lines = Lines::new(input, limit);
         while let Some(item) = lines.next().transpose() {
             let is_last = item.is_err();

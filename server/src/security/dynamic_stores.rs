@@ -141,8 +141,8 @@ impl DynamicStores {
 }
 
 impl Stores for DynamicStores {
-    fn check(&self, configs: &StoreConfigs) -> Result<(), String> {
-        self.check_stores(configs).map_err(|error| error.to_string())
+    fn check(&self, configs: &StoreConfigs) -> Result<(), quipu_net::security::SecurityError> {
+        Ok(self.check_stores(configs)?)
     }
 
     fn set(&self, configs: &StoreConfigs) {

@@ -48,8 +48,8 @@ pub(crate) enum HandshakeError {
     NotANode { user: String },
     #[error("it does not use TLS: give it quipu.peer.tls=require too")]
     NodeWithoutTls,
-    /// The other side has left before its first byte. The shell logs nothing for an empty message.
-    #[error("")]
+    /// The other side has left before its first byte.
+    #[error("it closed the connection")]
     Closed,
     #[error(transparent)]
     Certificate(#[from] UnreadableCertificate),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quipu_core::config::value::words;
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 use quipu_credentials::subject::{Subject, UnreadableCertificate};
+use quipu_net::security::HandshakeFailure;
 use quipu_net::security::{Handshake, Socket};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -111,7 +112,12 @@ pub(super) fn web_client(settings: &SecuritySettings) -> Result<ClientConfig, Se
 pub(super) fn handshake<'a, T>(
     steps: impl Future<Output = Result<T, HandshakeError>> + Send + 'a,
 ) -> Handshake<'a, T> {
-    Box::pin(async { steps.await.map_err(|error| error.to_string()) })
+    Box::pin(async {
+        steps.await.map_err(|error| match error {
+            HandshakeError::Closed => HandshakeFailure::Left,
+            error => HandshakeFailure::Rejected(error.into()),
+        })
+    })
 }
 
 /// Waits for the first byte of a connection. Returns the socket, and whether a TLS handshake

@@ -19,7 +19,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
                 " (the line has a blank that is no plain space, as text from a web page does)"
             }
             // In TOML, a key cannot have both a value and keys below it.
-            _ if e.message().contains("key") && !e.message().contains("no value") => {
+            _ if e.span().is_some_and(|span| is_in_key(text, span.start)) => {
                 " (names that begin with another name, such as max.connections.per.ip, must be in \
                  quotes)"
             }
@@ -101,6 +101,15 @@ fn word(value: &DeValue<'_>) -> Result<String, TomlValueError> {
 /// Returns the line number of a byte in a text, counted from 1.
 fn line_of(text: &str, at: usize) -> usize {
     text.as_bytes().iter().take(at).filter(|byte| **byte == b'\n').count() + 1
+}
+
+/// Returns whether a byte of the text is in front of the first `=` of its line.
+fn is_in_key(text: &str, at: usize) -> bool {
+    let Some((before, after)) = text.split_at_checked(at) else { return false };
+    let line_before = before.rsplit('\n').next().unwrap_or_default();
+    let line_after = after.lines().next().unwrap_or_default();
+
+    !line_before.contains('=') && line_after.contains('=')
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Note;
 use quipu_core::ids::LogId;
 use quipu_core::record::{Batch, Records as BatchRecords};
+use quipu_core::storage::error::LogDirFailure;
 use quipu_core::storage::ops::{RecoveredLog, StoreOp, Stored};
 use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
@@ -87,7 +88,7 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
 }
 
 /// Returns a line about the result of a round of disk operations.
-pub(super) fn round(result: &Result<Stored, String>) -> String {
+pub(super) fn round(result: &Result<Stored, LogDirFailure>) -> String {
     match result {
         Ok(stored) if stored.failed.is_empty() => "disk: everything is synced".into(),
         Ok(stored) => {

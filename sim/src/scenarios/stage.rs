@@ -141,7 +141,7 @@ impl Stage {
             return self.told.push("nothing is to be written".into());
         }
         self.disk.set_clock(now.wall);
-        let result = process.store.run(&mut process.queue).map_err(|error| error.to_string());
+        let result = process.store.run(&mut process.queue);
         self.told.push(printed::round(&result));
         if !self.disk.is_down() {
             self.step(Input::Stored { lane: LaneId(0), result });

@@ -3,6 +3,7 @@
 use quipu_core::ids::WriteSequence;
 use quipu_core::storage::Store;
 use quipu_core::storage::early_sync::EarlySync;
+use quipu_core::storage::error::LogDirFailure;
 use quipu_core::storage::ops::{StoreOp, Stored};
 use quipu_core::storage::written_round::{Written, joined};
 
@@ -14,7 +15,7 @@ pub(super) struct Lane {
     /// The round of writes in progress.
     pub(super) round: Option<Vec<(WriteSequence, StoreOp)>>,
     /// The result of a round that is executed, and whose costs have not passed yet.
-    pub(super) finished: Option<Result<Stored, String>>,
+    pub(super) finished: Option<Result<Stored, LogDirFailure>>,
     /// The appends that are being synced.
     pub(super) written: Option<Written<SimDisk>>,
     /// The appends that were written meanwhile.

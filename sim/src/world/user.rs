@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quipu_client::Client;
 use quipu_client::ClientSettings;
+use quipu_client::Failure;
 use quipu_client::{Address, ClientEffect, ClientInput, Event as Told};
 use quipu_core::ids::ConnId;
 
@@ -173,7 +174,7 @@ impl User {
     pub fn lost(&mut self, outside: &mut Outside<'_>, link: LinkId, conn: ConnId, why: &str) {
         if self.links.get(&conn) == Some(&link) {
             self.links.remove(&conn);
-            self.step(outside, ClientInput::Disconnected { conn, why: why.to_string() });
+            self.step(outside, ClientInput::Disconnected { conn, why: Failure::local(why) });
         }
     }
 

@@ -2,6 +2,7 @@
 //! else is taken for it.
 
 use quipu_core::disk::Disk;
+use quipu_core::storage::ops::BothSlotsDamaged;
 
 use super::*;
 
@@ -9,7 +10,7 @@ fn keep(state: u64) -> StoreOp {
     StoreOp::Election { state: Bytes::copy_from_slice(&state.to_be_bytes()) }
 }
 
-fn found(recovered: &Recovered) -> Result<u64, String> {
+fn found(recovered: &Recovered) -> Result<u64, BothSlotsDamaged> {
     let state = |bytes: &Bytes| u64::from_be_bytes(bytes[..].try_into().expect("eight bytes"));
     recovered.election.clone().map(|kept| kept.as_ref().map_or(0, state))
 }
@@ -132,5 +133,5 @@ fn damaged_election_state_is_restored_from_its_copy() {
     disk.flip(ELECTION, 30, 1);
     disk.flip(ELECTION, 4096 + 30, 1);
     let why = found(&open(&disk).1).unwrap_err();
-    assert!(why.contains("quorum-state is damaged in both"), "{why}");
+    assert!(why.to_string().contains("quorum-state is damaged in both"), "{why}");
 }

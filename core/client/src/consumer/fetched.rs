@@ -139,7 +139,7 @@ impl Consumer {
                 self.lose(
                     net,
                     of,
-                    Failure { code: ErrorCode::CORRUPT_MESSAGE, text: format!("{of}: {error}") },
+                    Failure::new(ErrorCode::CORRUPT_MESSAGE, format!("{of}: {error}")),
                 );
                 false
             }

@@ -288,7 +288,7 @@ impl Consumer {
                 cluster,
                 done.request_id,
                 pending,
-                Lost::NotSent("another answer".into()),
+                Lost::NotSent(Failure::local("another answer")),
             ),
             (pending, Err(lost)) => self.unanswered(net, cluster, done.request_id, pending, lost),
         }

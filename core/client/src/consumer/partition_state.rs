@@ -89,12 +89,12 @@ impl Spot {
             Reset::Latest => Start::End,
             Reset::Fail => {
                 self.position = Position::Lost;
-                return Err(Failure {
-                    code: quipu_protocol::wire::ErrorCode::OFFSET_OUT_OF_RANGE,
-                    text: format!(
+                return Err(Failure::new(
+                    quipu_protocol::wire::ErrorCode::OFFSET_OUT_OF_RANGE,
+                    format!(
                         "offset {offset} does not exist (any more), and auto.offset.reset is none"
                     ),
-                });
+                ));
             }
         };
 

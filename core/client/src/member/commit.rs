@@ -203,7 +203,7 @@ impl Member {
             Err(lost) => {
                 world.coordinators.doubt(&self.coordinated());
                 let unknown = matches!(lost, Lost::Unknown(_));
-                return self.commit_again(world.net, unknown, Failure::local(lost.text()));
+                return self.commit_again(world.net, unknown, lost.failure());
             }
         };
 

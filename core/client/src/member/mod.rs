@@ -132,8 +132,8 @@ impl Member {
             return;
         }
         let Some(coordinator) = world.coordinators.of(world.net, &self.coordinated()) else {
-            let trouble = world.coordinators.trouble(&self.coordinated()).cloned();
-            return match trouble {
+            let last_error = world.coordinators.last_error(&self.coordinated()).cloned();
+            return match last_error {
                 Some(failure) if failure.code.is_err() && !failure.code.retriable() => {
                     self.expelled(world, failure)
                 }

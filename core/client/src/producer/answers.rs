@@ -35,7 +35,7 @@ impl Producer {
                 cluster,
                 done.request_id,
                 carried,
-                &Lost::Unknown("the broker sent an unexpected response".into()),
+                &Lost::Unknown(Failure::local("the broker sent an unexpected response")),
             ),
             Err(lost) => self.all_lost(net, cluster, done.request_id, carried, &lost),
         }
@@ -77,7 +77,9 @@ impl Producer {
 
         for (of, batch) in carried.batches {
             let Some(answer) = answers.remove(&of) else {
-                let lost = Lost::Unknown(format!("{of}: the answer does not name the partition"));
+                let lost = Lost::Unknown(Failure::local(format!(
+                    "{of}: the answer does not name the partition"
+                )));
                 self.one_lost(net, &of, batch, request_id, &lost);
                 continue;
             };
@@ -102,7 +104,7 @@ impl Producer {
     ) {
         let Some(lane) = self.lanes.get_mut(of) else { return };
         let Some(at) = lane.find(batch, request_id) else { return };
-        let failure = Failure { code: answer.error_code, text: words(of, answer) };
+        let failure = Failure::new(answer.error_code, words(of, answer));
 
         match Verdict::of(answer.error_code, self.settings.acks, answer.base_offset >= 0) {
             Verdict::Written => {
@@ -207,7 +209,7 @@ impl Producer {
             return;
         };
 
-        let failure = Failure::local(format!("{of}: {}", lost.text()));
+        let failure = Failure::local(format!("{of}: {}", lost.failure()));
         match lost {
             Lost::NotSent(_) => self.again(net, of, at, false, failure),
             Lost::Unsupported(_) => self.drop_batch(net, of, at, false, failure),

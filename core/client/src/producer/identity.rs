@@ -18,7 +18,7 @@ pub(crate) struct ProducerIdentity {
     not_before: Instant,
     attempts: u32,
     /// The last error of the request.
-    pub(crate) trouble: Option<Failure>,
+    pub(crate) last_error: Option<Failure>,
     /// True if no producer id can be obtained, and a retry is useless.
     pub(crate) hopeless: bool,
 }
@@ -71,10 +71,10 @@ impl ProducerIdentity {
                 self.hopeless = true;
                 Failure::local(format!("the broker supports no idempotent producers: {text}"))
             }
-            Err(lost) => Failure::local(lost.text()),
+            Err(lost) => lost.failure(),
         };
 
-        self.trouble = Some(failure);
+        self.last_error = Some(failure);
         self.not_before = net.retry_at(self.attempts);
         self.attempts = self.attempts.saturating_add(1);
         true

@@ -248,7 +248,7 @@ impl Producer {
     /// Fails batches that have reached the delivery timeout, or all batches if no producer id can
     /// be obtained. Batches in flight are not affected.
     fn expire(&mut self, net: &mut Net) {
-        let hopeless = self.identity.hopeless.then(|| self.identity.trouble.clone()).flatten();
+        let hopeless = self.identity.hopeless.then(|| self.identity.last_error.clone()).flatten();
         let timeout_ms = self.settings.delivery_timeout_ms;
         let mut active = std::mem::take(&mut self.active);
         active.retain(|of| {
@@ -261,7 +261,7 @@ impl Producer {
                     break;
                 }
 
-                let trouble = hopeless.clone().or_else(|| self.identity.trouble.clone());
+                let last_error = hopeless.clone().or_else(|| self.identity.last_error.clone());
                 let Some(batch) = lane.given_up(0, false) else { break };
                 let late = || {
                     Failure::local(format!(
@@ -269,7 +269,7 @@ impl Producer {
                     ))
                 };
 
-                let failure = batch.last.clone().or(trouble).unwrap_or_else(late);
+                let failure = batch.last.clone().or(last_error).unwrap_or_else(late);
                 self.finish_failed(net, batch, failure);
             }
 

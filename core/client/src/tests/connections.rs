@@ -139,7 +139,8 @@ fn unreachable_broker_is_reported_and_retried() {
     bench.answers_ordinary = false;
     bench.command(call(Target::Any, ListGroupsRequest::default()));
     let conn = *bench.open.keys().next().unwrap();
-    bench.step(ClientInput::Disconnected { conn, why: "connection refused".into() });
+    bench
+        .step(ClientInput::Disconnected { conn, why: crate::Failure::local("connection refused") });
     assert!(matches!(&bench.news()[..], [Event::Unreachable { addr, .. }] if *addr == address(1)));
     bench.open.clear();
     bench.pass(500);

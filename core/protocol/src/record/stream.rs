@@ -226,11 +226,11 @@ impl<'s, 'a> Piece<'s, 'a> {
         Ok(take_i64(&mut &self.take_varint::<10>()?[..])?)
     }
 
-    /// Returns the bytes of a varint, padded with zeros. Reads at most `MOST` bytes, the longest
+    /// Returns the bytes of a varint, padded with zeros. Reads at most `MAX_LENGTH` bytes, the longest
     /// varint of the type. If the varint has not ended by then, it is invalid, and the caller's
     /// parser refuses it.
-    fn take_varint<const MOST: usize>(&mut self) -> Result<[u8; MOST], Fault> {
-        let mut bytes = [0; MOST];
+    fn take_varint<const MAX_LENGTH: usize>(&mut self) -> Result<[u8; MAX_LENGTH], Fault> {
+        let mut bytes = [0; MAX_LENGTH];
         for byte in &mut bytes {
             *byte = self.take_u8()?;
             if *byte < 0x80 {

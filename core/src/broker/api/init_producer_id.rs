@@ -1,18 +1,21 @@
 //! InitProducerId: a producer id for an idempotent or a transactional producer.
 
-use crate::broker::api::transactions;
 use crate::broker::coordinators::producer_ids;
+use crate::broker::coordinators::transaction_requests;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
+use crate::transaction::Id;
 use crate::wire::ErrorCode;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 
 /// Handles InitProducerId. The transaction coordinator answers requests with a transactional
 /// id.
 pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: InitProducerIdRequest) {
-    if request.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
+    if let Some(id) = request.transactional_id.as_deref().filter(|id| !id.is_empty()) {
+        let id = Id::from(id);
+
         return match parts.metadata.check_transactions() {
-            Ok(()) => transactions::handle(context, parts, request.into()),
+            Ok(()) => transaction_requests::decide_in_order(context, parts, &id, request.into()),
             Err((code, why)) => {
                 context.step.warn(format!("InitProducerId with a transactional id refused: {why}"));
                 context.reply(&parts.metadata, producer_ids::failed(code).into());

@@ -163,10 +163,10 @@ fn partition_health(
     let log = LogId { topic, partition };
     let state = metadata.image().partition(log);
     let brokers = metadata.image().brokers();
-    let gone = |id: &BrokerId| !metadata.is_alone() && brokers.get(id).is_none_or(|r| r.fenced);
+    let gone = |id: &BrokerId| brokers.get(id).is_none_or(|r| r.fenced);
     let mut offline: Vec<i32> =
         state.iter().flat_map(|s| &s.replicas).filter(|id| gone(id)).map(|id| id.0).collect();
-    let mine = state.is_some_and(|s| s.leader == Some(metadata.me())) || metadata.is_alone();
+    let mine = state.is_some_and(|s| s.leader == Some(metadata.me()));
     if mine && logs.usable(metadata, log).is_err() {
         offline.push(metadata.me().0);
     } else if state.is_some_and(|s| s.leader.is_some()) {

@@ -52,7 +52,7 @@ pub(crate) fn with_what_follows(
     mut records: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
     let of_leaders = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if matters_to_leaders(name));
-    if metadata.is_alone() || !records.iter().any(of_leaders) {
+    if !records.iter().any(of_leaders) {
         return records;
     }
 

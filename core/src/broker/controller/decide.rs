@@ -84,7 +84,8 @@ pub(crate) fn decide_and_answer(
     }
 
     let replica = &logs.partitions[&LogId::METADATA].log;
-    let waits = metadata.is_alone() && replica.high_watermark() < replica.end() && !of_committed;
+    let is_pending = replica.high_watermark() < replica.end();
+    let waits = controller.decides_here(metadata) && is_pending && !of_committed;
     if records.is_empty() && !waits {
         return reply(metadata, step, to, response);
     }

@@ -56,7 +56,7 @@ pub(crate) fn set_first_feature_level(
     logs: &mut Logs,
     step: &mut StepContext,
 ) {
-    if metadata.is_alone() || !metadata.draft().brokers().is_empty() {
+    if !metadata.draft().brokers().is_empty() {
         return;
     }
 

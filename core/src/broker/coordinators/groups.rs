@@ -1,16 +1,15 @@
 //! Requests and timers of the group coordinator.
 
-use crate::broker::authorization::refusals::refusal;
+use crate::broker::coordinators::decisions;
 use crate::broker::coordinators::group_topics::TopicsFor;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::{decisions, share_state};
+use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::cluster::api_error::ApiError;
 use crate::cluster::topic_names;
-use crate::wire::messages::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
+use crate::coordinator::Decision;
 use crate::wire::{ErrorCode, Request, Response};
 
 impl Coordinators {
@@ -28,42 +27,68 @@ impl Coordinators {
     }
 }
 
-/// Handles a group request.
-pub(crate) fn group_request(context: RequestContext, parts: &mut Parts, mut request: Request) {
-    if let Err((code, why)) = check_heartbeat(parts, context.step, &request) {
-        return context.reply(&parts.metadata, refusal(&request, code, &why));
+/// Passes a request to the group coordinator, and carries out its decision.
+pub(crate) fn group_request(context: RequestContext, parts: &mut Parts, request: Request) {
+    let decision = decide(&context, &parts.metadata, &mut parts.coordinators, request);
+    carry_out(context, parts, decision);
+}
+
+/// Handles a request with which a member may join, and logs the group if that creates it.
+pub(crate) fn member_request(
+    mut context: RequestContext,
+    parts: &mut Parts,
+    group: &str,
+    request: Request,
+) {
+    let existed = parts.coordinators.groups.has(group);
+    group_request(context.reborrow(), parts, request);
+
+    if !existed && parts.coordinators.groups.has(group) {
+        context.step.audit().group_created(group, context.client);
+    }
+}
+
+/// Handles OffsetCommit or OffsetFetch. Their newer versions name topics by id, and the coordinator
+/// knows only names.
+pub(crate) fn offset_request(context: RequestContext, parts: &mut Parts, mut request: Request) {
+    if !context.version_flags.offsets_topic_ids {
+        return group_request(context, parts, request);
     }
 
-    let Parts { metadata, coordinators, .. } = parts;
+    let nameless = parts.metadata.name_offsets(&mut request);
+    let mut decision = decide(&context, &parts.metadata, &mut parts.coordinators, request);
+    parts.metadata.identify_offsets(&mut decision, nameless);
 
-    let nameless = if context.version_flags.offsets_topic_ids {
-        metadata.name_offsets(&mut request)
-    } else {
-        Vec::new()
-    };
+    carry_out(context, parts, decision);
+}
 
+fn decide(
+    context: &RequestContext,
+    metadata: &Metadata,
+    coordinators: &mut Coordinators,
+    request: Request,
+) -> Decision {
     if let Some(topic) = metadata.image().topic(topic_names::GROUP_OFFSETS) {
         let limit = metadata.topic_config(topic.id).max_message_bytes;
         coordinators.groups.limit_records(limit as usize);
     }
-
     coordinators.groups.configure(metadata.image().group_configs());
+
     let topics = TopicsFor { metadata, client: context.client };
-    let mut decision = coordinators.groups.handle(
+    coordinators.groups.handle(
         context.step.now,
         context.to,
         context.client,
         context.version_flags,
         request,
         &topics,
-    );
+    )
+}
 
-    if context.version_flags.offsets_topic_ids {
-        metadata.identify_offsets(&mut decision, nameless);
-    }
-
+fn carry_out(context: RequestContext, parts: &mut Parts, mut decision: Decision) {
     let missing = decision.missing_topics.take();
     decisions::carry_out(parts, context.step, StateTopic::GroupOffsets, decision);
+
     if let Some((group, topics)) = missing {
         parts.coordinators.topic_creations.request(context.client, group, topics);
     }
@@ -73,30 +98,6 @@ pub(crate) fn group_request(context: RequestContext, parts: &mut Parts, mut requ
 pub(crate) fn group_topic_deleted(parts: &mut Parts, step: &mut StepContext, name: &str) {
     let decision = parts.coordinators.groups.topic_deleted(step.now, name);
     decisions::carry_out(parts, step, StateTopic::GroupOffsets, decision);
-}
-
-/// Checks what the group coordinator cannot know about a heartbeat.
-fn check_heartbeat(
-    parts: &mut Parts,
-    step: &mut StepContext,
-    request: &Request,
-) -> Result<(), ApiError> {
-    let Parts { metadata, metadata_log, controller, forwards, logs, shares, .. } = parts;
-
-    match request {
-        Request::ShareGroupHeartbeat(r) if shares.is_changing(&r.group_id) => Err((
-            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-            "An operator is changing the group's offsets; try again.".into(),
-        )),
-        Request::ShareGroupHeartbeat(_) => metadata.check_consumer_groups().map(|()| {
-            share_state::need_share_state(metadata, metadata_log, controller, forwards, logs, step)
-        }),
-        Request::StreamsGroupHeartbeat(r) => {
-            metadata.check_consumer_groups().and_then(|()| check_names(r))
-        }
-        Request::ConsumerGroupHeartbeat(_) => metadata.check_consumer_groups(),
-        _ => Ok(()),
-    }
 }
 
 /// Handles sessions, rebalances and offset retention that are due.
@@ -109,12 +110,4 @@ pub(crate) fn wake_groups(parts: &mut Parts, step: &mut StepContext) {
         let decision = parts.coordinators.groups.on_wake(step.now);
         decisions::carry_out(parts, step, StateTopic::GroupOffsets, decision);
     }
-}
-
-fn check_names(request: &StreamsGroupHeartbeatRequest) -> Result<(), ApiError> {
-    let internal =
-        |name| topic_names::is_internal(name).then(|| format!("A topology cannot use {name}."));
-    let why =
-        request.topics().find_map(|name| topic_names::refuse(name).or_else(|| internal(name)));
-    why.map_or(Ok(()), |why| Err((ErrorCode::STREAMS_INVALID_TOPOLOGY, why)))
 }

@@ -14,5 +14,6 @@ pub(super) mod state;
 pub(super) mod state_topic;
 pub(super) mod state_topics;
 pub(super) mod streams_topics;
+pub(super) mod transaction_requests;
 pub(super) mod transactions;
 pub(super) mod verify_transaction;

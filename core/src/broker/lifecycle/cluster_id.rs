@@ -104,17 +104,20 @@ fn join_cluster(
     step: &mut StepContext,
     cluster: String,
 ) {
-    let news = !lifecycle.belongs || lifecycle.identity.cluster_id != cluster;
+    let is_new = !lifecycle.belongs || lifecycle.identity.cluster_id != cluster;
     lifecycle.belongs = true;
     lifecycle.identity.cluster_id.clone_from(&cluster);
 
-    if !metadata.is_alone() {
-        lifecycle.beat_at(step.now.mono);
-        if news {
-            step.cluster_changed(format!("this broker belongs to the cluster {cluster}"));
-        }
-        step.emit(Effect::Cluster(cluster));
+    lifecycle.beat_at(step.now.mono);
+
+    if metadata.is_alone() {
+        return;
     }
+
+    if is_new {
+        step.cluster_changed(format!("this broker belongs to the cluster {cluster}"));
+    }
+    step.emit(Effect::Cluster(cluster));
 }
 
 /// Returns whether this directory belonged to a cluster member: it has a snapshot, a

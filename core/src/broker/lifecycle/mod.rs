@@ -16,6 +16,7 @@ pub(super) mod phase;
 pub(super) mod registration;
 pub(super) mod self_fencing;
 pub(super) mod shutdown;
+pub(super) mod standalone;
 pub(super) mod startup;
 pub(super) mod state;
 pub(super) mod stored_runs;

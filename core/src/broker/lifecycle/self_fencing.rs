@@ -123,7 +123,6 @@ fn is_stranded(
 ) -> bool {
     matches!(request, Request::Api(Api::Metadata(_)))
         && logs.is_ready()
-        && !metadata.is_alone()
         && lifecycle.is_deaf(metadata, controller, now)
         && !lifecycle.is_registered(metadata)
 }

@@ -40,7 +40,7 @@ pub(crate) fn stop_at_once(parts: &mut Parts, step: &mut StepContext) {
 
     logs.phase = Phase::Stopping;
     // The cluster must learn that records were lost before a clean checkpoint hides it.
-    let clean = !lifecycle.lost_tail || metadata.is_alone() || lifecycle.is_registered(metadata);
+    let clean = !lifecycle.lost_tail || lifecycle.is_registered(metadata);
 
     logs.lanes.close(step, clean);
 }
@@ -82,7 +82,9 @@ pub(crate) fn wake_member(parts: &mut Parts, step: &mut StepContext) {
 /// was not requested before.
 fn hands_over(parts: &mut Parts, step: &mut StepContext) -> bool {
     let first = !parts.lifecycle.is_leaving();
-    if !parts.logs.is_ready() || !first || !parts.lifecycle.is_registered(&parts.metadata) {
+    let is_member =
+        parts.lifecycle.sends_heartbeats && parts.lifecycle.is_registered(&parts.metadata);
+    if !parts.logs.is_ready() || !first || !is_member {
         return false;
     }
     parts.lifecycle.leaves_by = Some(step.now.mono.after_ms(HANDOVER_MS));

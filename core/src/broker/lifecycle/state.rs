@@ -44,7 +44,7 @@ pub(crate) struct Lifecycle {
     pub(super) lost_tail: bool,
 
     /// False for a standalone broker, which has no controller to send heartbeats to.
-    sends_heartbeats: bool,
+    pub(super) sends_heartbeats: bool,
     pub(super) next_beat: Option<Instant>,
     /// The deadline of the hand-over before a shutdown.
     pub(super) leaves_by: Option<Instant>,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::quorum::ElectionState;
+use crate::storage::ops::BothSlotsDamaged;
 use crate::time::Instant;
 
 /// The most runs that are stored. The cluster soon knows a registered run, and only the newest of
@@ -38,7 +39,7 @@ pub(crate) fn encode(election: &ElectionState, runs: &[u64]) -> Bytes {
 }
 
 /// Decodes the stored runs. There are none before feature level 2.
-pub(crate) fn decode(kept: &Result<Option<Bytes>, String>) -> Vec<u64> {
+pub(crate) fn decode(kept: &Result<Option<Bytes>, BothSlotsDamaged>) -> Vec<u64> {
     let Ok(Some(bytes)) = kept else { return Vec::new() };
     let election =
         ElectionState::decode(bytes).map(|election| election.encode().len()).unwrap_or_default();

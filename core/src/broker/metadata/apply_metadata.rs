@@ -143,7 +143,7 @@ fn apply_early(
 /// Applies a committed record on this broker.
 fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
     apply_early(&mut parts.metadata, &mut parts.metadata_log, &mut parts.lifecycle, step, record);
-    if !parts.logs.is_ready() && !parts.metadata.is_alone() {
+    if !parts.logs.is_ready() {
         return start_once_unfenced(parts, step);
     }
 
@@ -153,9 +153,7 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         {
             transactions::producer_ids_granted(parts, step, *first, *end);
         }
-        MetadataRecord::BrokerStarted { broker, .. } if *broker == parts.metadata.me() => {
-            startup::started(parts, step)
-        }
+
         MetadataRecord::BrokerStarted { .. }
         | MetadataRecord::QuorumFormed { .. }
         | MetadataRecord::LeaderElected { .. }

@@ -115,5 +115,5 @@ pub(crate) fn listed(
 ) -> Vec<Reached> {
     let listed = metadata
         .advertised(from, |broker, fenced| !fenced || waiting.metadata.was_there(broker, now));
-    if metadata.is_alone() || listed.is_empty() { metadata.reached_by(from) } else { listed }
+    if listed.is_empty() { metadata.reached_by(from) } else { listed }
 }

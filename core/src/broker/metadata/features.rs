@@ -7,6 +7,7 @@ use crate::broker::metadata_log::errors::NewerLevel;
 use crate::broker::step_context::StepContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
 use crate::record::check::Itself;
 use crate::wire::ErrorCode;
@@ -65,14 +66,18 @@ impl Metadata {
         step.emit(Effect::OldestProtocol(oldest));
     }
 
-    /// Returns whether the committed metadata allows a feature. A standalone broker has all of
-    /// them.
+    /// Returns whether the committed metadata allows a feature.
     pub(crate) fn has_feature(&self, level: FeatureLevel) -> bool {
-        self.image().level() >= level || self.is_alone()
+        self.allows(self.image(), level)
     }
 
     /// Returns the same by the latest decisions, which may not be committed yet.
     pub(crate) fn draft_has_feature(&self, level: FeatureLevel) -> bool {
-        self.draft().level() >= level || self.is_alone()
+        self.allows(self.draft(), level)
+    }
+
+    /// A standalone broker stores no feature level: it has no other broker to wait for.
+    fn allows(&self, image: &MetadataImage, level: FeatureLevel) -> bool {
+        image.level() >= level || self.is_alone()
     }
 }

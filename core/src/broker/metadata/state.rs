@@ -279,6 +279,12 @@ impl Metadata {
         self.config.is_alone()
     }
 
+    /// Returns whether the configs name another voter. Without one, no other node can have metadata
+    /// that this broker lacks.
+    pub(crate) fn has_other_voters(&self) -> bool {
+        self.config.voters.keys().any(|voter| *voter != self.me)
+    }
+
     /// Returns the `min.insync.replicas` that applies to a partition.
     pub(crate) fn min_isr(&self, log: LogId) -> MinIsr {
         let min_isr = MinIsr::of(self.topic_config(log.topic));

@@ -72,6 +72,6 @@ fn lost_committed_metadata(
     let Phase::Starting { logs: found_logs } = &logs.phase else { return None };
     let (end, epoch) = found_logs.values().filter_map(|log| log.known_at).max()?;
 
-    (end > metadata_log.end_at_start && !metadata.is_alone())
+    (end > metadata_log.end_at_start && metadata.has_other_voters())
         .then_some(OffsetAndEpoch { epoch, end })
 }

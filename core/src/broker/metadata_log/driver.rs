@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::controller::activation;
 use crate::broker::controller::decide::decide;
-use crate::broker::controller::{activation, security_changes};
 use crate::broker::interface::Note;
-use crate::broker::lifecycle::phase::Phase;
+use crate::broker::lifecycle::failure;
+use crate::broker::lifecycle::standalone;
 use crate::broker::lifecycle::state::Lifecycle;
-use crate::broker::lifecycle::{cordon, failure};
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -112,19 +112,7 @@ fn lead_metadata(
 
     logs.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it").epoch = epoch;
     if metadata.is_alone() {
-        assert!(
-            matches!(logs.phase, Phase::Starting { .. }),
-            "elected again while {:?}",
-            logs.phase
-        );
-
-        let incarnation = step.draw();
-        security_changes::create_initial_users(metadata, logs, step);
-        let started = MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation };
-        let cordon = cordon::own_static_cordon(metadata);
-        decide(metadata, logs, step, cordon.into_iter().chain([started]).collect());
-
-        return;
+        return standalone::register(metadata, lifecycle, logs, step);
     }
 
     let cluster_id = lifecycle.identity().cluster_id.clone();
@@ -229,10 +217,10 @@ fn metadata_leader(
         step.send(to, message);
     }
 
+    lifecycle.beat_at(step.now.mono);
     if metadata.is_alone() {
+        // No other controller will come that could grant them.
         coordinators.give_up_producer_ids(metadata, step);
-    } else {
-        lifecycle.beat_at(step.now.mono);
     }
     if leader.is_some() {
         high_watermark::propose_again(logs);

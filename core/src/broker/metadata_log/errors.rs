@@ -6,6 +6,7 @@ use crate::cluster::snapshot::SnapshotError;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::quorum::ElectionStateError;
 use crate::record::RecordError;
+use crate::storage::ops::BothSlotsDamaged;
 
 /// Why a batch of the metadata log, or of a coordinator's log, cannot be applied.
 #[derive(Debug, thiserror::Error)]
@@ -38,10 +39,39 @@ pub(crate) struct NewerLevel {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {
     #[error("the metadata log begins at offset {start}, but {}: the metadata in between is \
-             missing. Restore the directory of __cluster_metadata. No topic was changed", newest_snapshot(*snapshot_end))]
+             missing", newest_snapshot(*snapshot_end))]
     Gap { start: Offset, snapshot_end: Option<Offset> },
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
+}
+
+/// Why a start cannot use its metadata log.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnusableLog {
+    #[error("the data directory has logs of topics, but no metadata log")]
+    Missing,
+    #[error("the metadata log is damaged: {0}")]
+    Damaged(String),
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+    #[error("the metadata log cannot be read: {0}")]
+    Unreadable(String),
+}
+
+impl UnusableLog {
+    /// Returns the message for a broker that has to stop, since no other voter has the metadata.
+    pub(crate) fn with_remedy(&self) -> String {
+        match self {
+            UnusableLog::Missing => format!(
+                "{self}. Restore the directory of __cluster_metadata, or start with an empty data \
+                 directory"
+            ),
+            UnusableLog::Restore(RestoreError::Gap { .. }) => {
+                format!("{self}. Restore the directory of __cluster_metadata. No topic was changed")
+            }
+            _ => self.to_string(),
+        }
+    }
 }
 
 /// Why a broker must not run with its configs and options.
@@ -82,9 +112,8 @@ pub(crate) enum StartRefusal {
 pub(crate) enum LostElectionState {
     #[error("quorum-state is empty, but there is a metadata log")]
     Empty,
-    /// Storage could not read the file, for this reason.
-    #[error("{0}")]
-    Unreadable(String),
+    #[error(transparent)]
+    Unreadable(BothSlotsDamaged),
     #[error(transparent)]
     Undecodable(#[from] ElectionStateError),
 }

@@ -14,6 +14,7 @@ use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::config::BrokerConfig;
 use crate::ids::{LeaderEpoch, LogId};
+use crate::quorum::Voters;
 use crate::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter};
 
 /// How long a voter that could form a cluster alone waits first. Brokers of an older cluster
@@ -48,16 +49,16 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     let known = metadata.position().0;
     logs.metadata_log().raise_high(known);
 
+    let voters = voters(metadata, metadata_log, lifecycle);
     let leads_after =
-        if has_no_others(metadata, metadata_log) { Duration::ZERO } else { LEADS_AFTER };
+        if has_no_others(metadata, metadata_log, &voters) { Duration::ZERO } else { LEADS_AFTER };
 
     let listed = metadata.config().voters.keys().copied().collect();
     let me = Voter { id: metadata.me(), directory: lifecycle.identity().directory_id };
     let config =
         Config { me, times: times(metadata.config()), seed: step.draw(), listed, leads_after };
 
-    let mut quorum =
-        Quorum::new(config, voters(metadata, metadata_log, lifecycle), election, step.now.mono);
+    let mut quorum = Quorum::new(config, voters, election, step.now.mono);
 
     if let Some(newest) = metadata_log.snapshots.newest() {
         quorum.set_snapshot(newest);
@@ -66,12 +67,10 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     crash_distrust::distrust_after_crash(metadata, metadata_log, logs, step, &mut quorum);
 
     metadata_log.quorum = Some(quorum);
-    if !metadata.is_alone() {
-        voters::voters_changed(metadata, metadata_log, lifecycle);
-        lifecycle.beat_at(step.now.mono);
-        metadata.feature_level_changed(step);
-        handshakes::validate_handshakes(metadata, metadata_log, lifecycle, step);
-    }
+    voters::voters_changed(metadata, metadata_log, lifecycle);
+    lifecycle.beat_at(step.now.mono);
+    metadata.feature_level_changed(step);
+    handshakes::validate_handshakes(metadata, metadata_log, lifecycle, step);
 
     drive_quorum(parts, step, |quorum, now, log, out| quorum.tick(now, log, out));
 }
@@ -82,7 +81,7 @@ fn check_start(parts: &mut Parts, step: &mut StepContext) -> Result<(), StartRef
 
     start_options::check_voter_list(metadata, metadata_log)?;
     if logs.reports.has_lost_metadata()
-        && (metadata.is_alone() || metadata_log.options.recover_quorum)
+        && (!metadata.has_other_voters() || metadata_log.options.recover_quorum)
     {
         return Err(StartRefusal::MetadataNotCopied);
     }
@@ -93,14 +92,12 @@ fn check_start(parts: &mut Parts, step: &mut StepContext) -> Result<(), StartRef
 
 /// Returns whether no other broker can know more about the cluster than this one, or none has
 /// to be asked.
-fn has_no_others(metadata: &Metadata, metadata_log: &MetadataLog) -> bool {
-    let image = metadata.draft();
-    let has_formed = !image.voters().is_empty();
-    let is_only_one = has_formed && image.brokers().keys().all(|id| *id == metadata.me());
-    metadata.is_alone()
-        || is_only_one
-        || metadata_log.options.new_cluster
-        || metadata_log.options.recover_quorum
+fn has_no_others(metadata: &Metadata, metadata_log: &MetadataLog, voters: &Voters) -> bool {
+    let has_formed = matches!(voters, Voters::Formed(_));
+    let is_only_one =
+        has_formed && metadata.draft().brokers().keys().all(|id| *id == metadata.me());
+
+    is_only_one || metadata_log.options.new_cluster || metadata_log.options.recover_quorum
 }
 
 /// Returns the election state from disk, with at least the newest epoch of the metadata log.

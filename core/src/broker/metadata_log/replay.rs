@@ -15,6 +15,7 @@ use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::errors::UnusableLog;
 use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
@@ -73,15 +74,14 @@ pub(crate) fn replay_loaded(
 
 /// Replaces the metadata log by an empty one, or ends the start if no other voter can have the
 /// metadata.
-fn metadata_unusable(parts: &mut Parts, step: &mut StepContext, why: String) {
+fn metadata_unusable(parts: &mut Parts, step: &mut StepContext, cause: &UnusableLog) {
     if !can_copy_metadata(&parts.metadata, &parts.metadata_log, &parts.lifecycle) {
-        return failure::die(parts, step, why);
+        return failure::die(parts, step, cause.with_remedy());
     }
 
     step.warn(format!(
-        "{}. The metadata is copied again from the other voters, and what is left of the log is \
-         kept in a directory whose name ends with .aside. Check the disk of this broker",
-        cause(&why)
+        "{cause}. The metadata is copied again from the other voters, and what is left of the log \
+         is kept in a directory whose name ends with .aside. Check the disk of this broker"
     ));
 
     parts.logs.reports.metadata_lost();
@@ -98,18 +98,12 @@ fn can_copy_metadata(
     metadata_log: &MetadataLog,
     lifecycle: &Lifecycle,
 ) -> bool {
-    let has_other_voters = metadata.config().voters.keys().any(|voter| *voter != metadata.me());
     let has_been_member = !lifecycle.runs().is_empty();
 
-    has_other_voters
+    metadata.has_other_voters()
         && has_been_member
         && !metadata_log.options.recover_quorum
         && !metadata_log.options.new_cluster
-}
-
-/// Returns the first sentence of a message. The others are a remedy for a broker that has to stop.
-fn cause(why: &str) -> &str {
-    why.split_once(". ").map_or(why, |(first, _)| first)
 }
 
 fn restore_snapshot(
@@ -124,6 +118,8 @@ fn restore_snapshot(
 
     if let Some((at, epoch, bytes)) = &found.snapshot {
         metadata.restore(MetadataImage::decode(bytes)?, OffsetAndEpoch { epoch: *epoch, end: *at });
+
+        // Nobody fetches the snapshots of a standalone broker, so it keeps none in memory.
         if !metadata.is_alone() {
             metadata_log.snapshots.found(OffsetAndEpoch { epoch: *epoch, end: *at }, bytes.clone());
         }
@@ -144,20 +140,22 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
     let found = match metadata {
         Some(found) => found,
         None if is_empty => return make_metadata_log(parts, step),
-        None => {
-            let why = "the data directory has logs of topics, but no metadata log. Restore the \
-                       directory of __cluster_metadata, or start with an empty data directory";
-            return metadata_unusable(parts, step, why.into());
-        }
+        None => return metadata_unusable(parts, step, &UnusableLog::Missing),
     };
     if let Some(damage) = &found.damage {
-        return metadata_unusable(parts, step, format!("the metadata log is damaged: {damage}"));
+        return metadata_unusable(parts, step, &UnusableLog::Damaged(damage.clone()));
     }
     if let Err(why) = restore_snapshot(&mut parts.metadata, &mut parts.metadata_log, &found) {
-        return metadata_unusable(parts, step, why.to_string());
+        return metadata_unusable(parts, step, &why.into());
     }
 
-    parts.logs.truncations.found_at_start(step, &found, parts.metadata.is_alone());
+    parts.logs.truncations.found_at_start(step, &found);
+    if parts.metadata.has_other_voters() {
+        parts.logs.truncations.warn_of_lost_metadata(step);
+    } else {
+        parts.logs.truncations.leads(LogId::METADATA, found.end);
+    }
+
     let last = found
         .epochs
         .last()
@@ -177,9 +175,9 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
 }
 
 /// Restarts the metadata log at the end offset of its snapshot if the log ends before that.
-/// Otherwise the next start would skip whatever is decided in between. On a standalone broker,
-/// this only happens if the disk has lost records that it reported as durable. In a cluster,
-/// the broker may have stopped just before it restarted its log at the leader's snapshot. Then
+/// Otherwise the next start would skip whatever is decided in between. On the only voter,
+/// this only happens if the disk has lost records that it reported as durable. Any other
+/// broker may have stopped just before it restarted its log at the leader's snapshot. Then
 /// the log may also extend beyond the snapshot, with another history.
 fn begin_behind_snapshot(
     metadata: &Metadata,
@@ -188,13 +186,13 @@ fn begin_behind_snapshot(
     found: &RecoveredLog,
 ) {
     let Some((at, epoch, _)) = &found.snapshot else { return };
-    let alone = metadata.is_alone();
-    if *at <= found.end && (alone || goes_on_from(found, *at, *epoch)) {
+
+    if *at <= found.end && goes_on_from(found, *at, *epoch) {
         return;
     }
 
     let end = found.end;
-    step.warn(if alone {
+    step.warn(if !metadata.has_other_voters() {
         format!(
             "the metadata log ends at offset {end}, but its snapshot holds everything below \
              offset {at}: the disk has lost the end of the log after reporting it as written. The \
@@ -269,7 +267,7 @@ fn replay(
 /// Handles records that a later attempt could not read either.
 fn replay_failed(parts: &mut Parts, step: &mut StepContext, log: LogId, why: String) {
     if log == LogId::METADATA && matches!(parts.logs.phase, Phase::Replaying { .. }) {
-        metadata_unusable(parts, step, format!("the metadata log cannot be read: {why}"));
+        metadata_unusable(parts, step, &UnusableLog::Unreadable(why));
     } else {
         load_failed(parts, step, log, why);
     }

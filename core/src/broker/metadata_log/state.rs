@@ -7,6 +7,7 @@ use crate::broker::metadata_log::stored_snapshots::Snapshots;
 use crate::broker::startup_checks::StartOptions;
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::Quorum;
+use crate::storage::ops::BothSlotsDamaged;
 
 /// The replication of the metadata log: the quorum, and the snapshots.
 pub(crate) struct MetadataLog {
@@ -15,7 +16,7 @@ pub(crate) struct MetadataLog {
     pub(super) quorum: Option<Quorum>,
     pub(super) snapshots: Snapshots,
     /// The election state that was found on disk at startup, until the quorum takes it.
-    pub(super) election_kept: Result<Option<Bytes>, String>,
+    pub(super) election_kept: Result<Option<Bytes>, BothSlotsDamaged>,
     /// The operator's options for this start.
     pub(super) options: StartOptions,
     /// The log end offset when this run began, or the offset to which the log was truncated since.
@@ -27,7 +28,7 @@ pub(crate) struct MetadataLog {
 
 impl MetadataLog {
     /// Returns the state before the log is replayed, with the election state from disk.
-    pub(crate) fn new(election_kept: Result<Option<Bytes>, String>) -> MetadataLog {
+    pub(crate) fn new(election_kept: Result<Option<Bytes>, BothSlotsDamaged>) -> MetadataLog {
         MetadataLog {
             quorum: None,
             snapshots: Snapshots::default(),

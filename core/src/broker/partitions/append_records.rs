@@ -103,7 +103,7 @@ pub(crate) fn append_records(
     let timeout_ms = i64::from(request.timeout_ms);
     let in_transaction = request.transactional_id.is_some();
     let refusal = refuse_request(metadata, logs, acks, in_transaction);
-    let terms = AppendRules { acks, in_transaction, refusal: refusal.as_ref() };
+    let rules = AppendRules { acks, in_transaction, refusal: refusal.as_ref() };
     let answer = waiting.answers.reserve();
     let mut response = ProduceResponse::default();
     let mut waits = Vec::new();
@@ -112,8 +112,8 @@ pub(crate) fn append_records(
         let mut results = Vec::with_capacity(topic.partitions.len());
         for (p, (index, batch)) in topic.partitions.into_iter().enumerate() {
             let target = Target { from: context.client, topic: &topic.name, index };
-            let terms = terms.of(refused, &topic.name, index);
-            let verdict = append_checked(metadata, logs, context.step, target, terms, batch);
+            let rules = rules.of(refused, &topic.name, index);
+            let verdict = append_checked(metadata, logs, context.step, target, rules, batch);
 
             if let Ok(Ok((log, placed))) = &verdict {
                 waits.push((*log, placed.end, AnswerPart { answer, topic: t, partition: p }));
@@ -224,11 +224,11 @@ fn append_checked(
     logs: &mut Logs,
     step: &mut StepContext,
     target: Target<'_>,
-    terms: AppendRules<'_>,
+    rules: AppendRules<'_>,
     batch: Result<Batch, Refused>,
 ) -> Result<Verdict, Refused> {
-    let validated = match (batch, terms.refusal) {
-        (Ok(batch), _) => Ok(append_in_sequence(metadata, logs, step, target, terms, batch)),
+    let validated = match (batch, rules.refusal) {
+        (Ok(batch), _) => Ok(append_in_sequence(metadata, logs, step, target, rules, batch)),
         (Err(refused), _)
             if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
         {
@@ -255,15 +255,15 @@ fn append_in_sequence(
     logs: &mut Logs,
     step: &mut StepContext,
     target: Target<'_>,
-    terms: AppendRules<'_>,
+    rules: AppendRules<'_>,
     batch: Batch,
 ) -> Verdict {
     let first = batch.header().base_sequence;
     let last = last_sequence(batch.header());
     let sequence = Sequence::of(target.topic, target.index, batch.header());
-    let verdict = match terms.refusal {
+    let verdict = match rules.refusal {
         Some(refusal) => Err(refusal.clone()),
-        None => validate_and_append(metadata, logs, step, target, terms, batch),
+        None => validate_and_append(metadata, logs, step, target, rules, batch),
     };
 
     match (sequence, &verdict) {
@@ -312,11 +312,11 @@ fn validate_and_append(
     logs: &mut Logs,
     step: &mut StepContext,
     target: Target<'_>,
-    terms: AppendRules<'_>,
+    rules: AppendRules<'_>,
     batch: Batch,
 ) -> Verdict {
-    let log = writable(metadata, logs, target, terms.acks)?;
-    if batch.header().is_transactional() && !terms.in_transaction {
+    let log = writable(metadata, logs, target, rules.acks)?;
+    if batch.header().is_transactional() && !rules.in_transaction {
         let why = "the batch belongs to a transaction that the request does not name";
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, why.into()));
     }

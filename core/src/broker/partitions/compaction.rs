@@ -295,6 +295,6 @@ pub(crate) fn cleaned(
             // back.
             parts.logs.enter_stage(step, Stage::Ending(None));
         }
-        Err(CleanerError::Dead(why)) => disk_errors::disk_died(parts, step, why),
+        Err(CleanerError::Dead(why)) => disk_errors::disk_died(parts, step, &why),
     }
 }

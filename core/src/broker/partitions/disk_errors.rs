@@ -1,6 +1,8 @@
 //! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
 //! other error stops the broker.
 
+use std::fmt::Display;
+
 use crate::broker::controller::fence_requests;
 use crate::broker::coordinators::shards;
 use crate::broker::coordinators::state_topic::StateTopic;
@@ -55,7 +57,7 @@ pub(crate) fn undo_appends(
     failure: &LogFailure,
     to: Offset,
 ) {
-    let Parts { metadata, logs, replication, .. } = parts;
+    let Parts { logs, replication, .. } = parts;
 
     let Some(partition) = logs.partitions.get_mut(&failure.log) else { return };
 
@@ -77,7 +79,7 @@ pub(crate) fn undo_appends(
     } else {
         logs.truncate_on_disk(step, failure.log);
     }
-    logs.trim_again(metadata, step, failure.log);
+    logs.trim_again(step, failure.log);
     if shared {
         lifecycle::heartbeats::begin_new_run(parts, step);
     }
@@ -88,7 +90,7 @@ pub(crate) fn undo_appends(
 /// Takes a damaged log offline, and refuses the requests that waited for it.
 pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &LogFailure) {
     if failure.log == LogId::METADATA {
-        return disk_died(parts, step, format!("the metadata log: {}", failure.message));
+        return disk_died(parts, step, &format!("the metadata log: {}", failure.message));
     }
     let Parts { metadata, lifecycle, logs, loads, replication, coordinators, shares, .. } = parts;
 
@@ -126,8 +128,11 @@ pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &
     }
 }
 
-pub(crate) fn disk_died(parts: &mut Parts, step: &mut StepContext, why: String) {
+/// Ends all service after the log directory has failed, and refuses the requests that waited.
+pub(crate) fn disk_died(parts: &mut Parts, step: &mut StepContext, cause: &dyn Display) {
+    let why = cause.to_string();
     failure::die(parts, step, format!("the log directory has failed: {why}"));
+
     let logs: Vec<LogId> = parts.logs.partitions.keys().copied().collect();
     for log in logs {
         let waiting =

@@ -35,10 +35,9 @@ impl Logs {
         }
     }
 
-    /// Sends a log start offset to the disk again after a failed operation, unless it is stored. On
-    /// a standalone broker, nobody waits for that.
-    pub(crate) fn trim_again(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
-        let Some(partition) = self.partitions.get(&log).filter(|_| !metadata.is_alone()) else {
+    /// Sends a log start offset to the disk again after a failed operation, unless it is stored.
+    pub(crate) fn trim_again(&mut self, step: &mut StepContext, log: LogId) {
+        let Some(partition) = self.partitions.get(&log) else {
             return;
         };
 

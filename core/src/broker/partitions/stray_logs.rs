@@ -54,7 +54,7 @@ pub(crate) fn remove_stray_log(
 }
 
 /// Returns whether this broker's metadata includes the metadata that ended at this offset and
-/// epoch. On an older copy, a standalone broker elects itself in the same epochs again, so only
+/// epoch. On an older copy, the only voter elects itself in the same epochs again, so only
 /// what the start has found counts.
 fn has_metadata(
     metadata: &Metadata,
@@ -69,7 +69,7 @@ fn has_metadata(
     if logs.reports.has_lost_metadata() {
         return false;
     }
-    if metadata.is_alone() && end > metadata_log.end_at_start() {
+    if !metadata.has_other_voters() && end > metadata_log.end_at_start() {
         return false;
     }
 

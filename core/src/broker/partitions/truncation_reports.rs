@@ -152,22 +152,18 @@ impl Truncations {
     }
 
     /// Logs what recovery has found in the append journal and at the end of the metadata log.
-    pub(crate) fn found_at_start(
-        &mut self,
-        step: &mut StepContext,
-        metadata: &RecoveredLog,
-        is_alone: bool,
-    ) {
+    pub(crate) fn found_at_start(&mut self, step: &mut StepContext, metadata: &RecoveredLog) {
         if let Some(journal) = self.damaged_journal() {
             step.warn(format!("{journal}. {REMEDY}"));
         }
 
         self.metadata.clone_from(&metadata.truncated);
         self.found(step, CLUSTER_METADATA, metadata, Offset(0));
+    }
 
-        if is_alone {
-            self.leads(LogId::METADATA, metadata.end);
-        } else if let Some(TruncatedTail { kind: TailKind::Damaged, file, .. }) = &self.metadata {
+    /// Warns if the end of the metadata log was damaged, because elections then wait for all voters.
+    pub(crate) fn warn_of_lost_metadata(&self, step: &mut StepContext) {
+        if let Some(TruncatedTail { kind: TailKind::Damaged, file, .. }) = &self.metadata {
             step.warn(format!(
                 "this broker may have lost committed metadata, so it votes for no controller \
                  before it has heard from all other voters. If one of them is gone for good, \

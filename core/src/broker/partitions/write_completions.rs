@@ -16,6 +16,7 @@ use crate::broker::waiting::completion;
 use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::ids::{LaneId, LogId, Offset};
 use crate::replica::Role;
+use crate::storage::error::LogDirFailure;
 use crate::storage::ops::Stored;
 
 /// Handles the end of a round of disk operations.
@@ -23,7 +24,7 @@ pub(crate) fn stored(
     parts: &mut Parts,
     step: &mut StepContext,
     lane: LaneId,
-    result: Result<Stored, String>,
+    result: Result<Stored, LogDirFailure>,
 ) {
     if parts.logs.lanes.has_failed {
         return;
@@ -32,7 +33,7 @@ pub(crate) fn stored(
 
     let stored = match result {
         Ok(stored) => stored,
-        Err(why) => return disk_errors::disk_died(parts, step, why),
+        Err(failure) => return disk_errors::disk_died(parts, step, &failure),
     };
     let Parts { metadata, logs, loads, replication, .. } = parts;
 

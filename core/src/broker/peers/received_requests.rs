@@ -70,7 +70,9 @@ pub(crate) fn serve_broker(
     let context = RequestContext { step, to, client: &Arc::default(), version_flags };
 
     match api {
-        Api::AddPartitionsToTxn(_) => api::transactions::handle(context, parts, api),
+        Api::AddPartitionsToTxn(request) => {
+            api::add_partitions_to_txn::handle(context, parts, request)
+        }
         Api::WriteTxnMarkers(markers) => api::write_txn_markers::handle(context, parts, markers),
         Api::ListOffsets(request) => api::list_offsets::handle(
             context,

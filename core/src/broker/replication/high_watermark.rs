@@ -77,8 +77,8 @@ pub(crate) fn isr_refused(
 pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let Parts { metadata, controller, lifecycle, logs, loads, waiting, replication, .. } = parts;
 
-    let terms = leader_context(metadata, log);
-    let lag_max = terms.lag_max;
+    let context = leader_context(metadata, log);
+    let lag_max = context.lag_max;
 
     // Followers are not to blame for the time that this broker waits for its own disk, or
     // receives nothing.
@@ -88,10 +88,10 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
     let Role::Leads(leading) = &mut partition.role else { return };
     let now = step.now.mono;
-    if partition.log.raise_high(leading.high_watermark(now, &partition.log, &terms)) {
+    if partition.log.raise_high(leading.high_watermark(now, &partition.log, &context)) {
         logs.moved.insert(log);
     }
-    let low = leading.raise_low(now, &partition.log, &terms);
+    let low = leading.raise_low(now, &partition.log, &context);
     let proposal = if leading.is_shared() {
         // Followers that wait for records which cannot be read here are not overloaded.
         let mut allowance = own_delay;
@@ -99,16 +99,16 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
             logs.follower_lags.note(now, leading, &partition.log);
             allowance += logs.follower_lags.allowance(now, leading, lag_max);
         }
-        let shrink_terms = LeaderContext { lag_max: lag_max + allowance, ..terms };
+        let shrink_context = LeaderContext { lag_max: lag_max + allowance, ..context };
 
         leading
-            .resend(now, &terms)
-            .or_else(|| leading.shrink(now, &partition.log, &shrink_terms))
-            .or_else(|| leading.expand(now, &partition.log, &terms))
+            .resend(now, &context)
+            .or_else(|| leading.shrink(now, &partition.log, &shrink_context))
+            .or_else(|| leading.expand(now, &partition.log, &context))
     } else {
         None
     };
-    if leading.is_shared() && !leading.rests(&partition.log, &terms) {
+    if leading.is_shared() && !leading.rests(&partition.log, &context) {
         replication.watch(log);
     }
     if let Some(proposal) = proposal {

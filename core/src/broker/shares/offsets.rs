@@ -2,6 +2,8 @@
 //! request, and asks the share coordinator. No member may join while offsets are changed.
 
 use std::collections::BTreeMap;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::coordinators::state_topic::StateTopic;
@@ -33,7 +35,7 @@ use crate::wire::{ErrorCode, Request as Api, Response};
 /// The most requests that wait, for how long, and the pause before a step is tried again.
 const MAX_WAITING: usize = 100;
 
-pub(crate) const PATIENCE_MS: i64 = 10_000;
+const PATIENCE_MS: i64 = 10_000;
 
 const PAUSE_MS: i64 = 100;
 
@@ -50,9 +52,24 @@ impl Shares {
     }
 }
 
+/// Begins a request that needs the share coordinator before it can be answered.
+pub(crate) fn begin(context: RequestContext, parts: &mut Parts, request: Api) {
+    let waiting = OffsetRequest {
+        to: Some(context.to),
+        from: Arc::clone(context.client),
+        request,
+        steps: VecDeque::new(),
+        deadline: context.step.now.mono.after_ms(PATIENCE_MS),
+        groups: BTreeMap::new(),
+        ends: BTreeMap::new(),
+    };
+
+    plan_offsets(parts, context.step, waiting);
+}
+
 /// Begins the steps that a request needs now, or answers it. A group may have become empty
 /// during the earlier ones.
-pub(crate) fn plan_offsets(parts: &mut Parts, step: &mut StepContext, mut waiting: OffsetRequest) {
+fn plan_offsets(parts: &mut Parts, step: &mut StepContext, mut waiting: OffsetRequest) {
     let Some(to) = waiting.to else { return };
     let mut questions = match offset_questions(parts, step, &waiting.request) {
         Ok(questions) => questions,

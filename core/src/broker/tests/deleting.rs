@@ -160,8 +160,10 @@ fn deletion_fails_when_the_disk_fails() {
     trio.rigs[slow].prompt = false;
     let to = delete(&mut trio, leads, &[(0, 3)], 60_000);
     trio.run(100);
-    trio.rigs[leads]
-        .step(Input::Stored { lane: LaneId(0), result: Err("sync: Input/output error".into()) });
+    trio.rigs[leads].step(Input::Stored {
+        lane: LaneId(0),
+        result: Err(super::io_error("sync: Input/output error")),
+    });
     assert_eq!(told(&mut trio.rigs[leads], to), [(ErrorCode::KAFKA_STORAGE_ERROR, -1)]);
 }
 

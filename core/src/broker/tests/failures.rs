@@ -96,7 +96,7 @@ fn nothing_is_acknowledged_after_a_sync_error() {
     let to = rig.produce("t", 1, batch(&["a"]));
     rig.step(Input::Stored {
         lane: LaneId(0),
-        result: Err("sync of t-0: Input/output error".into()),
+        result: Err(super::io_error("sync of t-0: Input/output error")),
     });
     assert_eq!(rig.produced(to).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     assert!(rig.broker.status().dead.unwrap().contains("Input/output error"));

@@ -68,6 +68,9 @@ use crate::peer::message::PeerMessage;
 use crate::record::check::Refused;
 use crate::record::{Batch, BatchBuilder};
 use crate::storage::compaction::progress::CleanerOrder;
+use crate::storage::disk::{DiskError, DiskErrorKind};
+use crate::storage::error::LogDirFailure;
+use crate::storage::ops::BothSlotsDamaged;
 use crate::storage::ops::{Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored};
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::by_id::newest_version;
@@ -148,7 +151,7 @@ impl Rig {
     fn over_kept(
         settings: &[(&str, &str)],
         logs: Vec<RecoveredLog>,
-        kept: (Result<Option<Bytes>, String>, u64),
+        kept: (Result<Option<Bytes>, BothSlotsDamaged>, u64),
     ) -> Rig {
         let id = settings.iter().find(|(name, _)| *name == "node.id").map_or("1", |(_, id)| id);
         Rig::in_directory(settings, logs, kept, [id.parse().unwrap(); 16])
@@ -158,7 +161,7 @@ impl Rig {
     fn in_directory(
         settings: &[(&str, &str)],
         logs: Vec<RecoveredLog>,
-        (election, seed): (Result<Option<Bytes>, String>, u64),
+        (election, seed): (Result<Option<Bytes>, BothSlotsDamaged>, u64),
         directory_id: [u8; 16],
     ) -> Rig {
         let mut set = Settings::new();
@@ -496,4 +499,9 @@ impl Rig {
         change(&mut bounds);
         self.broker.parts.metadata.set_bounds(bounds);
     }
+}
+
+/// Returns the failure of a round whose disk has reported this error.
+fn io_error(message: &str) -> LogDirFailure {
+    DiskError { kind: DiskErrorKind::Io, message: message.into() }.into()
 }

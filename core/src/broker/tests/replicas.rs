@@ -140,7 +140,10 @@ fn disk_failure_during_a_handover_stops_the_broker() {
             rig.step(Input::Stop);
             assert!(!rig.stopped, "it waits for others to take over");
         }
-        rig.step(Input::Stored { lane: LaneId(0), result: Err("sync: Input/output error".into()) });
+        rig.step(Input::Stored {
+            lane: LaneId(0),
+            result: Err(super::io_error("sync: Input/output error")),
+        });
         assert_eq!(rig.stopped, asked_first);
         if !asked_first {
             rig.step(Input::Stop);

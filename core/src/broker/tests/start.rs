@@ -161,7 +161,7 @@ fn each_start_leads_the_metadata_log_in_a_later_epoch() {
         rig.wake();
         rig
     };
-    let lost = kept(Err("quorum-state is damaged in both of its places".into()));
+    let lost = kept(Err(crate::storage::ops::BothSlotsDamaged));
     assert!(
         lost.notes
             .iter()

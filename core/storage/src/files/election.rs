@@ -10,6 +10,7 @@ use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::files::checksummed_file::{self, FRAME_BYTES};
 use crate::files::names;
 use crate::files::zeros::are_zeros;
+use crate::ops::BothSlotsDamaged;
 
 /// The version of a slot's contents.
 const VERSION: u32 = 1;
@@ -27,11 +28,6 @@ pub(crate) struct ElectionFile<F> {
 
 /// The election state that a start finds: `None` if nothing was written yet.
 pub(crate) type Kept = Result<Option<Bytes>, BothSlotsDamaged>;
-
-/// The election state is lost.
-#[derive(Debug, thiserror::Error)]
-#[error("{} is damaged in both of its places", names::ELECTION)]
-pub(crate) struct BothSlotsDamaged;
 
 /// The contents of one slot.
 enum Slot {

@@ -21,12 +21,12 @@ pub(crate) struct SegmentWrite {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Head {
     pub(crate) generation: u64,
-    pub(crate) writes: Vec<Place>,
+    pub(crate) writes: Vec<WriteLocation>,
 }
 
 /// Where a write belongs.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct WriteLocation {
     pub(crate) log: LogId,
     pub(crate) base: Offset,
     pub(crate) position: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Place {
 
 /// Returns the next frame.
 pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
-    let place = |write: &SegmentWrite| Place {
+    let place = |write: &SegmentWrite| WriteLocation {
         log: write.key.log,
         base: write.key.base,
         position: write.position,

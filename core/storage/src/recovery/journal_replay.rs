@@ -7,7 +7,7 @@ use quipu_protocol::ids::{LogId, Offset};
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::files::checksummed_file;
-use crate::files::journal_frames::{self, Place};
+use crate::files::journal_frames::{self, WriteLocation};
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::RecoveryPoint;
 use crate::recovery::journal_holes::Holes;
@@ -104,7 +104,7 @@ fn replay_file<D: Disk>(
             break;
         }
 
-        for Place { log, base, position, bytes: length } in head.writes {
+        for WriteLocation { log, base, position, bytes: length } in head.writes {
             let part = bytes.split_to(length as usize);
             let Some(dir) = dirs.get(&log) else { continue };
             if !files.contains_key(&(log, base)) {

@@ -109,7 +109,7 @@ pub(crate) fn open<D: Disk>(
         lost_ends,
         unreadable: unreadable.into_iter().map(|(log, error)| (log, error.to_string())).collect(),
         logs,
-        election: election.map_err(|error| error.to_string()),
+        election,
         marks,
         space: store.space,
     };

@@ -67,19 +67,23 @@ impl<D: Disk> Store<D> {
         self.round.segments_written.insert(key, (file, dir));
     }
 
-    /// Adds batches to the next write of a log.
-    pub(crate) fn append(
+    /// Ends the active segment of a log, and adds batches to the first write of the next one.
+    pub(crate) fn append_to_new_segment(
         &mut self,
         log: LogId,
         batches: Vec<Batch>,
-        roll: bool,
     ) -> Result<(), StoreError> {
         self.check_usable(log)?;
+        self.flush(log)?;
+        self.roll(log)?;
+
+        self.append(log, batches)
+    }
+
+    /// Adds batches to the next write of a log.
+    pub(crate) fn append(&mut self, log: LogId, batches: Vec<Batch>) -> Result<(), StoreError> {
+        self.check_usable(log)?;
         assert!(!batches.is_empty(), "an append to {log:?} has no batches");
-        if roll {
-            self.flush(log)?;
-            self.roll(log)?;
-        }
 
         let at_once = self.batches_at_once();
         let pending = self.round.pending.entry(log).or_default();

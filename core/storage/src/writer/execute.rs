@@ -205,7 +205,10 @@ impl<D: Disk> Store<D> {
                 self.writer(log).known_at = Some(known_at);
                 Ok(())
             }
-            StoreOp::Append { log, batches, roll } => self.append(log, batches, roll),
+            StoreOp::Append { log, batches, roll: true } => {
+                self.append_to_new_segment(log, batches)
+            }
+            StoreOp::Append { log, batches, roll: false } => self.append(log, batches),
             StoreOp::Truncate { .. } => self.truncate_all(together(&op, later, |op| match op {
                 StoreOp::Truncate { to, .. } => Some(*to),
                 _ => None,

@@ -132,7 +132,7 @@ impl<D: Disk> Store<D> {
     fn fill_gap(&mut self, log: LogId, to: Offset, epoch: LeaderEpoch) -> Result<(), StoreError> {
         let from = read(&self.writer(log).state).end;
         self.writer(log).fills_to = Some((to, epoch));
-        self.append(log, vec![Batch::filler(from, to, epoch)], false)?;
+        self.append(log, vec![Batch::filler(from, to, epoch)])?;
         self.flush(log)?;
         self.writer(log).fills_to = None;
         Ok(())

@@ -83,7 +83,7 @@ impl ConsoleProducer {
             reader.record(&self.topic, line).inspect(|_| prompt(on_terminal))
         };
 
-        let lines = read_lines(Box::new(BufReader::new(io::stdin())), false, max_bytes);
+        let lines = read_lines(Box::new(BufReader::new(io::stdin())), max_bytes);
         let report = send_lines(&cluster, settings, lines, to_record).await?;
         if acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;

@@ -162,7 +162,7 @@ impl Cluster {
         let Some(process) = &mut node.process else { return };
         let first = process.queue.len().min(most);
         let mut round: Vec<(WriteSequence, StoreOp)> = process.queue.drain(..first).collect();
-        let result = process.store.run(&mut round).map_err(|error| error.to_string());
+        let result = process.store.run(&mut round);
         if node.is_stalled || result.as_ref().map_or(true, |stored| !stored.failed.is_empty()) {
             self.told.push(format!("{} | {}", at + 1, printed::round(&result)));
         }

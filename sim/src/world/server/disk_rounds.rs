@@ -75,7 +75,7 @@ impl Server {
             finished
         } else if let Some(written) = lane.written.take() {
             lane.written = lane.written_next.take();
-            written.and_then(|written| written.sync()).map_err(|error| error.to_string())
+            written.and_then(|written| written.sync())
         } else if let Some(mut round) = lane.round.take() {
             let checkpoints = round
                 .iter()
@@ -89,7 +89,7 @@ impl Server {
             let (syncs, written) = (self.disk.syncs(), self.disk.written_bytes());
             lane.finished_bytes = round.iter().map(|(_, op)| op.weight()).sum();
             let allowed = syncs_in_series::allowed(&round);
-            let result = lane.store.run(&mut round).map_err(|error| error.to_string());
+            let result = lane.store.run(&mut round);
 
             if self.work.is_some() {
                 around.watch.check(

@@ -1,0 +1,15 @@
+//! DeleteShareGroupOffsets: deletes a share group's progress in some topics (KIP-932).
+
+use crate::broker::parts::Parts;
+use crate::broker::request_context::RequestContext;
+use crate::broker::shares::offsets;
+use crate::wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
+
+/// Handles DeleteShareGroupOffsets. The share coordinator deletes it.
+pub(crate) fn handle(
+    context: RequestContext,
+    parts: &mut Parts,
+    request: DeleteShareGroupOffsetsRequest,
+) {
+    offsets::begin(context, parts, request.into());
+}

@@ -1,0 +1,35 @@
+//! The registration of a standalone broker: a broker that was started without voters.
+//!
+//! Its metadata log names no voters and no feature level, so that it can become the first member
+//! of a cluster later, and so that the previous release can still open its data. One record,
+//! `BrokerStarted`, takes the place of a registration and of the first heartbeat. From then on it
+//! is a registered, unfenced broker like any other.
+
+use crate::broker::controller::decide::decide;
+use crate::broker::controller::security_changes;
+use crate::broker::lifecycle::cordon;
+use crate::broker::lifecycle::phase::Phase;
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
+use crate::replica::messages::Incarnation;
+
+/// Registers this run, once the broker has elected itself.
+pub(crate) fn register(
+    metadata: &mut Metadata,
+    lifecycle: &mut Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    assert!(matches!(logs.phase, Phase::Starting { .. }), "elected again while {:?}", logs.phase);
+
+    let incarnation = step.draw();
+    lifecycle.run = Incarnation(incarnation);
+    security_changes::create_initial_users(metadata, logs, step);
+
+    let started = MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation };
+    let cordon = cordon::own_static_cordon(metadata);
+    decide(metadata, logs, step, cordon.into_iter().chain([started]).collect());
+}
