@@ -9,7 +9,7 @@ use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::wire::Response;
 
 use crate::any_reader::TimestampLookup;
-use crate::connection::end::CloseReason;
+use crate::connection::close_reason::CloseReason;
 use crate::connection::response_writer;
 use crate::connection::response_writer::INLINE_BYTES;
 use crate::connection::state::Connection;

@@ -9,11 +9,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quipu_core::caller::Client;
-use quipu_core::exchange::quota_meter::CONNECTION_WAIT;
+use quipu_core::exchange::quota_charges::CONNECTION_WAIT;
 use quipu_core::ids::ConnId;
 
 use crate::admission::{Admission, Ticket};
-use crate::connection::end::End;
+use crate::connection::close_reason::End;
 use crate::connection::login::{self, LoginError};
 use crate::connection::request_reader;
 use crate::connection::state::Connection;

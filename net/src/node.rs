@@ -10,7 +10,7 @@ use std::time::Duration;
 use quipu_core::broker::interface::Input;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::broker::{Broker, Status};
-use quipu_core::cluster::registration::Endpoint;
+use quipu_core::cluster::broker_info::Endpoint;
 use quipu_core::config::BrokerConfig;
 use quipu_core::disk::Disk;
 use quipu_core::ids::BrokerId;
@@ -19,7 +19,7 @@ use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::store::Store;
 
 use crate::admission::Admission;
-use crate::connection::end::End;
+use crate::connection::close_reason::End;
 use crate::driver::Driver;
 use crate::lane::worker;
 use crate::limits::Limits;

@@ -9,8 +9,8 @@ use crate::budget::Budget;
 use crate::client_warnings::ClientWarnings;
 use crate::damaged_logs::DamagedLogs;
 use crate::limits::Limits;
-use crate::quotas::SharedMeter;
 use crate::rt::{Clock, Spawner};
+use crate::shared_meter::SharedMeter;
 use crate::stats::Stats;
 
 /// One in so many of the bytes for records read from disk is for read-ahead.

@@ -2,6 +2,7 @@
 
 mod acl;
 mod acl_flags;
+mod exit_code;
 
 mod advice;
 mod alter;
@@ -32,12 +33,12 @@ pub(crate) mod remote;
 mod reset;
 pub(crate) mod scripts;
 mod share;
+mod stdout_closed;
 mod table;
 mod tools;
 mod topic;
 mod txn;
 mod txn_abort;
-mod unread;
 mod unregister;
 mod user;
 mod voters;

@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
 use self::error::PlanError;

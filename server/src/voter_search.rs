@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
 use quipu_net::peer::discovery::Discovery;
 use tracing::warn;

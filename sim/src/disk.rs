@@ -35,8 +35,9 @@
 //! Slow and stalled disks are a matter of time, so the world simulates them: `Fault::SlowDisk`,
 //! `Fault::Stall`.
 
+mod durable_view;
 mod files;
-mod loss;
+mod power_loss;
 mod silent_faults;
 mod state;
 mod work;
@@ -49,8 +50,8 @@ use quipu_core::disk::{Disk, DiskErrorKind, DiskResult};
 use quipu_core::time::Timestamp;
 
 use crate::rng::Rng;
+pub use durable_view::Loss;
 use files::{DirNode, FileNode, NodeId};
-pub use loss::Loss;
 pub use silent_faults::SYNCED_ENDS;
 pub use state::SilentFault;
 use state::{DiskState, ROOT, error};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::claims::{history, shares};
+use crate::claims::{applied, history};
 use crate::coverage::{self, Counts};
 use crate::history::{Fate, History};
 use crate::panics;
@@ -86,7 +86,7 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
         operations: world.history.operations() as u64,
         struck: world.struck.clone(),
         discarded: guard(&world),
-        applied: shares::applied(&world),
+        applied: applied::applied(&world),
     }
 }
 

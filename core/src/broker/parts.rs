@@ -7,7 +7,7 @@ use crate::broker::coordinators::state::Coordinators;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::loads::Loads;
+use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::peers::pending_requests::BrokerRequests;

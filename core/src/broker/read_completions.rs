@@ -2,7 +2,7 @@
 
 use crate::broker::metadata_log::{fetches, replay};
 use crate::broker::partitions::disk_timing;
-use crate::broker::partitions::loads::{Load, LoadPurpose};
+use crate::broker::partitions::log_loads::{Load, LoadPurpose};
 use crate::broker::parts::Parts;
 use crate::broker::replication::old_records;
 use crate::broker::step_context::StepContext;

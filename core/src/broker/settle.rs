@@ -3,9 +3,9 @@
 use crate::broker::coordinators::share_state;
 use crate::broker::metadata::apply_metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
-use crate::broker::partitions::{commit, disk_timing};
+use crate::broker::partitions::{disk_timing, on_commit};
 use crate::broker::parts::Parts;
-use crate::broker::replication::high_watermark;
+use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
 use crate::broker::{peers, periodic_tasks, replication, requests, shares};
@@ -82,9 +82,9 @@ pub(crate) fn settle_queues(parts: &mut Parts, step: &mut StepContext) {
         } else if std::mem::take(&mut parts.logs.metadata_changed) {
             drive_quorum(parts, step, |quorum, now, log, out| quorum.settle(now, log, out));
         } else if let Some(log) = parts.logs.moved.pop_first() {
-            commit::committed(parts, step, log);
+            on_commit::committed(parts, step, log);
         } else if let Some(log) = parts.logs.touched.pop_first() {
-            high_watermark::advance(parts, step, log);
+            leader_updates::advance(parts, step, log);
         } else if let Some(asker) = parts.coordinators.share_askers_left.pop() {
             share_state::share_question_dropped(step, &asker);
         } else if let Some(key) = parts.shares.touched.pop_first() {

@@ -4,7 +4,7 @@
 use crate::broker::controller::fencing;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::coordinators::state::Coordinators;
-use crate::broker::coordinators::{groups, shards, transactions, verify_transaction};
+use crate::broker::coordinators::{groups, shard_loading, transactions, verify_transaction};
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::shutdown;
 use crate::broker::lifecycle::state::Lifecycle;
@@ -12,7 +12,7 @@ use crate::broker::metadata_log::driver::{drive_quorum, next_quorum_deadline};
 use crate::broker::metadata_log::replay;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::disk_stall::DiskStall;
-use crate::broker::partitions::loads::Loads;
+use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
 use crate::broker::partitions::{disk_errors, disk_timing};
@@ -26,7 +26,7 @@ use crate::broker::shares::state::Shares;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
 use crate::broker::waiting::unverified_writes::UnverifiedWrites;
-use crate::broker::waiting::{fetch_completion, timeouts};
+use crate::broker::waiting::{delayed_fetches, timeouts};
 use crate::broker::{periodic_tasks, settle};
 use crate::ids::ConnId;
 use crate::time::Instant;
@@ -215,7 +215,7 @@ impl Part for Loads {
     }
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {
-        shards::retry_shard_loads(parts, step);
+        shard_loading::retry_shard_loads(parts, step);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}
@@ -244,7 +244,7 @@ impl Part for DelayedRequests {
 
         fetches.sessions.gone(conn);
         for parked in fetches.gone(conn) {
-            fetch_completion::unpark(&mut parts.logs, &mut parts.waiting, parked);
+            delayed_fetches::unpark(&mut parts.logs, &mut parts.waiting, parked);
         }
     }
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::broker_info::{DirectoryId, Holder, Registration};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
-use crate::cluster::registration::{DirectoryId, Holder, Registration};
 use crate::cluster::topic_names::shown_ambiguously;
-use crate::config::consumer_groups::GroupOverrides;
+use crate::config::group_protocols::GroupOverrides;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityState;
 
@@ -417,7 +417,7 @@ impl MetadataImage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::registration::PeerAddress;
+    use crate::cluster::broker_info::PeerAddress;
     use crate::ids::Offset;
 
     fn created(id: u8, name: &str) -> MetadataRecord {

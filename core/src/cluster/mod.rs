@@ -3,12 +3,14 @@
 
 pub mod alter_partition;
 pub mod api_error;
+pub mod broker_info;
+pub mod broker_registration;
 pub mod clock_check;
 pub mod compaction_watermarks;
-pub mod controller;
+pub mod controller_images;
 pub(crate) mod cordon;
 pub mod creation_limits;
-pub mod election_triggers;
+pub mod elect_leaders;
 pub mod features;
 pub mod heartbeats;
 pub mod image;
@@ -16,14 +18,13 @@ pub mod last_holders;
 pub mod leader_selection;
 pub mod liveness;
 pub mod log_comparison;
-pub mod membership;
 pub mod partition;
 pub mod partition_memory;
 pub mod placement;
 pub mod producer_ids;
 pub mod reassign;
+mod reassignment_completion;
 pub mod records;
-pub mod registration;
 pub mod snapshot;
 pub mod topic_names;
 pub mod topics;
@@ -44,8 +45,26 @@ pub mod partition_change {
     pub use super::leader_selection::*;
 }
 
-/// The former name of [`election_triggers`].
+/// The former name of [`elect_leaders`].
 #[deprecated(note = "renamed to `election_triggers`")]
 pub mod elections {
-    pub use super::election_triggers::*;
+    pub use super::elect_leaders::*;
+}
+
+/// The former name of [`broker_info`].
+#[deprecated(note = "renamed to `broker_info`")]
+pub mod registration {
+    pub use super::broker_info::*;
+}
+
+/// The former name of [`broker_registration`].
+#[deprecated(note = "renamed to `broker_registration`")]
+pub mod membership {
+    pub use super::broker_registration::*;
+}
+
+/// The former name of [`controller_images`].
+#[deprecated(note = "renamed to `controller_images`")]
+pub mod controller {
+    pub use super::controller_images::*;
 }

@@ -7,7 +7,7 @@ use super::error::ConfigError;
 use super::listener_security::split_store_config;
 use super::settings::{alterable, check_unknown};
 use super::topic::{TopicOverrides, known};
-use super::value::{validate, words};
+use super::value_validation::{validate, words};
 
 /// An operation on one config (Kafka: `AlterConfigOp.OpType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

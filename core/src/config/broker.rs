@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
-use super::consumer_groups::{ConsumerConfig, ShareConfig};
+use super::group_protocols::{ConsumerConfig, ShareConfig};
 use super::peers::{self, Peers, peer_address, voter};
 use super::security::SecurityConfig;
 use super::settings::Settings;
 use super::topic::{TopicConfig, Validation};
 use super::transactions::TransactionSettings;
-use super::value::words;
+use super::value_validation::words;
 use crate::ids::BrokerId;
 
 /// When a record counts as stored, and can be acknowledged (`quipu.durability`).

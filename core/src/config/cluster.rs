@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::broker_table::RACK_SELECTOR;
 use super::settings::Settings;
-use super::value::words;
+use super::value_validation::words;
 
 /// The configs for heartbeats, replication and leader balancing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 use super::broker::{BrokerConfig, node_id};
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, Kind};
-use super::dynamic::{is_alterable, is_shown};
+use super::ignored_flags::{is_alterable, is_shown};
 use super::settings::{Settings, Source};
 use super::topic::TopicOverrides;
 use super::topic_table::TOPIC_CONFIGS;

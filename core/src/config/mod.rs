@@ -9,29 +9,30 @@ pub mod broker;
 pub mod broker_table;
 pub mod cleaner;
 pub mod cluster;
-pub mod consumer_groups;
 pub mod cordon;
 pub mod definition;
 pub mod describe;
-mod dynamic;
 pub mod error;
+pub mod group_protocols;
 pub mod group_table;
+mod ignored_flags;
 pub mod ignored_table;
 mod list;
 pub mod listener_security;
 pub mod min_isr;
 pub mod nearest;
-mod overrides;
 mod peers;
+mod precedence;
 #[cfg(test)]
-mod properties;
+mod property_tests;
 pub mod security;
 pub mod settings;
-pub mod throttle;
+pub mod throttled_replicas;
 pub mod topic;
+mod topic_overrides;
 pub mod topic_table;
 pub mod transactions;
-pub mod value;
+pub mod value_validation;
 
 pub use alter::{AlterOp, Unalterable, alter_broker, alter_topic};
 pub use broker::{BrokerConfig, Durability, GroupSettings, Limits};
@@ -39,8 +40,26 @@ pub use cluster::ClusterConfig;
 pub use definition::{ConfigDef, ConfigEffect, Kind};
 pub use describe::{ConfigEntry, describe_broker, describe_topic};
 pub use error::ConfigError;
-pub use overrides::validate_overrides;
 pub use settings::{Settings, Source};
-pub use throttle::ThrottledReplicas;
+pub use throttled_replicas::ThrottledReplicas;
 pub use topic::{TopicConfig, TopicOverrides, Validation, validate_topic};
+pub use topic_overrides::validate_overrides;
 pub use transactions::TransactionSettings;
+
+/// The former name of [`value_validation`].
+#[deprecated(note = "renamed to `value_validation`")]
+pub mod value {
+    pub use super::value_validation::*;
+}
+
+/// The former name of [`group_protocols`].
+#[deprecated(note = "renamed to `group_protocols`")]
+pub mod consumer_groups {
+    pub use super::group_protocols::*;
+}
+
+/// The former name of [`throttled_replicas`].
+#[deprecated(note = "renamed to `throttled_replicas`")]
+pub mod throttle {
+    pub use super::throttled_replicas::*;
+}

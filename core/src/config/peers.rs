@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::settings::Settings;
-use super::value::words;
+use super::value_validation::words;
 use crate::ids::BrokerId;
 
 const ADVERTISED: &str = "quipu.peer.advertised";

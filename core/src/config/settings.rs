@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::broker_table::{broker_configs, broker_def, find_exact};
 use super::definition::{ConfigDef, ConfigEffect};
-use super::dynamic::is_alterable;
 use super::error::{ConfigError, NotDynamic};
+use super::ignored_flags::is_alterable;
 use super::listener_security::{
     endings, is_of_security, is_of_stores, is_read_by_listeners, split_store_config,
 };
 use super::nearest::UnknownName;
-use super::value::{boolean, validate};
+use super::value_validation::{boolean, validate};
 use crate::quoted::quoted;
 
 /// The source of a value (Kafka: `DescribeConfigsResponse.ConfigSource`).
@@ -47,9 +47,9 @@ impl Source {
 /// The settings of a broker. Every value is valid for its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    fixed: BTreeMap<&'static str, String>,
-    cluster: BTreeMap<&'static str, String>,
-    broker: BTreeMap<&'static str, String>,
+    pub(super) fixed: BTreeMap<&'static str, String>,
+    pub(super) cluster: BTreeMap<&'static str, String>,
+    pub(super) broker: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
@@ -78,49 +78,6 @@ impl Settings {
         self.cluster = accepted(cluster, &mut wrong);
         self.broker = accepted(broker, &mut wrong);
         wrong
-    }
-
-    /// Returns the values that are set for a name with their sources, the most specific first.
-    pub fn layers(&self, name: &str) -> impl Iterator<Item = (&str, Source)> {
-        let layers = [
-            (&self.broker, Source::DynamicBroker),
-            (&self.cluster, Source::DynamicDefaultBroker),
-            (&self.fixed, Source::StaticBroker),
-        ];
-
-        let name = name.to_string();
-        layers
-            .into_iter()
-            .filter_map(move |(layer, source)| Some((layer.get(name.as_str())?.as_str(), source)))
-    }
-
-    /// Returns the value that is set for a name, if any.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        [&self.broker, &self.cluster, &self.fixed]
-            .into_iter()
-            .find_map(|layer| layer.get(name))
-            .map(String::as_str)
-    }
-
-    /// Returns the effective value of a config: its own value, otherwise that of a synonym,
-    /// otherwise the default. `None` is null.
-    pub fn effective(&self, def: &ConfigDef) -> Option<String> {
-        if let Some(value) = self.get(def.name) {
-            return Some(value.to_string());
-        }
-
-        for synonym in def.synonyms {
-            if let Some(value) = self.get(synonym.name) {
-                return Some(scaled(value, synonym.scale));
-            }
-        }
-
-        def.default.map(str::to_string).or_else(|| self.default_of_synonyms(def))
-    }
-
-    fn default_of_synonyms(&self, def: &ConfigDef) -> Option<String> {
-        let row = |name: &str| broker_def(name).and_then(|row| row.default);
-        def.synonyms.iter().find_map(|s| row(s.name).map(|value| scaled(value, s.scale)))
     }
 
     /// Returns the configs that are set in the file, the environment or a flag.

@@ -7,9 +7,9 @@ use super::definition::ConfigDef;
 use super::error::ConfigError;
 use super::nearest::UnknownName;
 use super::settings::Settings;
-use super::throttle::ThrottledReplicas;
+use super::throttled_replicas::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
-use super::value::{boolean, validate, words};
+use super::value_validation::{boolean, validate, words};
 use crate::record::check::{CompressionType, TimestampType, TopicRules};
 
 /// How thoroughly batches are checked before they are appended (`quipu.validate.records`).

@@ -2,7 +2,7 @@
 //! only by applying records.
 
 pub(crate) mod codec;
-pub(crate) mod shards;
+pub(crate) mod shard_ownership;
 pub(crate) mod timers;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::time::Now;
 use crate::wire::Response;
 use crate::wire::messages::create_topics::CreatableTopic;
 
-pub use shards::{ShardLogs, Shards};
+pub use shard_ownership::{ShardLogs, Shards};
 
 /// A record of a coordinator's partition: a decision, by key. The last record of each key counts.
 #[derive(Clone, Debug, PartialEq, Eq)]

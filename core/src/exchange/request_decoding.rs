@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::broker::interface::Request;
-use crate::exchange::batch_checks::Unchecked;
+use crate::exchange::batch_check_queue::Unchecked;
 use crate::exchange::replies::OpenRequest;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;

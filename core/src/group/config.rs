@@ -1,7 +1,7 @@
 //! The settings of the group coordinator, with Kafka's defaults.
 
 use crate::config::Settings;
-use crate::config::consumer_groups::ConsumerConfig;
+use crate::config::group_protocols::ConsumerConfig;
 use crate::record::check::DEFAULT_MAX_MESSAGE_BYTES;
 
 /// The most bytes that a batch with one record needs besides the key and the value.

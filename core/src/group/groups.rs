@@ -12,7 +12,7 @@ use super::offsets;
 use super::records::Id;
 use super::state::Group;
 use super::timers::Alarm;
-use crate::config::consumer_groups::GroupOverrides;
+use crate::config::group_protocols::GroupOverrides;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::ConnId;
 use crate::time::{Instant, Now, Timestamp};

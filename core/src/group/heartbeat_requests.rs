@@ -3,14 +3,14 @@
 use super::consumer::heartbeat::Sender;
 use super::consumer::records::Kind;
 use super::consumer::state::ConsumerGroup;
-use super::describe::ALL_OPERATIONS;
+use super::describe_list_delete::ALL_OPERATIONS;
 use super::error_responses::heartbeat_refused;
 use super::groups::Groups;
 use super::records::Id;
-use super::share_members;
+use super::share_heartbeat;
 use super::state::Group;
 use crate::caller::{Client, ReplyTo};
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::quoted::quoted;
 use crate::time::Now;
@@ -114,7 +114,7 @@ impl Groups {
                 ));
             }
             (Request::ShareGroupDescribe(r), Response::ShareGroupDescribe(out)) => {
-                let shared = |group| plain(group).map(share_members::described);
+                let shared = |group| plain(group).map(share_heartbeat::described);
                 out.groups.extend(each!(r, Protocol::Share, share_group_describe, find, shared));
             }
             (Request::StreamsGroupDescribe(r), Response::StreamsGroupDescribe(out)) => {

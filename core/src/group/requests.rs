@@ -4,7 +4,7 @@ use super::classic::answers::{join_refused, sync_refused};
 use super::classic::join::Join;
 use super::consumer::records::Kind;
 use super::coordinator_shard::Shard;
-use super::describe;
+use super::describe_list_delete;
 use super::error_responses::refusal;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
@@ -378,8 +378,8 @@ impl Groups {
                     ..group.consumer.describe_as_classic(&self.config, &name)
                 }
             }
-            Ok(Some(group)) => describe::describe(&group.classic),
-            Ok(None) => describe::describe_missing(
+            Ok(Some(group)) => describe_list_delete::describe(&group.classic),
+            Ok(None) => describe_list_delete::describe_missing(
                 group_id,
                 origin.version_flags.describe_tells_missing_group,
             ),
@@ -388,7 +388,8 @@ impl Groups {
             }
         });
 
-        let groups = groups.map(|group| describe::with_operations(group, asked)).collect();
+        let groups =
+            groups.map(|group| describe_list_delete::with_operations(group, asked)).collect();
         let answer = m::describe_groups::DescribeGroupsResponse { groups, ..Default::default() };
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
@@ -407,7 +408,7 @@ impl Groups {
             answer.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
         } else {
             let groups = self.shards.states().flat_map(|s| s.groups.values());
-            answer.groups = groups.filter_map(|g| describe::list(g, request)).collect();
+            answer.groups = groups.filter_map(|g| describe_list_delete::list(g, request)).collect();
             after = self.shards.led().collect();
         }
 
@@ -427,7 +428,7 @@ impl Groups {
                 Ok(shard) => {
                     after.push(shard);
                     let (groups, mut context) = self.context(shard, origin.now, out);
-                    describe::delete(&mut context, groups.get(group_id.as_str()))
+                    describe_list_delete::delete(&mut context, groups.get(group_id.as_str()))
                 }
                 Err(error) => error,
             };

@@ -8,7 +8,7 @@ use super::consumer::state::ConsumerGroup;
 use super::offsets::ByTopic;
 use super::state::Group;
 use super::streams::tasks::{Role, split};
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::ids::Offset;
 
 /// The current state of a group in its coordinator.

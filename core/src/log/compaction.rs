@@ -113,7 +113,7 @@ mod tests {
     use super::*;
     use crate::ids::LogId;
     use crate::ids::LogRange;
-    use crate::log::segments::RollParams;
+    use crate::log::roll_and_retention::RollParams;
     use crate::log::{AppendContext, Slice};
     use crate::record::BatchBuilder;
     use crate::storage::ops::SegmentSpan;

@@ -8,8 +8,8 @@ pub mod compaction;
 pub mod epochs;
 mod last_stable_offset;
 #[cfg(test)]
-mod properties;
-pub mod segments;
+mod property_tests;
+pub mod roll_and_retention;
 pub mod tail;
 mod tail_memory;
 /// The error for a replicated batch that does not continue the log.
@@ -35,7 +35,7 @@ pub mod transactions;
 use crate::ids::LogRange;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::log::epochs::Epochs;
-use crate::log::segments::{RollParams, Segments};
+use crate::log::roll_and_retention::{RollParams, Segments};
 use crate::log::tail::{Tail, TailSpace};
 use crate::log::transactions::Transactions;
 use crate::producer_state::ProducerTable;
@@ -496,4 +496,10 @@ pub struct AppendContext {
     pub shape: RollParams,
     /// The wall clock time.
     pub at: Timestamp,
+}
+
+/// The former name of [`roll_and_retention`].
+#[deprecated(note = "renamed to `roll_and_retention`")]
+pub mod segments {
+    pub use super::roll_and_retention::*;
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::segments::RollParams;
+use super::roll_and_retention::RollParams;
 use super::tail::TailSpace;
 use super::transactions::Transactions;
 use super::{AppendContext, Log};

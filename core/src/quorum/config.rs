@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::ids::BrokerId;
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 
 /// The timeouts of the quorum.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{BrokerId, LeaderEpoch};
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 
 /// The election state (Kafka: `quorum-state`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

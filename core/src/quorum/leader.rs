@@ -11,7 +11,7 @@ use crate::quorum::leader_state::{NodeProgress, ParkedFetch};
 use crate::quorum::messages::{Fetch, QuorumAnswer, QuorumRefusal, QuorumRequest};
 use crate::quorum::outputs::{Output, ServingRecords};
 use crate::quorum::role::QuorumRole;
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 use crate::replica::divergence::{OffsetAndEpoch, diverging_epoch};
 use crate::time::Instant;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::config::QuorumTimeouts;
-use crate::quorum::voters::{Voter, Voters};
+use crate::quorum::voter_set::{Voter, Voters};
 use crate::time::Instant;
 
 /// The state of a leader.

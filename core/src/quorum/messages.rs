@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 use crate::record::Batch;
 use crate::replica::divergence::OffsetAndEpoch;
 

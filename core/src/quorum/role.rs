@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{BrokerId, Offset};
-use crate::quorum::gathering::Gathering;
 use crate::quorum::leader_state::LeaderState;
+use crate::quorum::snapshot_pieces::Gathering;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 

@@ -5,10 +5,10 @@ use crate::ids::BrokerId;
 use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::quorum::conflict::Conflict;
-use crate::quorum::gathering::Gathering;
 use crate::quorum::messages::{Piece, QuorumAnswer, QuorumRefusal, SnapshotFetch};
 use crate::quorum::outputs::{Output, ServingPiece};
 use crate::quorum::role::QuorumRole;
+use crate::quorum::snapshot_pieces::Gathering;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 

@@ -10,7 +10,7 @@ use crate::quorum::leader_state::LeaderState;
 use crate::quorum::messages::{QuorumAnswer, QuorumRequest, Vote};
 use crate::quorum::outputs::Output;
 use crate::quorum::role::{CandidateState, QuorumRole};
-use crate::quorum::voters::{Voter, Voters};
+use crate::quorum::voter_set::{Voter, Voters};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Instant;
 

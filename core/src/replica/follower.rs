@@ -44,16 +44,16 @@ pub enum FollowerStep {
 #[derive(Clone, Debug)]
 pub struct Following {
     leader: BrokerId,
-    epoch: LeaderEpoch,
+    pub(super) epoch: LeaderEpoch,
     /// True once the leader has confirmed, in this epoch, that this log is a prefix of its own.
-    reconciled: bool,
+    pub(super) reconciled: bool,
     /// The end of this log when the last fetch was sent.
     asked: Option<OffsetAndEpoch>,
     /// The end of an older epoch of this log. The leader is asked about it before anything is
     /// truncated ([`Epochs::parting`]).
     ///
     /// [`Epochs::parting`]: crate::log::epochs::Epochs::parting
-    older: Option<OffsetAndEpoch>,
+    pub(super) older: Option<OffsetAndEpoch>,
     /// The flushed offset and the durable log start that the leader was last sent.
     reported: (Offset, Offset),
 }
@@ -102,7 +102,7 @@ impl Following {
     }
 
     /// Returns what to do after an awaited answer
-    /// ([`crate::replica::fetch_requests::ReplicaFetcher::take`]). An answer for another epoch, or
+    /// ([`crate::replica::replica_fetcher::ReplicaFetcher::take`]). An answer for another epoch, or
     /// about another end of this log, is ignored: a stale "diverging" must not truncate anything.
     pub fn answered(
         &mut self,
@@ -187,32 +187,6 @@ impl Following {
             steps.push(FollowerStep::Start(start.min(high)));
         }
         steps
-    }
-
-    /// Truncates this log to the last offset where it may agree with the leader's. If the leader
-    /// has no records of this log's epochs, one step may not be enough, or the offset may not be
-    /// known yet. The next fetch then continues (KIP-279).
-    fn cut(&mut self, agreed: OffsetAndEpoch, log: &Log) -> Option<FollowerStep> {
-        self.reconciled = false;
-        let to = match log.epochs().parting((agreed.epoch, agreed.end), self.epoch, log.end()) {
-            Ok(to) => to,
-            Err((epoch, end)) => {
-                self.older = Some(OffsetAndEpoch { epoch, end });
-                return None;
-            }
-        };
-
-        if to < log.high_watermark() || to >= log.end() {
-            // There is nothing to truncate, and the next fetch would get the same answer, again and
-            // again.
-            return Some(FollowerStep::Lost {
-                to: to.min(log.end()),
-                high: log.high_watermark(),
-                anew: log.start(),
-            });
-        }
-
-        Some(FollowerStep::Cut(to))
     }
 
     /// Returns the leader that it follows.

@@ -2,7 +2,7 @@
 //! wait for its high watermark.
 //!
 //! Replication is decided here, too. [`leader`] and [`follower`] are the two roles of a replica.
-//! [`fetch_requests`] and [`fetch_responses`] are the two ends of a link: a follower has one
+//! [`replica_fetcher`] and [`leader_parked_fetches`] are the two ends of a link: a follower has one
 //! session at each leader, for all partitions that they share. These state machines read logs and
 //! never change them; they return what is to be done as values. Four rules, from Kafka's TLA+
 //! specification (KIP-320, KIP-497, KIP-966), keep replicas consistent:
@@ -21,21 +21,23 @@
 //! every member of the maximal ISR, and a replica joins the ISR only if its log starts no lower.
 
 pub mod divergence;
-pub mod fetch_requests;
-pub mod fetch_responses;
 mod fetch_session;
 pub mod follower;
 pub mod follower_read;
+mod follower_truncation;
+mod high_watermark;
 pub mod isr;
 mod isr_shrink_expand;
 pub mod leader;
+pub mod leader_parked_fetches;
 pub mod log_copy;
 pub mod messages;
+pub mod offset_queue;
 pub mod overload;
 pub mod progress;
 pub mod refused_batches;
+pub mod replica_fetcher;
 pub mod throttle;
-pub mod waiters;
 mod window;
 
 #[cfg(test)]
@@ -48,7 +50,7 @@ use crate::log::Log;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
 use crate::replica::log_copy::LogCopy;
-use crate::replica::waiters::Waiters;
+use crate::replica::offset_queue::Waiters;
 
 /// The role of this broker for a partition.
 #[derive(Debug, Default)]
@@ -143,4 +145,22 @@ impl<W, F: Ord> Partition<W, F> {
         let start = self.heard.1.min(self.log.high_watermark());
         (moved, Some(start).filter(|start| *start > self.log.start()))
     }
+}
+
+/// The former name of [`offset_queue`].
+#[deprecated(note = "renamed to `offset_queue`")]
+pub mod waiters {
+    pub use super::offset_queue::*;
+}
+
+/// The former name of [`replica_fetcher`].
+#[deprecated(note = "renamed to `replica_fetcher`")]
+pub mod fetch_requests {
+    pub use super::replica_fetcher::*;
+}
+
+/// The former name of [`leader_parked_fetches`].
+#[deprecated(note = "renamed to `leader_parked_fetches`")]
+pub mod fetch_responses {
+    pub use super::leader_parked_fetches::*;
 }

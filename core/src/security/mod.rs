@@ -1,12 +1,24 @@
 //! Who may do what, and how much: ACLs, SCRAM credentials, delegation tokens and client quotas.
 
 pub mod acl;
-pub mod acl_index;
+pub mod acl_matching;
 pub mod authorizer;
 mod host;
 pub mod initial_users;
+pub mod quota_throttle_time;
 pub mod quotas;
 pub mod scram;
 pub mod state;
-pub mod throttles;
 pub mod tokens;
+
+/// The former name of [`quota_throttle_time`].
+#[deprecated(note = "renamed to `quota_throttle_time`")]
+pub mod throttles {
+    pub use super::quota_throttle_time::*;
+}
+
+/// The former name of [`acl_matching`].
+#[deprecated(note = "renamed to `acl_matching`")]
+pub mod acl_index {
+    pub use super::acl_matching::*;
+}

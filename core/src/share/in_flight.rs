@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use super::sessions::SessionId;
 use super::snapshot::{Progress, Span};
-use crate::config::consumer_groups::ShareRules;
+use crate::config::group_protocols::ShareRules;
 use crate::time::Instant;
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch::AcknowledgementBatch;

@@ -8,7 +8,7 @@ use super::in_flight::{InFlight, are_valid};
 use super::sessions::{SessionId, Sessions};
 use super::snapshot::{self, Progress, Snapshot};
 use crate::config::Settings;
-use crate::config::consumer_groups::{ConsumerConfig, ShareRules};
+use crate::config::group_protocols::{ConsumerConfig, ShareRules};
 use crate::coordinator::{Coordinator, TopicView};
 use crate::ids::{ConnId, LogId, TopicId};
 use crate::time::{Instant, Now, Timestamp};

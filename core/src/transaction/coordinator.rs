@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 
 use super::config::TransactionConfig;
 use super::context::{Outcome, ShardContext};
+use super::producer_id_waits::WaitingRequest;
 use super::records::Id;
 use super::shard::{Alarm, Markers, Shard};
 use super::state::{Partitions, Status};
 use super::timers::resume;
-use super::waiting::WaitingRequest;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::{ConnId, ProducerId};
 use crate::time::{Instant, Now};

@@ -24,7 +24,7 @@
 //! An epoch is checked before the state, so that a fenced producer learns that it is fenced,
 //! whatever its successor does.
 
-mod add;
+mod add_or_verify_partitions;
 mod config;
 mod context;
 mod coordinator;
@@ -34,13 +34,13 @@ mod id_pattern;
 mod init;
 mod list;
 mod markers;
+mod producer_id_waits;
 mod records;
 mod requests;
 mod shard;
 mod state;
 mod timers;
 mod view;
-mod waiting;
 
 #[cfg(test)]
 mod tests;

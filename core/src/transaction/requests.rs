@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::add::{self, Addition};
+use super::add_or_verify_partitions::{self, Addition};
 use super::context::Outcome;
 use super::coordinator::Transactions;
 use super::id_pattern::IdPattern;
 use super::init;
 use super::list;
+use super::producer_id_waits::{Request, WaitingRequest};
 use super::state::{Partitions, Producer};
-use super::waiting::{Request, WaitingRequest};
 use crate::caller::ReplyTo;
 use crate::coordinator::TopicView;
 use crate::ids::ProducerId;
@@ -137,14 +137,16 @@ impl Transactions {
             let topic_results = match shard {
                 Ok(shard) => {
                     after.insert(shard);
-                    add::add_or_verify(
+                    add_or_verify_partitions::add_or_verify(
                         &mut self.context(shard, now, &mut out),
                         version_flags,
                         &asked,
                         topics,
                     )
                 }
-                Err(error) => add::same_for_all(&asked.topics, version_flags, error),
+                Err(error) => {
+                    add_or_verify_partitions::same_for_all(&asked.topics, version_flags, error)
+                }
             };
 
             let transactional_id = asked.transactional_id;

@@ -16,7 +16,7 @@ use quipu_core::peer::stream_prefix::FRONT;
 use quipu_core::quorum::messages::{
     Body, Fetch, Message, QuorumAnswer, QuorumRefusal, QuorumRequest, Vote,
 };
-use quipu_core::quorum::voters::Voter;
+use quipu_core::quorum::voter_set::Voter;
 use quipu_core::record::{BatchBuilder, Codec};
 use quipu_core::replica::divergence::OffsetAndEpoch;
 use quipu_core::replica::messages::Incarnation;

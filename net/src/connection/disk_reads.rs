@@ -13,7 +13,7 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 
 use crate::budget::Taken;
-use crate::connection::end::{CloseReason, End};
+use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::read_ahead::{Claim, Order};
 use crate::connection::state::Connection;
 use crate::rt;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quipu_core::broker::StoreChange;
 use quipu_core::broker::interface::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
-use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
+use quipu_core::exchange::quota_charges::REQUEST_WAIT_MS;
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::{Decoded, Entry, LONG_CHECK_BYTES};
 use quipu_core::exchange::sasl::{FrameAction, Session};
@@ -17,16 +17,16 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 
 use crate::budget::Taken;
-use crate::connection::end::{CloseReason, End};
+use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::frames::{Frames, PREFIX};
 use crate::connection::login::LoggedIn;
 use crate::connection::response_writer;
 use crate::connection::state::Connection;
 use crate::driver::Driver;
+use crate::keystore_changes;
 use crate::rt;
 use crate::rt::{Either, ReadSide};
 use crate::stats::add;
-use crate::store_changes;
 
 /// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one
 /// after it has arrived.
@@ -315,7 +315,7 @@ impl RequestReader {
     ) -> Result<Option<wire::Response>, End> {
         self.submit();
 
-        let check = Box::pin(store_changes::check(&self.driver, &self.client, request));
+        let check = Box::pin(keystore_changes::check(&self.driver, &self.client, request));
         let checked = until_end(&self.conn, check).await?;
         Ok(checked.err().map(|error| StoreChange::refusal(request, &error.to_string())))
     }

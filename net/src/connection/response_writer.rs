@@ -8,8 +8,8 @@ use bytes::Bytes;
 use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::wire;
 
+use crate::connection::close_reason::End;
 use crate::connection::disk_reads::{read_records, start_read_ahead};
-use crate::connection::end::End;
 use crate::connection::outbox::{Next, Outbox, WriteCounts, Written};
 use crate::connection::read_ahead::Order;
 use crate::connection::state::Connection;

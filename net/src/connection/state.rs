@@ -11,7 +11,7 @@ use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 use quipu_core::wire;
 
-use crate::connection::end::{CloseReason, End};
+use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::outbox::{Next, Outbox};
 use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
@@ -34,10 +34,10 @@ pub(crate) struct Connection {
     /// Notifies the writer task when a read-ahead has completed.
     pub(crate) read_ahead: Notify,
     /// Microseconds of the monotonic clock. 0 means none.
-    last_active: AtomicU64,
-    read_deadline: AtomicU64,
-    write_deadline: AtomicU64,
-    muted_until: AtomicU64,
+    pub(super) last_active: AtomicU64,
+    pub(super) read_deadline: AtomicU64,
+    pub(super) write_deadline: AtomicU64,
+    pub(super) muted_until: AtomicU64,
     /// True while a thread has noted that it must flush this connection.
     pub(crate) noted: AtomicBool,
 }
@@ -144,24 +144,6 @@ impl Connection {
         self.client.lock().expect("no panic under this lock")
     }
 
-    /// Mutes the client for that long: the broker reads nothing from it, as a response has
-    /// announced (KIP-219).
-    pub(crate) fn throttle(&self, ms: i32) {
-        if ms > 0 {
-            add(&self.shell.stats.throttled, 1);
-            let until = self.shell.clock.mono().after_ms(i64::from(ms));
-            self.muted_until.fetch_max(until.0, Relaxed);
-        }
-    }
-
-    /// Returns the time until which this client is muted, if it is.
-    pub(crate) fn muted_until(&self) -> Option<Instant> {
-        match self.muted_until.load(Relaxed) {
-            0 => None,
-            until => Some(Instant(until)),
-        }
-    }
-
     /// Gives back the bytes of answered requests, and wakes the reader if it may continue.
     pub(crate) fn settle(&self, outbox: &mut Outbox) {
         self.shell.queued.give(outbox.replies.settle());
@@ -169,41 +151,6 @@ impl Connection {
             outbox.reader_waits = false;
             self.room.notify_one();
         }
-    }
-
-    /// Notes that bytes were read or written.
-    pub(crate) fn active(&self) {
-        self.last_active.store(self.shell.clock.mono().0, Relaxed);
-    }
-
-    /// Sets the deadline for more bytes of the request that is arriving.
-    pub(crate) fn expect_bytes(&self, by: Option<Instant>) {
-        self.read_deadline.store(by.map_or(0, |by| by.0), Relaxed);
-    }
-
-    /// Sets the deadline by which the client must have read some of its response.
-    pub(crate) fn expect_reader(&self, by: Option<Instant>) {
-        self.write_deadline.store(by.map_or(0, |by| by.0), Relaxed);
-    }
-
-    /// Returns why the connection must end, if a deadline has passed.
-    pub(crate) fn overdue(&self, now: Instant) -> Option<End> {
-        // Loaded once: it may be reset to 0 at any moment, and 0 would count as passed.
-        let passed = |deadline: &AtomicU64| (1..=now.0).contains(&deadline.load(Relaxed));
-        if passed(&self.read_deadline) {
-            return Some(CloseReason::RequestStalled.into());
-        }
-        if passed(&self.write_deadline) {
-            return Some(CloseReason::ResponsesUnread.into());
-        }
-
-        let idle = now.since(Instant(self.last_active.load(Relaxed)));
-        (idle >= self.shell.limits.idle && !self.is_waiting()).then_some(End::Idle(idle))
-    }
-
-    /// Returns whether a request is in progress.
-    fn is_waiting(&self) -> bool {
-        self.outbox().replies.in_progress().0 > 0
     }
 
     /// Returns whether responses are still to be written.

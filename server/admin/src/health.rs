@@ -1,11 +1,11 @@
 //! Finds the problems of a cluster: of its partitions, its brokers, and the voters of its metadata
 //! quorum.
 
+mod brokers;
 mod damage;
 pub mod finding;
-mod members;
 mod partitions;
-mod settings;
+mod reported_problems;
 
 use std::collections::BTreeSet;
 
@@ -106,14 +106,14 @@ impl Health {
             Err(none) if none.is_unsupported() => {
                 vec![note("quorum_unknown", Vec::new(), format!("the metadata quorum: {none}"))]
             }
-            Err(none) => vec![members::of_lost_quorum(view, none)],
+            Err(none) => vec![brokers::of_lost_quorum(view, none)],
         };
 
         // Without a quorum, the metadata does not change any more and still lists dead brokers.
         let is_frozen = view.quorum.as_ref().is_err_and(|none| !none.is_unsupported());
         let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
-        findings.extend(members::of_brokers(view, metadata));
-        findings.extend(settings::of_settings(view));
+        findings.extend(brokers::of_brokers(view, metadata));
+        findings.extend(reported_problems::of_settings(view));
         findings.extend(damage::of_damage(view, metadata));
         findings.extend(
             metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)),

@@ -12,8 +12,8 @@ use quipu_net::client::{Events, Kafka};
 
 use super::error::{CommandError, DeserializeError};
 use super::remote::{self, complain_once};
+use super::stdout_closed::unread;
 use super::table::printable;
-use super::unread::unread;
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
 pub(crate) type Print =

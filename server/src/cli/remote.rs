@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::future::Future;
 use std::io::{self, Write};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
@@ -77,28 +75,6 @@ pub(crate) enum Format {
     Text,
     /// JSON, for programs
     Json,
-}
-
-/// Runs a command and returns its exit code. Errors are written to standard error, and their exit
-/// code is 1.
-pub(crate) fn run(command: impl Future<Output = Result<ExitCode, CommandError>>) -> ExitCode {
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("error: cannot start: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-
-    match runtime.block_on(command) {
-        Ok(code) => code,
-        Err(error) => {
-            for reason in error.lines() {
-                eprintln!("error: {}", printable(&reason));
-            }
-            ExitCode::FAILURE
-        }
-    }
 }
 
 /// Writes a line of a result. If that fails, the process ends with an error, unless the reader has

@@ -18,8 +18,8 @@ use quipu_core::wire::{ErrorCode, Request};
 use super::error::CommandError;
 use super::output_format::OutputFormat;
 use super::remote::unwritten;
+use super::stdout_closed::unread;
 use super::table::printable;
-use super::unread::unread;
 
 /// The most records that a worker holds.
 const MAX_RECORDS: u64 = 500;

@@ -1,7 +1,7 @@
 //! Translates Kafka's settings for the controller quorum into `quipu.voters` and the address for
 //! other nodes.
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
 use super::error::{PlanError, set};

@@ -3,7 +3,7 @@
 //! The name of a listener selects its protocol, and an address without a name would be PLAINTEXT.
 
 use quipu_core::config::Settings;
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 
 use super::error::{PlanError, set};
 use super::listeners;

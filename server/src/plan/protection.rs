@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_net::security::Security;
 

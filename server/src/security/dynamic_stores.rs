@@ -10,13 +10,13 @@ use quipu_credentials::subject::Subject;
 use quipu_net::security::Stores;
 use tokio_rustls::rustls::pki_types::UnixTime;
 
-use super::certificate::{self, Role};
 use super::certificate_status::CertificateStatus;
 use super::error::SecurityError;
-use super::identity::Identity;
+use super::own_certificate::Identity;
 use super::rotation::{Load, Rotating};
 use super::settings::SecuritySettings;
 use super::trust::Trust;
+use super::x509_fields::{self, Role};
 
 const ENABLE: &str = "quipu.ssl.dynamic.enable";
 
@@ -194,8 +194,8 @@ fn check_successor(
     settings: &SecuritySettings,
 ) -> Result<(), SecurityError> {
     let names = |identity: &Identity| {
-        certificate::parse(identity.certificate())
-            .map(|own| certificate::alternative_names(&own))
+        x509_fields::parse(identity.certificate())
+            .map(|own| x509_fields::alternative_names(&own))
             .unwrap_or_default()
     };
 

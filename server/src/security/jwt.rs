@@ -3,7 +3,7 @@
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::time::Timestamp;
 use serde_json::Value;
 

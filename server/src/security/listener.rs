@@ -10,16 +10,16 @@ use quipu_credentials::subject::Subject;
 use quipu_net::security::{Acceptor, Handshake, Security, Socket, User};
 use tokio_rustls::rustls::ServerConfig;
 
-use super::certificate::Role;
 use super::dynamic_stores::DynamicStores;
 use super::error::SecurityError;
 use super::handshake_error::HandshakeError;
-use super::identity::Identity;
+use super::own_certificate::Identity;
 use super::realm::ListenerRealm;
 use super::rotation::{Loaded, Rotating};
 use super::settings::{Protocol, SecuritySettings};
 use super::tls::{self, ClientAuth};
 use super::unsupported;
+use super::x509_fields::Role;
 
 /// The name of the HTTP endpoint in settings, health and metrics.
 pub(crate) const HTTP_LISTENER: &str = "http";

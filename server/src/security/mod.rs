@@ -1,7 +1,6 @@
 //! TLS and SASL, set up by Kafka's settings: for listeners, between brokers, and for the command
 //! line.
 
-mod certificate;
 pub(crate) mod certificate_status;
 mod client;
 mod client_sasl;
@@ -9,7 +8,6 @@ pub(crate) mod dynamic_stores;
 pub(crate) mod error;
 pub(crate) mod file_modes;
 mod handshake_error;
-mod identity;
 pub(crate) mod initial_users;
 mod jaas;
 pub(crate) mod java_options;
@@ -18,6 +16,7 @@ mod jwt;
 mod jwt_signatures;
 mod keystore;
 mod listener;
+mod own_certificate;
 mod peers;
 mod random;
 mod realm;
@@ -28,6 +27,7 @@ mod trust;
 mod unsupported;
 pub(crate) mod used_settings;
 mod verifiers;
+mod x509_fields;
 
 pub(crate) use client::of_client;
 pub(crate) use listener::{HTTP_LISTENER, admits_anyone, of_http, of_listener};

@@ -10,15 +10,15 @@ use quipu_credentials::subject::Subject;
 use quipu_net::security::{Acceptor, Connector, Handshake, Security, Socket, User};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
-use super::certificate::Role;
 use super::dynamic_stores::{DynamicStores, PEER};
 use super::error::SecurityError;
 use super::handshake_error::HandshakeError;
-use super::identity::Identity;
+use super::own_certificate::Identity;
 use super::rotation::{Loaded, Rotating};
 use super::settings::SecuritySettings;
 use super::tls::{self, ClientAuth, Secured};
 use super::unsupported;
+use super::x509_fields::Role;
 
 /// Returns the security of the links. `mode` is the value of `quipu.peer.tls`.
 pub(crate) fn of_peers(

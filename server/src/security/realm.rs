@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::exchange::sasl::RealmError;
 use quipu_core::exchange::sasl::mechanisms::{Mechanism, Realm};
 use quipu_core::security::scram::{Credential, ITERATIONS, Scram};

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::certificate_status::CertificateStatus;
 use super::error::SecurityError;
-use super::identity::Identity;
 use super::keystore::{KEYSTORE, TRUSTSTORE, read_file};
+use super::own_certificate::Identity;
 use super::settings::SecuritySettings;
 use super::trust::revocation::REVOKED;
 

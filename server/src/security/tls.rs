@@ -4,7 +4,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 use quipu_core::exchange::sasl::mechanisms::Mechanism;
 use quipu_credentials::subject::{Subject, UnreadableCertificate};
 use quipu_net::security::HandshakeFailure;
@@ -16,15 +16,15 @@ use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::{ClientConfig, CommonState, Error, ServerConfig, SupportedCipherSuite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::certificate::Role;
 use super::error::SecurityError;
 use super::handshake_error::HandshakeError;
-use super::identity::Identity;
 use super::jaas;
+use super::own_certificate::Identity;
 use super::settings::SecuritySettings;
 use super::trust::Trust;
 use super::trust::signatures::ring_provider;
 use super::verifiers::{ClientVerifier, ServerVerifier};
+use super::x509_fields::Role;
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;

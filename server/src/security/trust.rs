@@ -13,10 +13,10 @@ use tokio_rustls::rustls::pki_types::{
 use tokio_rustls::rustls::{CertificateError, DistinguishedName, OtherError};
 use webpki::{EndEntityCert, KeyUsage};
 
-use super::certificate::{self, Role};
 use super::error::SecurityError;
 use super::keystore;
 use super::settings::SecuritySettings;
+use super::x509_fields::{self, Role};
 use normalized::NormalizedChain;
 use revocation::Revocations;
 
@@ -49,7 +49,7 @@ impl Trust {
 
         let mut trust = Trust { revocations: Revocations::load(settings)?, ..Trust::default() };
         for der in certificates {
-            let Some(parsed) = certificate::parse(&der) else {
+            let Some(parsed) = x509_fields::parse(&der) else {
                 tracing::warn!(
                     listener = settings.listener(),
                     "a certificate of the truststore cannot be read, and is not trusted"
@@ -57,7 +57,7 @@ impl Trust {
                 continue;
             };
 
-            if certificate::is_authority(&parsed) && !trust.revocations.contains(&parsed) {
+            if x509_fields::is_authority(&parsed) && !trust.revocations.contains(&parsed) {
                 trust
                     .authorities
                     .extend(webpki::anchor_from_trusted_cert(&der).map(|anchor| anchor.to_owned()));
@@ -80,7 +80,7 @@ impl Trust {
         role: Role,
         now: UnixTime,
     ) -> Result<Trusted, CertificateError> {
-        let parsed = certificate::parse(own).ok_or(CertificateError::BadEncoding)?;
+        let parsed = x509_fields::parse(own).ok_or(CertificateError::BadEncoding)?;
         let seconds = now.as_secs() as i64;
 
         if seconds > parsed.validity().not_after.timestamp() {
@@ -89,7 +89,7 @@ impl Trust {
             Err(CertificateError::NotValidYet)
         } else if self.revocations.contains(&parsed) {
             Err(CertificateError::Revoked)
-        } else if !certificate::suits(&parsed, role) {
+        } else if !x509_fields::suits(&parsed, role) {
             Err(CertificateError::InvalidPurpose)
         } else if self.pinned.contains(own) {
             Ok(Trusted { has_name_constraints: false })
@@ -127,7 +127,7 @@ impl Trust {
         )?;
 
         let is_free = |der: &[u8]| {
-            certificate::parse(der).is_some_and(|one| matches!(one.name_constraints(), Ok(None)))
+            x509_fields::parse(der).is_some_and(|one| matches!(one.name_constraints(), Ok(None)))
         };
         let are_issuers_free =
             path.intermediate_certificates().all(|issuer| is_free(&issuer.der()));
@@ -137,9 +137,9 @@ impl Trust {
     }
 
     fn check_issuer(&self, der: &[u8]) -> Result<(), webpki::Error> {
-        match certificate::parse(der) {
+        match x509_fields::parse(der) {
             Some(issuer) if self.revocations.contains(&issuer) => Err(webpki::Error::CertRevoked),
-            Some(issuer) if certificate::is_authority(&issuer) => Ok(()),
+            Some(issuer) if x509_fields::is_authority(&issuer) => Ok(()),
             Some(_) => Err(webpki::Error::EndEntityUsedAsCa),
             None => Err(webpki::Error::BadDer),
         }

@@ -10,10 +10,10 @@ use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::certificate::{self, Role};
 use super::trust::Trust;
 use super::trust::normalized::NormalizedChain;
 use super::trust::signatures::ALGORITHMS;
+use super::x509_fields::{self, Role};
 
 type Signed = Result<HandshakeSignatureValid, Error>;
 
@@ -117,11 +117,11 @@ impl ServerCertVerifier for ServerVerifier {
 
 fn has_common_name(der: &[u8], host: &ServerName<'_>) -> bool {
     let ServerName::DnsName(host) = host else { return false };
-    let parsed = certificate::parse(der);
+    let parsed = x509_fields::parse(der);
 
     parsed
         .as_ref()
-        .and_then(certificate::fallback_host)
+        .and_then(x509_fields::fallback_host)
         .is_some_and(|name| name.eq_ignore_ascii_case(host.as_ref()))
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use quipu_core::config::value::words;
+use quipu_core::config::value_validation::words;
 
 use super::error::{ProviderError, SettingsError, VariableError};
 use super::given::{Given, is_secret};

@@ -1,10 +1,10 @@
 //! The claims: what must hold for brokers after every step, and for what clients saw at the end of
 //! a run. Each has a file, which begins with the id that a failure prints: `S4`, `H12`.
 
+pub mod applied;
 pub(crate) mod connections;
 pub mod history;
 pub(crate) mod load;
-pub mod shares;
 pub mod state;
 
 use std::collections::BTreeSet;

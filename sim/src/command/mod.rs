@@ -1,6 +1,7 @@
 //! The command line: runs one plan or many, reports what they covered, and shrinks plans that fail.
 
 mod attacks;
+mod claim_coverage;
 mod coverage;
 mod determinism;
 mod failure;
@@ -8,7 +9,6 @@ mod mutants;
 mod plan_file;
 mod regressions;
 mod run;
-mod shares;
 #[cfg(madsim)]
 mod shell;
 mod shrink;

@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use super::claim_coverage::{RARE_PROBES, Shares};
 use super::coverage::Coverage;
 use super::failure;
-use super::shares::{RARE_PROBES, Shares};
 use crate::coverage::Counts;
 use crate::plan::brokers::Brokers;
 use crate::run::{self, Outcome};

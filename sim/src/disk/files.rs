@@ -2,7 +2,6 @@
 //! then, in order.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,12 +26,12 @@ pub(crate) struct FileNode {
     pub(crate) filled: u64,
     /// When it was last written to.
     pub(crate) written_at: Timestamp,
-    durable: Arc<Vec<u8>>,
-    unsynced: Vec<Change>,
+    pub(super) durable: Arc<Vec<u8>>,
+    pub(super) unsynced: Vec<Change>,
 }
 
 #[derive(Clone, Debug)]
-enum Change {
+pub(super) enum Change {
     Write(u64, Bytes),
     Length(u64),
 }
@@ -109,15 +108,6 @@ impl FileNode {
         self.unsynced.clear();
     }
 
-    /// Simulates a power loss: of the unsynced data, some sectors survive. The file has any of the
-    /// lengths it had.
-    pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
-        self.now = Arc::new(self.survivor(rng));
-        self.filled = self.now.len() as u64;
-        self.durable = Arc::clone(&self.now);
-        self.unsynced.clear();
-    }
-
     /// Flips a bit of the stored contents.
     pub(crate) fn flip(&mut self, at: u64, bit: u8) {
         Arc::make_mut(&mut self.now)[at as usize] ^= 1 << bit;
@@ -125,64 +115,9 @@ impl FileNode {
             *byte ^= 1 << bit;
         }
     }
-
-    fn survivor(&self, rng: &mut Rng) -> Vec<u8> {
-        // Now and then nothing or everything survives. If only single sectors were drawn, that
-        // would hardly ever happen.
-        let chance = [0, 50, 90, 100][rng.below(4) as usize];
-        let mut image = self.durable.to_vec();
-        let mut cached = image.clone();
-        let mut lengths = vec![image.len() as u64];
-
-        for change in &self.unsynced {
-            match change {
-                Change::Write(at, bytes) => {
-                    put(&mut cached, *at, bytes);
-                    keep_sectors(&mut image, &cached, *at..at + bytes.len() as u64, chance, rng);
-                }
-                Change::Length(to) => {
-                    if *to < image.len() as u64 && rng.percent(chance) {
-                        image[*to as usize..].fill(0);
-                    }
-                    cached.resize(*to as usize, 0);
-                }
-            }
-            lengths.push(cached.len() as u64);
-        }
-
-        let pick = if rng.percent(chance) {
-            lengths.len() - 1
-        } else {
-            rng.below(lengths.len() as u64) as usize
-        };
-        image.resize(lengths[pick] as usize, 0);
-        image
-    }
 }
 
-/// Copies some of the sectors that a write has touched. Each is copied whole, so with what earlier
-/// writes put there.
-fn keep_sectors(
-    image: &mut Vec<u8>,
-    cached: &[u8],
-    written: Range<u64>,
-    chance: u64,
-    rng: &mut Rng,
-) {
-    let mut from = written.start;
-
-    while from < written.end {
-        let start = from / SECTOR * SECTOR;
-        let end = (start + SECTOR).min(cached.len() as u64);
-
-        if rng.percent(chance) {
-            put(image, start, &cached[start as usize..end as usize]);
-        }
-        from = end;
-    }
-}
-
-fn put(image: &mut Vec<u8>, at: u64, bytes: &[u8]) {
+pub(super) fn put(image: &mut Vec<u8>, at: u64, bytes: &[u8]) {
     let end = at as usize + bytes.len();
     if image.len() < end {
         image.resize(end, 0);
@@ -195,12 +130,12 @@ fn put(image: &mut Vec<u8>, at: u64, bytes: &[u8]) {
 pub(crate) struct DirNode {
     /// The entries as programs see them.
     pub(crate) now: BTreeMap<String, NodeId>,
-    durable: BTreeMap<String, NodeId>,
-    unsynced: Vec<Entry>,
+    pub(super) durable: BTreeMap<String, NodeId>,
+    pub(super) unsynced: Vec<Entry>,
 }
 
 #[derive(Clone, Debug)]
-enum Entry {
+pub(super) enum Entry {
     Link(String, NodeId),
     Unlink(String),
     Rename(String, String, NodeId),
@@ -251,19 +186,9 @@ impl DirNode {
         self.now.extend(other.now.clone());
         self.durable.extend(other.durable.clone());
     }
-
-    /// Simulates a power loss: each entry created, renamed or removed since the last sync keeps or
-    /// loses that change.
-    pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
-        let chance = [0, 50, 90, 100][rng.below(4) as usize];
-        let mut image = self.durable.clone();
-        self.unsynced.drain(..).filter(|_| rng.percent(chance)).for_each(|e| apply(&mut image, &e));
-        self.durable.clone_from(&image);
-        self.now = image;
-    }
 }
 
-fn apply(image: &mut BTreeMap<String, NodeId>, entry: &Entry) {
+pub(super) fn apply(image: &mut BTreeMap<String, NodeId>, entry: &Entry) {
     match entry {
         Entry::Link(name, node) => drop(image.insert(name.clone(), *node)),
         Entry::Unlink(name) => drop(image.remove(name)),

@@ -22,7 +22,7 @@ mod transactions;
 mod tuning;
 
 use super::fault::{Fault, FaultPlan};
-use super::tide::{Course, between};
+use super::load_bursts::{Course, between};
 use super::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::assigned_consumer::AssignedConsumerPlan;

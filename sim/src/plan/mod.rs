@@ -7,8 +7,8 @@ pub mod draw;
 pub mod fault;
 pub(crate) mod heavy_load;
 pub mod limits;
+pub mod load_bursts;
 pub mod mistake;
-pub mod tide;
 
 use quipu_core::config::Settings;
 use quipu_core::storage::StoreOptions;
@@ -38,7 +38,7 @@ use crate::world::network::Weather;
 use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
-use tide::Tide;
+use load_bursts::Tide;
 
 /// Everything that a run will do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -279,4 +279,10 @@ impl Plan {
     pub fn damages(&self) -> bool {
         self.faults.iter().any(|f| f.what.damages())
     }
+}
+
+/// The former name of [`load_bursts`].
+#[deprecated(note = "renamed to `load_bursts`")]
+pub mod tide {
+    pub use super::load_bursts::*;
 }

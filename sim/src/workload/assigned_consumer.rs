@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Env, Workload, be_patient};
 use crate::history::Poll;
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 
 /// The plan of such a consumer.
 #[derive(Clone, Debug, Serialize, Deserialize)]

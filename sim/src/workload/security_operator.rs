@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::pending_requests::PendingRequests;
 use super::{Env, Workload};
 use crate::accounts::{self, USERS};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 
 /// The most requests without a response.

@@ -2,9 +2,9 @@
 
 pub(crate) mod address;
 mod broker_restarts;
+pub mod client_process;
 pub mod clock;
 mod cluster_faults;
-mod deletions;
 pub mod disk_speed;
 pub mod event;
 pub mod event_queue;
@@ -32,7 +32,7 @@ pub mod server;
 mod servers;
 mod settling;
 mod shards;
-pub mod user;
+mod tombstone_retention;
 
 use std::collections::BTreeMap;
 
@@ -45,6 +45,7 @@ use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
 use crate::workload::topic_plan::TopicPlan;
 use address::{LinkId, Place, Way};
+use client_process::User;
 use clock::Clock;
 use event::{Event, ServerEvent};
 use event_queue::{EventQueue, Moment};
@@ -55,7 +56,6 @@ use quorum_convergence::QuorumConvergence;
 use replica_convergence::ReplicaConvergence;
 use server::{Around, Server};
 use servers::Servers;
-use user::User;
 
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
@@ -138,7 +138,7 @@ impl World {
         let disks = servers.iter().map(|server| server.disk.clone()).collect();
         let silent_ms = plan.config("producer.id.expiration.ms", 86_400_000);
         let watch = Watch::new(Trace::new(aloud), disks, silent_ms);
-        let users = user::users(&plan, clocks.1, &mut rng);
+        let users = client_process::users(&plan, clocks.1, &mut rng);
 
         let mut network = Network::new(rng.bits());
         network.set_weather(plan.weather.clone());
@@ -479,4 +479,10 @@ fn history_of(plan: &Plan) -> History {
 /// earliest, by the fastest clock.
 fn offsets_kept(plan: &Plan) -> u64 {
     plan.config("offsets.retention.minutes", 10_080) as u64 * 60_000_000 / 100 * 94
+}
+
+/// The former name of [`client_process`].
+#[deprecated(note = "renamed to `client_process`")]
+pub mod user {
+    pub use super::client_process::*;
 }

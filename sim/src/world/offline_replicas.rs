@@ -7,8 +7,8 @@ use quipu_core::broker::Broker;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::{BrokerId, LogId};
 
+use super::client_process::User;
 use super::clock::Clock;
-use super::user::User;
 use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::workload::unclean_elector::UncleanElector;

@@ -10,7 +10,7 @@ use quipu_core::broker::interface::{Backpressure, Client, Effect, Request};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
 use quipu_core::exchange::producer_queue::ProducerQueue;
-use quipu_core::exchange::quota_meter::QuotaMeter;
+use quipu_core::exchange::quota_charges::QuotaMeter;
 use quipu_core::exchange::replies::{OpenRequest, Replies};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::{BrokerId, ConnId};

@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
+use quipu_core::cluster::broker_info::DirectoryId;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::cluster::registration::DirectoryId;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::{BrokerId, LogId};
 
+use super::client_process::User;
 use super::clock::Clock;
 use super::event_queue::Moment;
 use super::health::Health;
@@ -22,7 +23,6 @@ use super::replica_convergence::throttled_for;
 use super::server::Server;
 use super::settling::PATIENCE;
 use super::shards::shard_of;
-use super::user::User;
 use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::workload::progress_probe::{ProgressProbe, Step, Task, Tasks};

@@ -3,6 +3,7 @@
 
 use quipu_client::TopicPartition;
 
+use super::client_process::User;
 use super::clock::Clock;
 use super::event::Event;
 use super::event_queue::Moment;
@@ -10,8 +11,7 @@ use super::healed_cluster::HealedCluster;
 use super::quorum_convergence::{QuorumConvergence, describe_views};
 use super::replica_convergence::{ReplicaConvergence, throttled_for};
 use super::server::Server;
-use super::user::User;
-use super::{LOOK, Phase, World, deletions};
+use super::{LOOK, Phase, World, tombstone_retention};
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
 
@@ -49,7 +49,13 @@ impl World {
                 self.mark_unreadable_logs();
 
                 let now = self.queue.now();
-                deletions::record(&mut self.history, &self.plan, &self.servers, self.since, now);
+                tombstone_retention::record(
+                    &mut self.history,
+                    &self.plan,
+                    &self.servers,
+                    self.since,
+                    now,
+                );
                 self.phase = Phase::Over;
             }
             Phase::Rest | Phase::Drain if self.queue.now() > self.since + self.patience() => {

@@ -14,7 +14,7 @@ mod varint;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
-mod properties;
+mod property_tests;
 
 pub use batch::{Batch, BatchError, BatchHeader, Codec};
 pub use build::BatchBuilder;

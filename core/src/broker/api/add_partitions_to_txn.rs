@@ -7,7 +7,7 @@ use crate::broker::request_context::RequestContext;
 use crate::transaction::Id;
 use crate::wire::messages::add_partitions_to_txn::AddPartitionsToTxnRequest;
 
-/// Handles AddPartitionsToTxn. The transaction coordinator decides it in `transaction/add.rs`.
+/// Handles AddPartitionsToTxn. The transaction coordinator decides it in `transaction/add_or_verify_partitions.rs`.
 pub(crate) fn handle(
     context: RequestContext,
     parts: &mut Parts,

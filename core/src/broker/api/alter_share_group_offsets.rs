@@ -2,7 +2,7 @@
 
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
-use crate::broker::shares::offsets;
+use crate::broker::shares::admin_offsets;
 use crate::wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
 
 /// Handles AlterShareGroupOffsets. The share coordinator stores them.
@@ -11,5 +11,5 @@ pub(crate) fn handle(
     parts: &mut Parts,
     request: AlterShareGroupOffsetsRequest,
 ) {
-    offsets::begin(context, parts, request.into());
+    admin_offsets::begin(context, parts, request.into());
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::request_context::RequestContext;
 use crate::ids::LogId;
 use crate::wire::ErrorCode;

@@ -2,7 +2,7 @@
 
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
-use crate::broker::shares::offsets;
+use crate::broker::shares::admin_offsets;
 use crate::wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
 
 /// Handles DescribeShareGroupOffsets. The share coordinator and the leaders are asked first.
@@ -11,5 +11,5 @@ pub(crate) fn handle(
     parts: &mut Parts,
     request: DescribeShareGroupOffsetsRequest,
 ) {
-    offsets::begin(context, parts, request.into());
+    admin_offsets::begin(context, parts, request.into());
 }

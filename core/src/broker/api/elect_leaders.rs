@@ -9,7 +9,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
-use crate::cluster::election_triggers::elect;
+use crate::cluster::elect_leaders::elect;
 use crate::cluster::leader_selection::Election;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::LogId;

@@ -1,8 +1,6 @@
 //! Fetch: an answer from memory and disk. With too few bytes, the fetch is parked until its
 //! partitions advance.
 
-use std::sync::Arc;
-
 use crate::broker::authorization::fetch_topics::FetchTopics;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::fetch_reads;
@@ -10,15 +8,11 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::delayed_fetches::Parked;
-use crate::broker::waiting::fetch_completion;
+use crate::broker::waiting::delayed_fetches;
 use crate::broker::waiting::fetch_sessions::{Room, TopicNaming};
 use crate::broker::waiting::state::DelayedRequests;
 use crate::wire::ErrorCode;
 use crate::wire::messages::fetch::{FetchRequest, FetchResponse};
-
-/// The longest that a fetch may wait, whatever its `max_wait_ms`.
-const MAX_WAIT_MS: i64 = 300_000;
 
 /// Handles a fetch request.
 pub(crate) fn handle(
@@ -33,7 +27,7 @@ pub(crate) fn handle(
     {
         // The client no longer waits for the parked fetch of this session. The new request
         // follows after it.
-        fetch_completion::answer_fetch_now(metadata, logs, waiting, context.step, parked);
+        delayed_fetches::answer_fetch_now(metadata, logs, waiting, context.step, parked);
     }
     let room = Room {
         slots: metadata.config().fetch_session_slots,
@@ -67,35 +61,7 @@ pub(crate) fn handle(
         &request,
         session,
     );
-    let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
-    if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
-        return fetch_completion::reply_fetch(
-            metadata,
-            waiting,
-            context.step,
-            context.to,
-            session,
-            plan,
-        );
-    }
-    let id = waiting.fetches.park(Parked {
-        to: context.to,
-        from: Arc::clone(context.client),
-        request,
-        session,
-        version_flags: context.version_flags,
-        logs: plan.logs.clone(),
-        available: None,
-        deadline: context.step.now.mono.after_ms(wait_ms),
-    });
-    if let Some(session) = session {
-        waiting.fetches.sessions.parks(session, Some(id));
-    }
-    for log in plan.logs {
-        let partition =
-            logs.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
-        partition.parked.insert(id);
-    }
+    delayed_fetches::reply_or_park(context, metadata, logs, waiting, request, session, plan);
 }
 
 /// Answers a parked fetch that has lost its session, so that its client names all partitions
@@ -110,7 +76,7 @@ fn refuse_evicted_fetch(
         .fetches
         .sessions
         .take_evicted()
-        .and_then(|id| fetch_completion::unpark(logs, waiting, id))
+        .and_then(|id| delayed_fetches::unpark(logs, waiting, id))
     else {
         return;
     };

@@ -2,9 +2,9 @@
 //! that stores it.
 
 use crate::broker::controller::{decide, topic_creation};
+use crate::broker::coordinators::coordinator_lookup;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::state_topics;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwarding;
@@ -79,7 +79,7 @@ fn coordinator(
         let reached = if metadata.is_alone() {
             metadata.reached_by(from).pop()
         } else {
-            let leader = state_topics::coordinator_of(metadata, coordinators, topic, &key);
+            let leader = coordinator_lookup::coordinator_of(metadata, coordinators, topic, &key);
             metadata.reached_by(from).into_iter().find(|(id, ..)| Some(*id) == leader)
         };
 

@@ -5,7 +5,7 @@ use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::wire::messages::heartbeat::HeartbeatRequest;
 
-/// Handles Heartbeat. The group coordinator decides it in `group/classic/leave.rs`.
+/// Handles Heartbeat. The group coordinator decides it in `group/classic/heartbeat.rs`.
 pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: HeartbeatRequest) {
     groups::group_request(context, parts, request.into());
 }

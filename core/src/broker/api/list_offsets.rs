@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::fetch_reads;
 use crate::broker::partitions::fetch_reads::READ_COMMITTED;
+use crate::broker::partitions::leader_epoch_check;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::repeated_names;
 use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
@@ -161,7 +161,7 @@ fn list_one(
 ) -> Result<(LogId, Answer), ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
     let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
-    fetch_reads::check_epoch(partition, asked.current_leader_epoch)?;
+    leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
 
     let end = if isolation_level == READ_COMMITTED {
         partition.log.last_stable_offset()

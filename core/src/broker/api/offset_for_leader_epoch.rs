@@ -1,7 +1,7 @@
 //! OffsetForLeaderEpoch (KIP-320): the end offset of a leader epoch.
 
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::leader_epoch_check;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::ids::LeaderEpoch;
@@ -39,7 +39,7 @@ fn epoch_end(
 ) -> EpochEndOffset {
     let found = metadata.log_of(topic, asked.partition).and_then(|log| {
         let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
-        fetch_reads::check_epoch(partition, asked.current_leader_epoch)?;
+        leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
         // This is the log end offset and not the high watermark, as in Kafka: a new leader may
         // not know yet what was committed, and would tell a consumer that records it has read
         // are gone.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::broker::coordinators::verify_transaction;
 use crate::broker::interface::Produce;
-use crate::broker::partitions::append_records::{Refusals, append_records};
+use crate::broker::partitions::produce_appends::{Refusals, append_records};
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::waiting::unverified_writes::TxnWrite;

@@ -5,7 +5,7 @@ use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::wire::messages::share_group_describe::ShareGroupDescribeRequest;
 
-/// Handles ShareGroupDescribe. The group coordinator decides it in `group/share_members.rs`.
+/// Handles ShareGroupDescribe. The group coordinator decides it in `group/share_heartbeat.rs`.
 pub(crate) fn handle(
     context: RequestContext,
     parts: &mut Parts,

@@ -8,7 +8,7 @@ use crate::cluster::api_error::ApiError;
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
-/// Handles ShareGroupHeartbeat. The group coordinator decides it in `group/share_members.rs`.
+/// Handles ShareGroupHeartbeat. The group coordinator decides it in `group/share_heartbeat.rs`.
 pub(crate) fn handle(
     context: RequestContext,
     parts: &mut Parts,

@@ -8,7 +8,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::membership::unregister;
+use crate::cluster::broker_registration::unregister;
 use crate::ids::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};

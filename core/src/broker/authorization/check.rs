@@ -3,7 +3,7 @@
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::authorization::request_parts;
 use crate::broker::authorization::request_parts::{Part, Taken};
-use crate::broker::authorization::table::Need;
+use crate::broker::authorization::required_acls::Need;
 use crate::broker::interface::Produce;
 use crate::broker::metadata::state::Metadata;
 use crate::caller::Client;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::broker::authorization::amendments::Amendment;
 use crate::broker::authorization::check::{Check, Stop};
-use crate::broker::authorization::table;
+use crate::broker::authorization::required_acls;
 use crate::broker::interface::Request;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::reply::reply;
@@ -38,7 +38,7 @@ pub(crate) fn authorize(
 
     let mut check = Check::new(metadata, from, *version_flags);
     let key = if let Request::Api(api) = request { api.key() } else { ApiKey::Produce };
-    let checked = table::needs(key).ok_or(Stop::Unlisted).and_then(|needs| {
+    let checked = required_acls::needs(key).ok_or(Stop::Unlisted).and_then(|needs| {
         needs.iter().try_for_each(|need| match request {
             Request::Produce(produce) => check.produce(*need, produce),
             Request::Api(api) => check.api(*need, api),

@@ -13,5 +13,5 @@ pub(super) mod fetch_topics;
 pub(super) mod gate;
 pub(super) mod refusals;
 pub(super) mod request_parts;
-pub(super) mod table;
+pub(super) mod required_acls;
 pub(super) mod visibility;

@@ -12,7 +12,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
-use crate::cluster::election_triggers::settle_eligible;
+use crate::cluster::elect_leaders::settle_eligible;
 use crate::cluster::image::Configs;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::records::ConfigOwner;

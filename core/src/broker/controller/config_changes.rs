@@ -7,7 +7,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::{listener_stores, repeated_names};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
-use crate::cluster::election_triggers::{elect_leaderless, settle_eligible};
+use crate::cluster::elect_leaders::{elect_leaderless, settle_eligible};
 use crate::cluster::image::Configs;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;

@@ -13,7 +13,7 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::{heartbeats, membership};
+use crate::cluster::{broker_registration, heartbeats};
 use crate::ids::BrokerId;
 use crate::peer::message::FromController;
 use crate::time::Instant;
@@ -73,7 +73,7 @@ pub(crate) fn let_return(
 /// directory.
 pub(crate) fn is_another_run(
     metadata: &Metadata,
-    request: &membership::RegistrationRequest,
+    request: &broker_registration::RegistrationRequest,
 ) -> bool {
     let known = metadata.draft().brokers().get(&request.broker).filter(|known| !known.fenced);
     known.is_some_and(|known| {
@@ -88,13 +88,13 @@ pub(crate) fn decide_registration(
     logs: &mut Logs,
     step: &mut StepContext,
     from: BrokerId,
-    request: &membership::RegistrationRequest,
+    request: &broker_registration::RegistrationRequest,
 ) {
     feature_level::set_first_feature_level(metadata, controller, lifecycle, logs, step);
 
     let now = step.now.mono;
     match controller.deciding(metadata, logs, now, |view, liveness, (now, at)| {
-        membership::register(view, liveness, request, now, at)
+        broker_registration::register(view, liveness, request, now, at)
     }) {
         Some(Ok(records)) if records.is_empty() => {}
         Some(Ok(records)) => {

@@ -6,7 +6,7 @@ use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::election_triggers::{elect_leaderless, rebalance};
+use crate::cluster::elect_leaders::{elect_leaderless, rebalance};
 
 /// Elects leaders for leaderless partitions where that has become possible, and returns
 /// partitions to their preferred leaders (Kafka: `maybeElectUncleanLeaders`,

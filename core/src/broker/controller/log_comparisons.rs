@@ -9,7 +9,7 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::election_triggers::{Choice, elect_chosen};
+use crate::cluster::elect_leaders::{Choice, elect_chosen};
 use crate::cluster::log_comparison::{Comparison, LogReport, MetadataPosition, Verdict};
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};

@@ -1,7 +1,7 @@
 //! The messages of brokers to the active controller, each passed to the module that decides it.
 
 use crate::broker::controller::decide::decide;
-use crate::broker::controller::hand_over::hand_over;
+use crate::broker::controller::failing_leaders::hand_over;
 use crate::broker::controller::{
     compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations, topic_creation,
 };

@@ -7,7 +7,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::membership;
+use crate::cluster::broker_registration;
 use crate::ids::BrokerId;
 
 /// Handles a broker's request to be registered.
@@ -18,7 +18,7 @@ pub(crate) fn register(
     logs: &mut Logs,
     step: &mut StepContext,
     from: BrokerId,
-    request: &membership::RegistrationRequest,
+    request: &broker_registration::RegistrationRequest,
 ) {
     // A broker may only register itself.
     if request.broker != from {

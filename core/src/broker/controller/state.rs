@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::broker::controller::log_reports::LogComparisons;
 use crate::broker::controller::pending_fences::FenceRequests;
+use crate::cluster::broker_registration;
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::liveness::Liveness;
-use crate::cluster::membership;
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, TopicId};
 use crate::peer::message::Report;
-use crate::security::throttles::Throttles;
+use crate::security::quota_throttle_time::Throttles;
 use crate::time::Instant;
 
 /// The controller's role on this broker.
@@ -39,7 +39,7 @@ pub(super) struct Active {
     /// The wall clocks of the brokers.
     pub(super) clocks: Clocks,
     /// Registrations that wait until it is known which other replicas are alive.
-    pub(super) returning: BTreeMap<BrokerId, membership::RegistrationRequest>,
+    pub(super) returning: BTreeMap<BrokerId, broker_registration::RegistrationRequest>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(super) extends_later: bool,
     /// The time until which new internal topics wait for voters that have not registered, if it has

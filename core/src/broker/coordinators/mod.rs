@@ -2,17 +2,17 @@
 
 pub(super) mod concurrent_transactions;
 pub(super) mod configs;
+pub(super) mod coordinator_lookup;
 pub(super) mod decisions;
 pub(super) mod group_topics;
 pub(super) mod groups;
-pub(super) mod markers;
+pub(super) mod marker_queue;
 pub(super) mod producer_id_block;
 pub(super) mod producer_ids;
-pub(super) mod shards;
+pub(super) mod shard_loading;
 pub(super) mod share_state;
 pub(super) mod state;
 pub(super) mod state_topic;
-pub(super) mod state_topics;
 pub(super) mod streams_topics;
 pub(super) mod transaction_requests;
 pub(super) mod transactions;

@@ -5,7 +5,7 @@ use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::topic_creation;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::{decisions, state_topics};
+use crate::broker::coordinators::{coordinator_lookup, decisions};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
@@ -75,7 +75,7 @@ pub(crate) fn ask_share_coordinator(
         return false;
     }
     let Some(to) =
-        state_topics::coordinator_of(metadata, coordinators, StateTopic::ShareState, group)
+        coordinator_lookup::coordinator_of(metadata, coordinators, StateTopic::ShareState, group)
     else {
         need_share_state(metadata, metadata_log, controller, forwards, logs, step);
 

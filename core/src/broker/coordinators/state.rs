@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::broker::coordinators::concurrent_transactions::ConcurrentTransactions;
 use crate::broker::coordinators::configs;
-use crate::broker::coordinators::markers::UndecidedMarkers;
+use crate::broker::coordinators::marker_queue::UndecidedMarkers;
 use crate::broker::coordinators::producer_id_block::ProducerIds;
 use crate::broker::coordinators::streams_topics::TopicCreations;
 use crate::broker::peers::pending_requests::ReceivedRequest;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::{groups, state_topics};
+use crate::broker::coordinators::{coordinator_lookup, groups};
 use crate::broker::interface::Produce;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::append_records::{Refusals, append_records};
 use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::produce_appends::{Refusals, append_records};
 use crate::broker::parts::Parts;
 use crate::broker::peers::broker_requests;
 use crate::broker::peers::pending_requests::RequestPurpose;
@@ -132,7 +132,7 @@ fn ask_coordinator(parts: &mut Parts, step: &mut StepContext, write: TxnWrite, a
     waiting.unverified.wait(write, question, attempts);
 
     let coordinator =
-        state_topics::coordinator_of(metadata, coordinators, StateTopic::Transactions, &id);
+        coordinator_lookup::coordinator_of(metadata, coordinators, StateTopic::Transactions, &id);
 
     let is_sent = coordinator.is_some_and(|coordinator| {
         broker_requests::ask_broker(

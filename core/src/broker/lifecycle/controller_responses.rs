@@ -2,7 +2,7 @@
 
 use crate::broker::lifecycle::{clock_check, self_fencing, shutdown};
 use crate::broker::parts::Parts;
-use crate::broker::replication::high_watermark;
+use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
 use crate::cluster::heartbeats::BrokerControlState;
 use crate::peer::message::FromController;
@@ -34,7 +34,7 @@ pub(crate) fn handle(parts: &mut Parts, step: &mut StepContext, message: FromCon
         }
         FromController::Standing(..) => {}
         FromController::NotChanged(run, refused) if run == parts.lifecycle.run => {
-            high_watermark::isr_refused(&parts.metadata, &mut parts.logs, step, &refused);
+            leader_updates::isr_refused(&parts.metadata, &mut parts.logs, step, &refused);
         }
         FromController::NotChanged(..) => {}
         FromController::Clock(run, verdict, clock) if run == parts.lifecycle.run => {

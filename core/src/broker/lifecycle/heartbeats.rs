@@ -8,13 +8,13 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::vote_checks;
-use crate::broker::partitions::log_reporting;
+use crate::broker::partitions::election_reports;
 use crate::broker::parts::Parts;
 use crate::broker::peers::{forwarding, to_controller};
 use crate::broker::step_context::StepContext;
+use crate::cluster::broker_info::incarnation;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::Heartbeat;
-use crate::cluster::registration::incarnation;
 use crate::peer::message::{Report, ToController};
 use crate::replica::messages::Incarnation;
 use crate::time::Timestamp;
@@ -83,7 +83,7 @@ fn repeat_requests(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, metadata_log, lifecycle, forwards, logs, coordinators, .. } = parts;
 
     disk_reports::ask_to_be_replaced(metadata, metadata_log, lifecycle, logs, step);
-    log_reporting::report_logs(metadata, metadata_log, lifecycle, logs, step);
+    election_reports::report_logs(metadata, metadata_log, lifecycle, logs, step);
     disk_reports::ask_for_hand_over(metadata, metadata_log, lifecycle, logs, step);
     disk_reports::report_no_room(metadata, metadata_log, lifecycle, logs, step);
 

@@ -3,7 +3,7 @@
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::step_context::StepContext;
-use crate::cluster::membership::RegistrationRequest;
+use crate::cluster::broker_registration::RegistrationRequest;
 
 impl Lifecycle {
     /// Returns whether this run of the broker is registered in the committed metadata.

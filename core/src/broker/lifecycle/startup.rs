@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::coordinators::shards;
+use crate::broker::coordinators::shard_loading;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata::active_brokers;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::roles::NO_ROLE;
 use crate::broker::partitions::{roles, stray_logs};
 use crate::broker::parts::Parts;
@@ -32,7 +32,7 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     active_brokers::brokers_changed(metadata, &mut parts.logs, waiting, step);
     StateTopic::ALL
         .into_iter()
-        .for_each(|topic| shards::count_shards(metadata, coordinators, topic));
+        .for_each(|topic| shard_loading::count_shards(metadata, coordinators, topic));
     open_partitions(parts, step, logs);
     parts.metadata_log.quorum_mut().into_iter().for_each(Quorum::trust_log);
     periodic_tasks::start_timers(&parts.metadata, &mut parts.logs, step);

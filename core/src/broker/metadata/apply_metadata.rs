@@ -2,14 +2,15 @@
 //! are applied.
 
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::{groups, shards, share_state, transactions};
+use crate::broker::coordinators::{shard_loading, transactions};
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::lifecycle::{cluster_id, startup};
+use crate::broker::metadata::deleted_topics::remove_topic;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata::{active_brokers, configs};
+use crate::broker::metadata_log::current_voters;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::voters;
 use crate::broker::partitions::roles;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
@@ -63,7 +64,7 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
     configs::reconfigure(metadata, controller, logs, replication, step);
 
     active_brokers::brokers_changed(metadata, logs, waiting, step);
-    shards::count_replaced_shards(metadata, coordinators, before);
+    shard_loading::count_replaced_shards(metadata, coordinators, before);
     let all = metadata.image().partitions();
     let all: Vec<LogId> =
         all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
@@ -104,7 +105,7 @@ fn apply_early(
     match record {
         MetadataRecord::FeatureLevelRaised { .. } => metadata.feature_level_changed(step),
         MetadataRecord::QuorumFormed { .. } => {
-            voters::voters_changed(metadata, metadata_log, lifecycle)
+            current_voters::voters_changed(metadata, metadata_log, lifecycle)
         }
         MetadataRecord::LeaseGranted { broker, incarnation, since }
             if is_this_run(metadata, lifecycle, *broker, *incarnation) =>
@@ -219,7 +220,7 @@ fn begin_topic(
     step.audit().topic_created(name);
     configs::reconfigure_topic(&mut parts.metadata, &mut parts.logs, &mut parts.replication, id);
     if let Some(topic) = StateTopic::named(name) {
-        shards::count_shards(&parts.metadata, &mut parts.coordinators, topic);
+        shard_loading::count_shards(&parts.metadata, &mut parts.coordinators, topic);
     }
     settle_partitions(parts, step, id, 0..partitions);
 }
@@ -244,33 +245,5 @@ fn settle_partitions(
 ) {
     for index in range {
         roles::settle_partition(parts, step, LogId { topic, partition: index as i32 });
-    }
-}
-
-fn remove_topic(parts: &mut Parts, step: &mut StepContext, id: TopicId, name: Option<String>) {
-    for log in parts.logs.logs_of(id) {
-        roles::remove_log(parts, step, log, "the topic has been deleted");
-    }
-
-    parts.logs.counters.produced.remove(&id);
-    parts.controller.forget_topic(id);
-    if parts.metadata.topic_configs.remove(&id).is_some() {
-        parts.metadata.rules_stale = true;
-    }
-
-    // A coordinator need not have a replica of the topic. The same decision may have deleted
-    // its own topic, too.
-    if let Some(name) =
-        name.filter(|_| parts.metadata.shard_log(StateTopic::GroupOffsets, 0).is_some())
-    {
-        groups::group_topic_deleted(parts, step, &name);
-    }
-
-    if parts
-        .metadata
-        .shard_log(StateTopic::ShareState, 0)
-        .is_some_and(|log| !parts.logs.logs_of(log.topic).is_empty())
-    {
-        share_state::prune_share_state(parts, step, None);
     }
 }

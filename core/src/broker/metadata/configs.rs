@@ -15,7 +15,7 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::ConfigOwner;
 use crate::config::TopicConfig;
-use crate::config::consumer_groups::ShareRules;
+use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::ids::TopicId;
 use crate::peer::message::TopicShape;

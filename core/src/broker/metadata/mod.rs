@@ -5,6 +5,7 @@ pub(super) mod active_brokers;
 pub(super) mod apply_metadata;
 pub(super) mod configs;
 pub(super) mod cordon_checks;
+pub(crate) mod deleted_topics;
 pub(super) mod endpoints;
 pub(super) mod features;
 pub(super) mod hinted_clients;

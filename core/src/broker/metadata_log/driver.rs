@@ -10,16 +10,16 @@ use crate::broker::lifecycle::standalone;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::voters::voters;
-use crate::broker::metadata_log::{batches, fetches, snapshots, voters};
+use crate::broker::metadata_log::{batches, current_voters, fetches, snapshots};
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwarding;
 use crate::broker::peers::forwarding::DEPOSED;
-use crate::broker::replication::{follower_log, high_watermark};
+use crate::broker::replication::{follower_log, leader_updates};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
 use crate::cluster::records::MetadataRecord;
@@ -40,7 +40,7 @@ pub(crate) fn drive_quorum(
     let now = step.now.mono;
     let mut out = Vec::new();
 
-    voters::follow_voters(&mut parts.metadata, &mut parts.metadata_log, &parts.lifecycle);
+    current_voters::follow_voters(&mut parts.metadata, &mut parts.metadata_log, &parts.lifecycle);
     if let Some((quorum, log)) = parts
         .metadata_log
         .quorum
@@ -54,7 +54,11 @@ pub(crate) fn drive_quorum(
             .into_iter()
             .for_each(|output| carry_out_quorum(parts, step, output));
 
-        voters::follow_voters(&mut parts.metadata, &mut parts.metadata_log, &parts.lifecycle);
+        current_voters::follow_voters(
+            &mut parts.metadata,
+            &mut parts.metadata_log,
+            &parts.lifecycle,
+        );
         let voters = voters(&parts.metadata, &parts.metadata_log, &parts.lifecycle);
         if let Some((quorum, log)) = parts
             .metadata_log
@@ -117,14 +121,15 @@ fn lead_metadata(
 
     let cluster_id = lifecycle.identity().cluster_id.clone();
     let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
-    let formed = formed.or_else(|| voters::recover_quorum(metadata, metadata_log, lifecycle, step));
+    let formed =
+        formed.or_else(|| current_voters::recover_quorum(metadata, metadata_log, lifecycle, step));
     let opening =
         formed.into_iter().chain([MetadataRecord::LeaderElected { leader: metadata.me(), epoch }]);
 
     decide(metadata, logs, step, opening.collect());
     activation::become_active(metadata, controller, lifecycle, logs, step);
 
-    high_watermark::propose_again(logs);
+    leader_updates::propose_again(logs);
     lifecycle.beat_at(step.now.mono);
 }
 
@@ -223,7 +228,7 @@ fn metadata_leader(
         coordinators.give_up_producer_ids(metadata, step);
     }
     if leader.is_some() {
-        high_watermark::propose_again(logs);
+        leader_updates::propose_again(logs);
     }
     for part in waiting {
         completion::part_failed(
@@ -287,7 +292,7 @@ fn truncate_metadata(parts: &mut Parts, step: &mut StepContext, to: Offset) {
     let undecided = metadata.waiters.take_beyond(to);
     logs.lanes.store(step, StoreOp::Truncate { log: LogId::METADATA, to });
     parts.metadata.truncate(to);
-    voters::voters_changed(&parts.metadata, metadata_log, lifecycle);
+    current_voters::voters_changed(&parts.metadata, metadata_log, lifecycle);
     if !is_reported {
         step.info(format!(
             "the metadata log is truncated from offset {end} to {to}: the records after it were \

@@ -4,7 +4,7 @@ use crate::broker::interface::Effect;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::loads::{LoadPurpose, Loads};
+use crate::broker::partitions::log_loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::BrokerId;

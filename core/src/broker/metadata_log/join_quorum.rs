@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use crate::broker::lifecycle::{cluster_id, failure, handshakes};
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::errors::{LostElectionState, StartRefusal};
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::voters::voters;
-use crate::broker::metadata_log::{crash_distrust, start_options, voters};
+use crate::broker::metadata_log::{crash_distrust, current_voters, start_options};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
@@ -67,7 +67,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     crash_distrust::distrust_after_crash(metadata, metadata_log, logs, step, &mut quorum);
 
     metadata_log.quorum = Some(quorum);
-    voters::voters_changed(metadata, metadata_log, lifecycle);
+    current_voters::voters_changed(metadata, metadata_log, lifecycle);
     lifecycle.beat_at(step.now.mono);
     metadata.feature_level_changed(step);
     handshakes::validate_handshakes(metadata, metadata_log, lifecycle, step);

@@ -2,6 +2,7 @@
 
 pub(super) mod batches;
 pub(super) mod crash_distrust;
+pub(super) mod current_voters;
 pub(super) mod driver;
 pub(super) mod errors;
 pub(super) mod fetches;
@@ -13,4 +14,3 @@ pub(super) mod start_options;
 pub(super) mod state;
 pub(super) mod stored_snapshots;
 pub(super) mod vote_checks;
-pub(super) mod voters;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::coordinators::shards;
+use crate::broker::coordinators::shard_loading;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::failure;
@@ -21,7 +21,7 @@ use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
 use crate::broker::metadata_log::{batches, join_quorum};
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
@@ -68,7 +68,7 @@ pub(crate) fn replay_loaded(
         Err(error) => replay_failed(parts, step, log, error.to_string()),
         Ok(()) if next < upto => parts.loads.begin(step, parts.metadata.bounds(), log, next..upto),
         Ok(()) if log == LogId::METADATA => replayed(parts, step),
-        Ok(()) => shards::shard_loaded(parts, step, log),
+        Ok(()) => shard_loading::shard_loaded(parts, step, log),
     }
 }
 
@@ -253,7 +253,7 @@ fn replay(
 
     for entry in batches::entries(batch)? {
         if log != LogId::METADATA {
-            shards::replay_shard_record(logs, coordinators, log, batch, entry);
+            shard_loading::replay_shard_record(logs, coordinators, log, batch, entry);
         } else if !batch.header().is_control() {
             let record = batches::record_in(&entry)?;
             metadata.check_feature_level(&record)?;
@@ -277,7 +277,7 @@ fn load_failed(parts: &mut Parts, step: &mut StepContext, log: LogId, why: Strin
     if log == LogId::METADATA {
         failure::die(parts, step, format!("the metadata log cannot be read: {why}"));
     } else {
-        shards::shard_unreadable(
+        shard_loading::shard_unreadable(
             &parts.metadata,
             &mut parts.logs,
             &mut parts.loads,

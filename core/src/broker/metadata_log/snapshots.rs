@@ -8,9 +8,9 @@
 
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::current_voters;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Kept;
-use crate::broker::metadata_log::voters;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::peers::forwarding::DEPOSED;
@@ -112,7 +112,7 @@ pub(crate) fn begin_at_snapshot(
     }
 
     metadata.replace(image, of);
-    voters::voters_changed(metadata, metadata_log, lifecycle);
+    current_voters::voters_changed(metadata, metadata_log, lifecycle);
     logs.tasks.snapshot_made();
     logs.moved.insert(LogId::METADATA);
 

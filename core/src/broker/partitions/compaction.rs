@@ -17,7 +17,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::compaction_state::{Current, Stage};
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::{compaction_reports, disk_errors};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;

@@ -4,7 +4,7 @@
 use std::fmt::Display;
 
 use crate::broker::controller::fence_requests;
-use crate::broker::coordinators::shards;
+use crate::broker::coordinators::shard_loading;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::lifecycle;
 use crate::broker::lifecycle::failure;
@@ -20,7 +20,7 @@ use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::broker::waiting::fetch_id::FetchId;
 use crate::broker::waiting::state::DelayedRequests;
-use crate::broker::waiting::{completion, fetch_completion};
+use crate::broker::waiting::{completion, delayed_fetches};
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::replica::{Partition, Role};
@@ -120,7 +120,7 @@ pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &
     let parked: Vec<FetchId> = partition.parked.iter().copied().collect();
     not_stored(metadata, logs, &mut parts.waiting, step, failure, waiting);
     parked.into_iter().for_each(|fetch| {
-        fetch_completion::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
+        delayed_fetches::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
     });
 
     if let Some(topic) = shard_of {
@@ -215,7 +215,7 @@ fn records_lost(parts: &mut Parts, step: &mut StepContext, log: LogId, to: Offse
             );
         }
     } else {
-        shards::reload_shard(parts, step, log);
+        shard_loading::reload_shard(parts, step, log);
     }
 }
 

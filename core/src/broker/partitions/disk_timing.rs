@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::loads::Loads;
+use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;

@@ -2,8 +2,9 @@
 
 use crate::broker::authorization::fetch_topics::FetchTopics;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::leader_epoch_check::check_epoch;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::replication::preferred_read_replica;
 use crate::broker::waiting::fetch_sessions::{LastSent, SessionId};
 use crate::broker::waiting::state::DelayedRequests;
@@ -227,17 +228,6 @@ pub(crate) fn available_bytes(
     plan.take(log, reader, read(metadata, logs, asked, log, reader, (usize::MAX, true)));
 
     if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
-}
-
-/// Checks the leader epoch that a client knows. With another epoch, the client must look up the
-/// leader again (KIP-320).
-pub(crate) fn check_epoch(partition: &Replica, known: i32) -> Result<(), ErrorCode> {
-    match known {
-        -1 => Ok(()),
-        older if older < partition.epoch.0 => Err(ErrorCode::FENCED_LEADER_EPOCH),
-        newer if newer > partition.epoch.0 => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
-        _ => Ok(()),
-    }
 }
 
 fn read(

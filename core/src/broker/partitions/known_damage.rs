@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::broker::log_line::Subject;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};

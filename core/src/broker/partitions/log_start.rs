@@ -8,7 +8,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
-use crate::log::segments::Retention;
+use crate::log::roll_and_retention::Retention;
 use crate::replica::Role;
 
 impl Logs {

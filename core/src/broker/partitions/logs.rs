@@ -4,31 +4,28 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::broker::counters::Counters;
 use crate::broker::lifecycle::phase::Phase;
-use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::compaction_state::Compactions;
 use crate::broker::partitions::disk_space::DiskSpace;
 use crate::broker::partitions::disk_stall::DiskStall;
+use crate::broker::partitions::election_report_state::LogReports;
 use crate::broker::partitions::failing_logs::FailingLogs;
 use crate::broker::partitions::known_damage::DamagedLogs;
 use crate::broker::partitions::lanes::Lanes;
-use crate::broker::partitions::log_reports::LogReports;
 use crate::broker::partitions::pending_truncations::TruncateRetries;
-use crate::broker::partitions::replica::Replica;
 use crate::broker::partitions::replica_map::ReplicaMap;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
 use crate::broker::partitions::truncation_reports::Truncations;
 use crate::caller::ReplyTo;
-use crate::cluster::partition::PartitionState;
 use crate::config::BrokerConfig;
 use crate::ids::{LogId, Offset, TopicId};
 use crate::log::Log;
 use crate::log::tail::TailSpace;
-use crate::replica::Role;
 use crate::replica::overload::FollowerLags;
 use crate::replica::refused_batches::Gaps;
 use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::Recovered;
-use crate::wire::{ErrorCode, Response};
+use crate::wire::Response;
 
 /// The partitions on this broker, and their disk.
 pub(crate) struct Logs {
@@ -135,63 +132,7 @@ impl Logs {
         self.partitions.range(all).map(|(log, _)| *log).collect()
     }
 
-    /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
-    /// it.
-    pub(crate) fn usable(
-        &self,
-        metadata: &Metadata,
-        log: LogId,
-    ) -> Result<&Replica, (ErrorCode, String)> {
-        if let Phase::Dead(why) = &self.phase {
-            return Err((ErrorCode::KAFKA_STORAGE_ERROR, why.clone()));
-        }
-        let Some(partition) = self.partitions.get(&log) else {
-            return Err(match metadata.image().partition(log) {
-                Some(state) => elsewhere(state),
-                None => {
-                    let why = "this broker has no replica of that topic or partition";
-                    (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why.into())
-                }
-            });
-        };
-
-        if let Some(why) = &partition.offline {
-            return Err((
-                ErrorCode::KAFKA_STORAGE_ERROR,
-                format!("the partition is offline: {why}"),
-            ));
-        }
-
-        if matches!(partition.role, Role::Leads(_)) {
-            return Ok(partition);
-        }
-
-        Err(match metadata.image().partition(log) {
-            Some(state) => elsewhere(state),
-            None => (ErrorCode::NOT_LEADER_OR_FOLLOWER, "another broker leads it".into()),
-        })
-    }
-
-    /// Returns the partition for a consumer, which may also read committed records from a follower
-    /// (KIP-392).
-    pub(crate) fn readable(
-        &self,
-        metadata: &Metadata,
-        log: LogId,
-    ) -> Result<&Replica, (ErrorCode, String)> {
-        let followed = self.partitions.get(&log).filter(|p| matches!(p.role, Role::Follows(_)));
-        match followed.filter(|partition| partition.offline.is_none() && self.is_ready()) {
-            Some(partition) => Ok(partition),
-            None => self.usable(metadata, log),
-        }
-    }
-
     pub(crate) fn keep(&mut self, partition: Replica) {
         self.partitions.insert(partition.log.id(), partition);
     }
-}
-
-fn elsewhere(state: &PartitionState) -> (ErrorCode, String) {
-    let who = state.leader.map_or("nobody".to_string(), |leader| format!("broker {leader}"));
-    (ErrorCode::NOT_LEADER_OR_FOLLOWER, format!("the partition is led by {who}"))
 }

@@ -14,7 +14,7 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::replication::follower_truncation;
+use crate::broker::replication::apply_truncation;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
@@ -181,7 +181,7 @@ impl Logs {
         let start = partition.log.start();
         // The disk has nothing to keep yet, or it is still busy with the previous copy.
         if partition.log.flushed() <= start || partition.copy.is_some() {
-            return follower_truncation::restart_follower(self, step, log, start, why);
+            return apply_truncation::restart_follower(self, step, log, start, why);
         }
 
         step.warn(Subject::replica(partition).line(format!(

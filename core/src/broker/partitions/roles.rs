@@ -1,21 +1,21 @@
 //! This broker's role in each partition, by the committed metadata: leader, follower or none.
 
-use crate::broker::coordinators::shards;
+use crate::broker::coordinators::shard_loading;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
 use crate::broker::replication;
 use crate::broker::replication::state::Replication;
-use crate::broker::replication::{high_watermark, throttled_replicas};
+use crate::broker::replication::{leader_updates, throttled_replicas};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::broker::waiting::fetch_id::FetchId;
-use crate::broker::waiting::{completion, fetch_completion};
+use crate::broker::waiting::{completion, delayed_fetches};
 use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::log::Log;
@@ -195,7 +195,7 @@ fn give_up_role(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     }
 
     parked.into_iter().for_each(|fetch| {
-        fetch_completion::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
+        delayed_fetches::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
     });
 
     if let Some(topic) = shard_of {
@@ -237,9 +237,9 @@ fn lead_partition(parts: &mut Parts, step: &mut StepContext, log: LogId, state: 
     logs.changed_for_followers.push(log);
 
     // With a single replica, there is nothing to wait for.
-    high_watermark::advance(parts, step, log);
+    leader_updates::advance(parts, step, log);
     if is_shard {
-        shards::lead_shard(parts, step, log);
+        shard_loading::lead_shard(parts, step, log);
     }
 }
 
@@ -294,7 +294,7 @@ fn close_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) -
     }
 
     parked.into_iter().for_each(|fetch| {
-        fetch_completion::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
+        delayed_fetches::answer_fetch_now(metadata, logs, &mut parts.waiting, step, fetch)
     });
 
     if let Some(topic) = StateTopic::named(&partition.topic) {

@@ -1,7 +1,7 @@
 //! The end of a round of writes: flushed offsets advance, and what waited for an operation
 //! continues.
 
-use crate::broker::coordinators::shards;
+use crate::broker::coordinators::shard_loading;
 use crate::broker::interface::Effect;
 use crate::broker::lifecycle::{handshakes, incarnations};
 use crate::broker::metadata_log;
@@ -105,7 +105,7 @@ fn locally_durable(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         completion::part_is_done(&parts.metadata, &mut parts.waiting, step, part);
     }
     let flushed = parts.logs.partitions.get(&log).map_or(Offset(0), |p| p.log.flushed());
-    shards::shard_flushed(parts, step, log, flushed);
+    shard_loading::shard_flushed(parts, step, log, flushed);
 }
 
 /// Handles the end of an operation that something waits for, in a round with this result.

@@ -7,7 +7,7 @@ use crate::broker::parts::Parts;
 use crate::broker::peers::frames;
 use crate::broker::peers::pending_requests::{RequestPurpose, SentRequest, ShareRequester};
 use crate::broker::shares;
-use crate::broker::shares::offsets;
+use crate::broker::shares::admin_offsets;
 use crate::broker::step_context::StepContext;
 use crate::ids::BrokerId;
 use crate::replica::messages::Incarnation;
@@ -62,7 +62,9 @@ fn share_state_answered(
             number,
             verdict,
         ),
-        ShareRequester::Operator(number) => offsets::offsets_answered(parts, step, number, verdict),
+        ShareRequester::Operator(number) => {
+            admin_offsets::offsets_answered(parts, step, number, verdict)
+        }
     }
 }
 
@@ -99,7 +101,7 @@ fn continue_after_response(
         }
         RequestPurpose::ShareState(asker) => share_state_answered(parts, step, asker, &frame),
         RequestPurpose::ShareLag(number) => {
-            offsets::ends_listed(parts, step, number, response(ApiKey::ListOffsets))
+            admin_offsets::ends_listed(parts, step, number, response(ApiKey::ListOffsets))
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::broker::partitions::disk_timing;
 use crate::broker::parts::Parts;
 use crate::broker::peers::pending_requests::ReceivedRequest;
 use crate::broker::peers::{broker_responses, forwarding, received_requests};
-use crate::broker::replication::high_watermark;
+use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::leader_doubts;
 use crate::broker::{controller, replication};
@@ -53,7 +53,7 @@ pub(crate) fn dispatch(
             replication::follower::leader_answers(parts, step, from, answer)
         }
         PeerMessage::ReplicaFlushed(flushed) => {
-            high_watermark::follower_flushed(&mut parts.logs, step, from, &flushed)
+            leader_updates::follower_flushed(&mut parts.logs, step, from, &flushed)
         }
         PeerMessage::Forward { id, frame } => {
             received_requests::serve_forwarded(parts, step, from, id, frame, Origin::default())
@@ -139,6 +139,6 @@ pub(crate) fn peer_link_broken(parts: &mut Parts, step: &mut StepContext, broker
     }
 
     if parts.metadata_log.known_controller() == Some(broker) {
-        high_watermark::propose_again(&mut parts.logs);
+        leader_updates::propose_again(&mut parts.logs);
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::ids::{BrokerId, LogId, LogRange};
 use crate::peer::message::Carried;
 use crate::record::Batch;
-use crate::replica::fetch_responses::LEFT_TO_CATCH_UP;
+use crate::replica::leader_parked_fetches::LEFT_TO_CATCH_UP;
 use crate::replica::messages::{FetchResult, PartitionAnswer, ReplicaAnswer};
 use crate::time::Instant;
 

@@ -8,9 +8,7 @@ use crate::broker::partitions::backpressure;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::replication::state::Replication;
-use crate::broker::replication::{
-    follower_log, follower_truncation, old_records, throttled_replicas,
-};
+use crate::broker::replication::{apply_truncation, follower_log, old_records, throttled_replicas};
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
@@ -163,10 +161,10 @@ fn follow_step(parts: &mut Parts, step: &mut StepContext, log: LogId, action: Fo
         }
         FollowerStep::Cut(to) => {
             logs.keep_diverged_tail(metadata, lifecycle, step, log, to);
-            follower_truncation::truncate_follower(logs, step, log, to);
+            apply_truncation::truncate_follower(logs, step, log, to);
         }
         FollowerStep::Restart(at) => {
-            follower_truncation::restart_follower(
+            apply_truncation::restart_follower(
                 logs,
                 step,
                 log,
@@ -189,13 +187,13 @@ fn follow_step(parts: &mut Parts, step: &mut StepContext, log: LogId, action: Fo
             follower_log::follow_marks(logs, step, log);
         }
         FollowerStep::Lost { anew, to, .. }
-            if follower_truncation::is_lost_by_election(metadata, logs, log) =>
+            if apply_truncation::is_lost_by_election(metadata, logs, log) =>
         {
             logs.keep_abandoned_tail(step, log, to);
 
             let why = "its leader was elected without all committed records (unclean leader \
                        election)";
-            follower_truncation::restart_follower(logs, step, log, anew, why);
+            apply_truncation::restart_follower(logs, step, log, anew, why);
             logs.begin_as_compacted(metadata, step, log);
         }
         FollowerStep::Lost { to, high, .. } => {

@@ -3,9 +3,9 @@
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::loads::{LoadPurpose, Loads};
+use crate::broker::partitions::log_loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::{damaged_logs, disk_errors, unreadable_tails};
 use crate::broker::parts::Parts;
 use crate::broker::peers::to_controller;
@@ -17,8 +17,8 @@ use crate::ids::{BrokerId, LogId, LogRange, Offset};
 use crate::log::ForReplica;
 use crate::peer::message::{Carried, PeerMessage, ToController};
 use crate::record::Batch;
-use crate::replica::fetch_responses::Received;
 use crate::replica::follower_read::{FollowerRead, Share};
+use crate::replica::leader_parked_fetches::Received;
 use crate::replica::messages::{
     FetchResult, Follower, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
     ReplicaRefusal,

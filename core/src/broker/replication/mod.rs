@@ -1,12 +1,12 @@
 //! Replication between a leader and its followers.
 
+pub(super) mod apply_truncation;
 pub(super) mod disk_reads;
 pub(super) mod follower;
 pub(super) mod follower_log;
-pub(super) mod follower_truncation;
-pub(super) mod high_watermark;
-pub(super) mod isr_log;
+pub(super) mod isr_log_lines;
 pub(super) mod leader;
+pub(super) mod leader_updates;
 pub(super) mod old_records;
 pub(super) mod preferred_read_replica;
 pub(super) mod state;

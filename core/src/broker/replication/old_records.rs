@@ -4,7 +4,7 @@
 
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::loads::{LoadPurpose, Loads};
+use crate::broker::partitions::log_loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::replication::follower_log;
 use crate::broker::replication::state::Replication;

@@ -1,7 +1,7 @@
 //! Sends a consumer to a follower in its own rack (KIP-392).
 
 use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::ids::{BrokerId, Offset};
 use crate::replica::Role;
 

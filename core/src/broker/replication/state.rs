@@ -8,10 +8,10 @@ use crate::broker::replication::disk_reads::Reading;
 use crate::broker::replication::throttle::Throttle;
 use crate::config::ClusterConfig;
 use crate::ids::{BrokerId, LogId};
-use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
-use crate::replica::fetch_responses::Serving;
 use crate::replica::isr::Proposal;
+use crate::replica::leader_parked_fetches::Serving;
 use crate::replica::messages::Incarnation;
+use crate::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
 use crate::time::Instant;
 
 /// The state of replication, both as a follower and as a leader.

@@ -15,7 +15,7 @@ use crate::time::Instant;
 
 /// Both quotas of a broker, and the partitions that wait for its quota as a follower. What waits
 /// for its quota as a leader is with the parked fetches
-/// ([`crate::replica::fetch_responses::Serving`]).
+/// ([`crate::replica::leader_parked_fetches::Serving`]).
 #[derive(Debug)]
 pub(crate) struct Throttle {
     /// `leader.replication.throttled.rate`.

@@ -11,7 +11,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::shares::state::{Key, Piece, SharePartition, Shares, Wants};
 use crate::broker::step_context::StepContext;
 use crate::caller::Client;
-use crate::config::consumer_groups::ShareRules;
+use crate::config::group_protocols::ShareRules;
 use crate::ids::{LeaderEpoch, LogId, LogRange, Offset};
 use crate::log::Log;
 use crate::record::Batch;

@@ -2,8 +2,9 @@
 //! serves operators.
 
 pub(super) mod acquire;
+pub(super) mod admin_offsets;
+pub(crate) mod auto_offset_reset;
 pub(super) mod offset_requests;
-pub(super) mod offsets;
 pub(super) mod partitions;
 pub(super) mod reads;
 pub(super) mod requests;

@@ -7,10 +7,11 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::peers::pending_requests::ShareRequester;
 use crate::broker::shares::acquire::acquire;
+use crate::broker::shares::auto_offset_reset;
 use crate::broker::shares::state::{Alarm, Key, Shares};
-use crate::broker::shares::{acquire, offsets, reads};
+use crate::broker::shares::{acquire, admin_offsets};
 use crate::broker::step_context::StepContext;
-use crate::config::consumer_groups::ShareRules;
+use crate::config::group_protocols::ShareRules;
 use crate::ids::LogId;
 use crate::quoted::quoted;
 use crate::share::coordinator::{ShareStateRequest, Verdict};
@@ -54,7 +55,7 @@ pub(crate) fn settle_share(parts: &mut Parts, step: &mut StepContext, key: &Key)
         }
 
         if !records.has_begun() && partition.pause.1 <= now {
-            reads::find_share_start(logs, waiting, shares, step, key, &rules);
+            auto_offset_reset::find_share_start(logs, waiting, shares, step, key, &rules);
         }
     }
 
@@ -119,7 +120,7 @@ pub(crate) fn wake_shares(parts: &mut Parts, step: &mut StepContext) {
         match alarm {
             Alarm::Partition(key) => parts.shares.touched.extend([key]),
             Alarm::Request(number) => parts.shares.time_out(&parts.metadata, step, number),
-            Alarm::Offsets(number) => offsets::continue_offsets(parts, step, number),
+            Alarm::Offsets(number) => admin_offsets::continue_offsets(parts, step, number),
         }
     }
 }

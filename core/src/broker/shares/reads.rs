@@ -10,15 +10,11 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::shares::state::{Key, Piece, Shares};
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::state::DelayedRequests;
-use crate::config::consumer_groups::ShareRules;
-use crate::config::group_table::OffsetReset;
+use crate::config::group_protocols::ShareRules;
 use crate::ids::{LoadId, LogRange};
 use crate::record::Batch;
 use crate::storage::error::ReadError;
-use crate::storage::ops::Lookup;
 use crate::storage::reader::Chunks;
-use crate::time::Timestamp;
 
 /// The most reads that are under way, and the most that are kept.
 const MAX_READS: usize = 32;
@@ -77,44 +73,6 @@ pub(crate) fn share_read_failed(
         .for_each(|partition| partition.failed(step.now.mono));
 
     shares.touched.insert(key);
-}
-
-/// Applies `share.auto.offset.reset` to a group that has no place in a partition yet.
-pub(crate) fn find_share_start(
-    logs: &Logs,
-    waiting: &mut DelayedRequests,
-    shares: &mut Shares,
-    step: &mut StepContext,
-    key: &Key,
-    rules: &ShareRules,
-) {
-    let replica = &logs.partitions[&key.0];
-    let below = if rules.reads_committed {
-        replica.log.last_stable_offset()
-    } else {
-        replica.log.high_watermark()
-    };
-
-    let start = match rules.reset {
-        OffsetReset::Earliest => replica.log.start(),
-        _ if !replica.knows_end() || shares.lookups.values().any(|(of, _)| of == key) => {
-            return;
-        }
-        OffsetReset::Latest => below,
-        OffsetReset::Ago(ms) => {
-            let lookup = waiting.lookups.next_id();
-            let since = Timestamp(step.now.wall.0.saturating_sub(ms).max(0));
-            shares.lookups.insert(lookup, (key.clone(), below));
-            return step.emit(Effect::Look {
-                lookup,
-                log: key.0,
-                what: Lookup::AtOrAfter(since),
-                below,
-            });
-        }
-    };
-
-    shares.records(key).into_iter().for_each(|records| records.skip(-1..start.0));
 }
 
 /// Handles the result of a read.

@@ -7,7 +7,7 @@ use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::controller::decide::decide;
-use crate::broker::coordinators::shards::reload_shard;
+use crate::broker::coordinators::shard_loading::reload_shard;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::heartbeats::begin_new_run;
 use crate::broker::partitions::disk_errors::take_offline;

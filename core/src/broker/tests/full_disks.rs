@@ -3,7 +3,7 @@
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::replication::follower_truncation::restart_follower;
+use crate::broker::replication::apply_truncation::restart_follower;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;

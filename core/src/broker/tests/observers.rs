@@ -6,7 +6,7 @@ use super::trio::{Trio, address};
 use super::{Rig, batch};
 use crate::broker::controller::decide::decide;
 use crate::broker::interface::Input;
-use crate::cluster::membership;
+use crate::cluster::broker_registration;
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::quorum::Quorum;
@@ -268,7 +268,7 @@ fn unregistered_observer_may_join_again() {
     all.act(leader, |parts, step| {
         let view =
             ControllerView { image: parts.metadata.draft(), config: parts.metadata.config() };
-        let records = membership::unregister(&view, BrokerId(4)).expect("it is fenced");
+        let records = broker_registration::unregister(&view, BrokerId(4)).expect("it is fenced");
         decide(&mut parts.metadata, &mut parts.logs, step, records);
     });
     all.run(1_000);

@@ -1,115 +1,192 @@
-//! Fetches that wait for more bytes (long polls), and their deadlines.
+//! Completing parked fetches, with work in proportion to the change that wakes them.
+//!
+//! The first change plans the whole response, which is enough for most fetches. One that waits on
+//! for `min_bytes` then keeps the bytes of each partition, and is planned again only once their sum
+//! may be enough.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::broker::authorization::fetch_topics::FetchTopics;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::fetch_reads;
+use crate::broker::partitions::fetch_reads::{Plan, Reader};
+use crate::broker::partitions::logs::Logs;
+use crate::broker::reply::reply;
+use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
 use crate::broker::waiting::fetch_id::FetchId;
-use crate::broker::waiting::fetch_sessions::{FetchSessions, SessionId};
-use crate::caller::{Client, ReplyTo};
-use crate::ids::{ConnId, LogId};
-use crate::time::Instant;
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest};
-use crate::wire::version_flags::VersionFlags;
+use crate::broker::waiting::fetch_sessions::SessionId;
+use crate::broker::waiting::parked_fetch_table::{Available, Parked};
+use crate::broker::waiting::state::DelayedRequests;
+use crate::caller::ReplyTo;
+use crate::ids::LogId;
+use crate::wire::messages::fetch::FetchRequest;
 
-/// A fetch that found too few bytes.
-#[derive(Debug)]
-pub(crate) struct Parked {
-    pub(crate) to: ReplyTo,
-    pub(crate) from: Arc<Client>,
-    pub(crate) request: FetchRequest,
-    /// The fetch session, which contains the partitions.
-    pub(crate) session: Option<SessionId>,
-    /// What the request's version means.
-    pub(crate) version_flags: VersionFlags,
-    /// The logs at which the fetch is parked.
-    pub(crate) logs: Vec<LogId>,
-    /// What its partitions have for it, once a change has left it with too few bytes.
-    pub(crate) available: Option<Available>,
-    pub(crate) deadline: Instant,
+/// The longest that a fetch may wait, whatever its `max_wait_ms`.
+const MAX_WAIT_MS: i64 = 300_000;
+
+/// Answers a fetch if it has `min_bytes`, or parks it until it has, for at most `max_wait_ms`.
+pub(crate) fn reply_or_park(
+    context: RequestContext,
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    request: FetchRequest,
+    session: Option<SessionId>,
+    plan: Plan,
+) {
+    let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
+    if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
+        return reply_fetch(metadata, waiting, context.step, context.to, session, plan);
+    }
+    let id = waiting.fetches.park(Parked {
+        to: context.to,
+        from: Arc::clone(context.client),
+        request,
+        session,
+        version_flags: context.version_flags,
+        logs: plan.logs.clone(),
+        available: None,
+        deadline: context.step.now.mono.after_ms(wait_ms),
+    });
+    if let Some(session) = session {
+        waiting.fetches.sessions.parks(session, Some(id));
+    }
+    for log in plan.logs {
+        let partition =
+            logs.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
+        partition.parked.insert(id);
+    }
 }
 
-/// The bytes that each partition has for a parked fetch.
-#[derive(Debug, Default)]
-pub(crate) struct Available {
-    /// A request may name a partition more than once, so the key also has a number.
-    partitions: BTreeMap<(LogId, usize), (FetchPartition, u64)>,
-    bytes: u64,
+/// Answers the fetches parked at a log that has advanced, if they have enough bytes now.
+pub(crate) fn wake_fetches(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    log: LogId,
+) {
+    let Some(partition) = logs.partitions.get(&log) else { return };
+    let ids: Vec<FetchId> = partition.parked.iter().copied().collect();
+
+    for id in ids {
+        if !may_have_enough(metadata, logs, waiting, id, log) {
+            continue;
+        }
+
+        let Some(parked) = waiting.fetches.get(id) else { continue };
+        let topics = FetchTopics::of(metadata, step, &parked.from, parked.version_flags);
+        let plan =
+            fetch_reads::plan(metadata, logs, waiting, &topics, &parked.request, parked.session);
+
+        if plan.is_enough(&parked.request) {
+            answer_fetch(metadata, logs, waiting, step, id, plan);
+        } else if parked.available.is_none() {
+            count_available(metadata, logs, waiting, id);
+        }
+    }
 }
 
-impl Available {
-    /// Adds a requested partition that has so many bytes.
-    pub(crate) fn add(&mut self, log: LogId, asked: &FetchPartition, bytes: u64) {
-        self.partitions.insert((log, self.partitions.len()), (asked.clone(), bytes));
-        self.bytes += bytes;
+#[inline]
+pub(crate) fn reply_fetch(
+    metadata: &Metadata,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    to: ReplyTo,
+    session: Option<SessionId>,
+    plan: Plan,
+) {
+    let mut response = plan.response;
+    response.session_id =
+        session.map_or(0, |session| waiting.fetches.sessions.response_sent(session, &response));
+    reply(metadata, step, to, response.into());
+}
+
+/// Answers a fetch with the records that are available, because it has timed out or its
+/// partition is no longer served.
+pub(crate) fn answer_fetch_now(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    id: FetchId,
+) {
+    let Some(parked) = waiting.fetches.get(id) else { return };
+    let topics = FetchTopics::of(metadata, step, &parked.from, parked.version_flags);
+    let plan = fetch_reads::plan(metadata, logs, waiting, &topics, &parked.request, parked.session);
+    answer_fetch(metadata, logs, waiting, step, id, plan);
+}
+
+/// Removes a parked fetch from its partitions.
+pub(crate) fn unpark(
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    id: FetchId,
+) -> Option<ReplyTo> {
+    let Parked { to, logs: parked_at, session, .. } = waiting.fetches.take(id)?;
+    if let Some(session) = session {
+        waiting.fetches.sessions.parks(session, None);
     }
 
-    /// Replaces the bytes of a partition.
-    pub(crate) fn count(&mut self, log: LogId, bytes_for: impl Fn(&FetchPartition) -> u64) {
-        for (_, (asked, bytes)) in self.partitions.range_mut((log, 0)..=(log, usize::MAX)) {
-            self.bytes -= *bytes;
-            *bytes = bytes_for(asked);
-            self.bytes += *bytes;
+    for log in parked_at {
+        if let Some(partition) = logs.partitions.get_mut(&log) {
+            partition.parked.remove(&id);
         }
     }
 
-    /// Returns the bytes of all partitions.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+    Some(to)
+}
+
+/// Counts the bytes of one partition of a parked fetch again. Returns false if the fetch must
+/// wait on.
+fn may_have_enough(
+    metadata: &Metadata,
+    logs: &Logs,
+    waiting: &mut DelayedRequests,
+    id: FetchId,
+    log: LogId,
+) -> bool {
+    let Some(parked) = waiting.fetches.get_mut(id) else { return false };
+    let Some(available) = &mut parked.available else { return true };
+    let reader = Reader::of(&parked.request, parked.version_flags);
+
+    available.count(log, |asked| fetch_reads::available_bytes(metadata, logs, asked, log, reader));
+    available.bytes() >= parked.request.min_bytes.max(0) as u64
+}
+
+fn count_available(metadata: &Metadata, logs: &Logs, waiting: &mut DelayedRequests, id: FetchId) {
+    let Some(parked) = waiting.fetches.get(id) else { return };
+    let reader = Reader::of(&parked.request, parked.version_flags);
+    let mut available = Available::default();
+
+    // A fetch is parked only if all of its partitions were found, so both lists have the same
+    // order.
+    for (log, asked) in
+        parked.logs.iter().zip(fetch_reads::asked(waiting, &parked.request, parked.session))
+    {
+        available.add(
+            *log,
+            asked.partition,
+            fetch_reads::available_bytes(metadata, logs, asked.partition, *log, reader),
+        );
+    }
+
+    if let Some(parked) = waiting.fetches.get_mut(id) {
+        parked.available = Some(available);
     }
 }
 
-/// All parked fetches, and the fetch sessions.
-#[derive(Debug, Default)]
-pub(crate) struct Fetches {
-    next: u64,
-    parked: BTreeMap<(ConnId, u64), Parked>,
-    deadlines: BTreeSet<(Instant, FetchId)>,
-    /// The partitions that clients need not name again in each fetch.
-    pub(crate) sessions: FetchSessions,
-}
-
-impl Fetches {
-    /// Parks a fetch.
-    pub(crate) fn park(&mut self, parked: Parked) -> FetchId {
-        self.next += 1;
-        let id = FetchId { number: self.next, conn: parked.to.connection() };
-
-        self.deadlines.insert((parked.deadline, id));
-        self.parked.insert(id.key(), parked);
-        id
-    }
-
-    /// Returns a parked fetch.
-    pub(crate) fn get(&self, id: FetchId) -> Option<&Parked> {
-        self.parked.get(&id.key())
-    }
-
-    /// Returns a parked fetch, to change it.
-    pub(crate) fn get_mut(&mut self, id: FetchId) -> Option<&mut Parked> {
-        self.parked.get_mut(&id.key())
-    }
-
-    /// Removes and returns a parked fetch. The caller must remove it from its partitions too.
-    pub(crate) fn take(&mut self, id: FetchId) -> Option<Parked> {
-        let parked = self.parked.remove(&id.key())?;
-        self.deadlines.remove(&(parked.deadline, id));
-        Some(parked)
-    }
-
-    /// Returns a fetch that has timed out.
-    pub(crate) fn expired(&self, now: Instant) -> Option<FetchId> {
-        self.deadlines.first().filter(|(at, _)| *at <= now).map(|(_, id)| *id)
-    }
-
-    /// Returns the next deadline.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(at, _)| *at)
-    }
-
-    /// Returns the parked fetches of a closed connection.
-    pub(crate) fn gone(&self, conn: ConnId) -> Vec<FetchId> {
-        let own = self.parked.range((conn, 0)..=(conn, u64::MAX));
-
-        own.map(|(&(conn, number), _)| FetchId { number, conn }).collect()
+fn answer_fetch(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    waiting: &mut DelayedRequests,
+    step: &mut StepContext,
+    id: FetchId,
+    plan: Plan,
+) {
+    let session = waiting.fetches.get(id).and_then(|parked| parked.session);
+    if let Some(to) = unpark(logs, waiting, id) {
+        reply_fetch(metadata, waiting, step, to, session, plan);
     }
 }

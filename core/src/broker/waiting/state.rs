@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use crate::broker::waiting::delayed_answers::Answers;
-use crate::broker::waiting::delayed_fetches::Fetches;
 use crate::broker::waiting::delayed_metadata::DelayedMetadata;
 use crate::broker::waiting::held_request::HeldRequest;
 use crate::broker::waiting::offset_lookups::OffsetLookups;
+use crate::broker::waiting::parked_fetch_table::Fetches;
 use crate::broker::waiting::unverified_writes::UnverifiedWrites;
 
 /// Requests that are not answered yet.

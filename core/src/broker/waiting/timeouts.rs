@@ -5,7 +5,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::reply::reply;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
-use crate::broker::waiting::{completion, fetch_completion};
+use crate::broker::waiting::{completion, delayed_fetches};
 use crate::replica::Role;
 use crate::wire::messages::delete_records::DeleteRecordsResponse;
 use crate::wire::{ErrorCode, Response};
@@ -82,6 +82,6 @@ pub(crate) fn answer_overdue(
     }
 
     while let Some(id) = waiting.fetches.expired(step.now.mono) {
-        fetch_completion::answer_fetch_now(metadata, logs, waiting, step, id);
+        delayed_fetches::answer_fetch_now(metadata, logs, waiting, step, id);
     }
 }

@@ -1,7 +1,7 @@
 //! Reassignments: their start, completion and cancellation.
 
 use super::*;
-use crate::cluster::election_triggers::elect;
+use crate::cluster::elect_leaders::elect;
 use crate::cluster::leader_selection::Election;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::tests::{Stage, code, ids, parts};

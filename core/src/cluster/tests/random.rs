@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use super::{Stage, ids, quiet, request};
 use crate::cluster::alter_partition::{AlterPartition, IsrMember, alter_partition};
-use crate::cluster::election_triggers::{elect, elect_leaderless, rebalance, settle_eligible};
+use crate::cluster::broker_registration::{RegistrationRequest, register, unregister};
+use crate::cluster::elect_leaders::{elect, elect_leaderless, rebalance, settle_eligible};
 use crate::cluster::heartbeats::{Heartbeat, fence, heartbeat};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::leader_selection::Election;
-use crate::cluster::membership::{RegistrationRequest, register, unregister};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::producer_ids;
 use crate::cluster::reassign::{Reassignment, reassign};

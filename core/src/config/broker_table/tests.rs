@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{broker_configs, broker_def};
 use crate::config::definition::{ConfigDef, ConfigEffect};
 use crate::config::topic_table::TOPIC_CONFIGS;
-use crate::config::value::validate;
+use crate::config::value_validation::validate;
 use crate::config::{Settings, settings};
 
 fn all() -> impl Iterator<Item = &'static ConfigDef> {

@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use crate::group::context::Parked;
 use crate::group::records::Id;
-use crate::wire::ErrorCode;
 
 /// The current state of a member. This is soft state; the stored part is in the group's last
 /// record.
@@ -45,10 +44,6 @@ impl Member {
     pub(crate) fn waits(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
-
-    fn speaks(&self, protocol: &str) -> bool {
-        self.protocols.iter().any(|(name, _)| name == protocol)
-    }
 }
 
 /// The membership of one group (the sets and maps of Kafka's `ClassicGroup`).
@@ -62,7 +57,7 @@ pub(crate) struct Roster {
     /// one leaves.
     pub protocol_type: Option<String>,
     pub leader: Option<Id>,
-    statics: BTreeMap<Id, Id>,
+    pub(super) statics: BTreeMap<Id, Id>,
 }
 
 impl Roster {
@@ -113,53 +108,8 @@ impl Roster {
         self.members.insert(new.clone(), member);
     }
 
-    /// Returns the member id of a static member.
-    pub(crate) fn of_instance(&self, instance: &str) -> Option<&Id> {
-        self.statics.get(instance)
-    }
-
     pub(crate) fn is_leader(&self, id: &str) -> bool {
         self.leader.as_deref() == Some(id)
-    }
-
-    /// Checks the member id and the instance id of a request (`ClassicGroup.validateMember`).
-    pub(crate) fn check(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
-        if let Some(instance) = instance {
-            match self.of_instance(instance) {
-                None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
-                Some(known) if **known != *id => return Err(ErrorCode::FENCED_INSTANCE_ID),
-                Some(_) => {}
-            }
-        }
-
-        if self.members.contains_key(id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
-    }
-
-    /// Returns whether one of these protocols is supported by all members.
-    pub(crate) fn shares(&self, protocols: &[(String, Bytes)]) -> bool {
-        protocols.iter().any(|(name, _)| self.members.values().all(|m| m.speaks(name)))
-    }
-
-    /// Selects the protocol of the next generation: of those that all members support, the one that
-    /// most members prefer. If several have equal votes, the first by name is selected, so the
-    /// result is deterministic (Kafka depends on its hash map's order).
-    pub(crate) fn select_protocol(&self) -> Option<String> {
-        let first = self.members.values().next()?;
-        let names = first.protocols.iter().map(|(name, _)| name.as_str());
-        let shared: BTreeSet<&str> =
-            names.filter(|name| self.members.values().all(|m| m.speaks(name))).collect();
-        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
-
-        for member in self.members.values() {
-            let best =
-                member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| shared.contains(n));
-            if let Some(best) = best {
-                *votes.entry(best).or_default() += 1;
-            }
-        }
-
-        let most = votes.values().max()?;
-        votes.iter().find(|(_, count)| *count == most).map(|(name, _)| (*name).to_owned())
     }
 
     /// Returns whether all members have joined and no member id is unused.

@@ -2,11 +2,14 @@
 //! each member syncs its part.
 
 pub(super) mod answers;
+mod heartbeat;
 pub(super) mod join;
 mod leave;
 pub(super) mod members;
 mod offset_rules;
+mod protocol_selection;
 mod rebalance;
+mod session_timeout;
 pub(super) mod state;
 mod static_members;
 pub(super) mod subscription;

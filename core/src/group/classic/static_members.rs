@@ -5,6 +5,7 @@ use super::answers::{join_refused, joined, members, sync_refused};
 use super::join::Join;
 use super::state::{ClassicGroup, State};
 use super::subscription;
+use crate::group::classic::members::Roster;
 use crate::group::context::ShardContext;
 use crate::group::history::History;
 use crate::group::records::{Id, StoredGroup, group_stored};
@@ -127,5 +128,25 @@ impl ClassicGroup {
         } else {
             answer
         }
+    }
+}
+
+impl Roster {
+    /// Returns the member id of a static member.
+    pub(crate) fn of_instance(&self, instance: &str) -> Option<&Id> {
+        self.statics.get(instance)
+    }
+
+    /// Checks the member id and the instance id of a request (`ClassicGroup.validateMember`).
+    pub(crate) fn check(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
+        if let Some(instance) = instance {
+            match self.of_instance(instance) {
+                None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
+                Some(known) if **known != *id => return Err(ErrorCode::FENCED_INSTANCE_ID),
+                Some(_) => {}
+            }
+        }
+
+        if self.members.contains_key(id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
     }
 }

@@ -6,7 +6,7 @@ use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Parti
 use super::regex::RegexScan;
 use super::state::{AWAY, ConsumerGroup};
 use crate::caller::Client;
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::classic::join::start_of;
 use crate::group::context::ShardContext;

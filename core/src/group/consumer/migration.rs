@@ -9,7 +9,7 @@ use super::classic_members::{encoded, member_metadata, with_ids};
 use super::reconcile::Refusal;
 use super::records::{CurrentAssignment, GroupRecord, Kind, Partitions};
 use super::state::{ConsumerMember, Target};
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::classic::state::State;
 use crate::group::classic::subscription::CONSUMER;

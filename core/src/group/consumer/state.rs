@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::regex::RegexScan;
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::group::records::Id;
 use crate::group::streams::layout::Layout;
 use crate::group::streams::topology::Topology;

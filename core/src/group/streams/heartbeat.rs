@@ -6,7 +6,7 @@ use super::layout::{ASSIGNMENT_DELAYED, MISSING_INTERNAL_TOPICS, SHUTDOWN_APPLIC
 use super::tasks::{Role, split};
 use super::topology::{Process, Subtopology, Topology, by_key};
 use crate::caller::Client;
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::coordinator::GroupTopics;
 use crate::group::consumer::heartbeat::{JOINS, Sender};
 use crate::group::consumer::reconcile::Refusal;

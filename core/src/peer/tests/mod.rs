@@ -3,7 +3,7 @@
 mod frames;
 mod golden;
 mod handshake;
-mod properties;
+mod property_tests;
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ use crate::peer::message::PeerMessage;
 use crate::quorum::messages::{
     Body, Fetch, Message, QuorumAnswer, QuorumRefusal, QuorumRequest, Vote,
 };
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 use crate::record::{Batch, BatchBuilder};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::time::Timestamp;

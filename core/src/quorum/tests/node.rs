@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::log::Log;
-use crate::log::segments::RollParams;
+use crate::log::roll_and_retention::RollParams;
 use crate::log::tail::TailSpace;
 use crate::quorum::{ElectionState, Quorum, Voter, Voters, WriteId};
 use crate::record::{Batch, Records};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::world::TIMES;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::log::segments::RollParams;
+use crate::log::roll_and_retention::RollParams;
 use crate::log::tail::TailSpace;
 use crate::log::{AppendContext, Log};
 use crate::quorum::conflict::Conflict;

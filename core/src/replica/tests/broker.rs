@@ -7,15 +7,15 @@ use super::world::{CONTROLLER, LAG_MAX, LIMITS, RETRY, Talk, World};
 use crate::config::min_isr::MinIsr;
 use crate::ids::{BrokerId, LogId};
 use crate::record::Batch;
-use crate::replica::fetch_requests::ReplicaFetcher;
-use crate::replica::fetch_responses::Received;
 use crate::replica::follower::{FollowerStep, Following};
 use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::leader::{LeaderContext, Leadership, Leading};
+use crate::replica::leader_parked_fetches::Received;
 use crate::replica::messages::{
     FetchResult, Follower, PartitionAnswer, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
     ReplicaRefusal,
 };
+use crate::replica::replica_fetcher::ReplicaFetcher;
 use crate::time::Timestamp;
 
 impl World {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
-use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Room, Share};
+use crate::replica::leader_parked_fetches::{Received, Serving};
 use crate::replica::messages::{
     FetchResult, Incarnation, OnDisk, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
+use crate::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
 use crate::time::Instant;
 
 const LEADER: BrokerId = BrokerId(1);

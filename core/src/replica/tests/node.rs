@@ -8,14 +8,14 @@ use bytes::Bytes;
 use super::controller::Image;
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::log::Log;
-use crate::log::segments::RollParams;
+use crate::log::roll_and_retention::RollParams;
 use crate::log::tail::TailSpace;
 use crate::record::{Batch, Records};
-use crate::replica::fetch_requests::ReplicaFetcher;
-use crate::replica::fetch_responses::Serving;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
+use crate::replica::leader_parked_fetches::Serving;
 use crate::replica::messages::Incarnation;
+use crate::replica::replica_fetcher::ReplicaFetcher;
 use crate::time::{Instant, Timestamp};
 
 pub(super) const ROLL_PARAMS: RollParams = RollParams { bytes: 1 << 20, age_ms: i64::MAX };

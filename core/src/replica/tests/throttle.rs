@@ -9,12 +9,12 @@ use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::mix::mix;
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
-use crate::replica::fetch_responses::{Received, Serving};
 use crate::replica::follower_read::{FollowerRead, Share};
+use crate::replica::leader_parked_fetches::{Received, Serving};
 use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
+use crate::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
 use crate::replica::throttle::Quota;
 use crate::time::Instant;
 

@@ -8,12 +8,12 @@ use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::record::Batch;
 use crate::record::build::BatchBuilder;
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::replica::fetch_requests::{FetchLimits, ReplicaFetcher};
-use crate::replica::fetch_responses::Serving;
 use crate::replica::follower_read::{FollowerRead, Share};
+use crate::replica::leader_parked_fetches::Serving;
 use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
+use crate::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
 use crate::time::{Instant, Timestamp};
 
 const LEADER: BrokerId = BrokerId(1);

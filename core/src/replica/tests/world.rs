@@ -16,10 +16,10 @@ use crate::log::AppendContext;
 use crate::log::tail::TailSpace;
 use crate::record::Batch;
 use crate::record::build::BatchBuilder;
-use crate::replica::fetch_requests::FetchLimits;
-use crate::replica::fetch_responses::Serving;
 use crate::replica::isr::{NotChanged, Proposal};
+use crate::replica::leader_parked_fetches::Serving;
 use crate::replica::messages::{Incarnation, ReplicaAnswer, ReplicaFetch, ReplicaFlushed};
+use crate::replica::replica_fetcher::FetchLimits;
 use crate::time::{Instant, Timestamp};
 
 pub(super) const LAG_MAX: Duration = Duration::from_millis(3_000);

@@ -23,7 +23,7 @@ use crate::recovery::log_files::{
     standing, truncate_preallocated,
 };
 use crate::recovery::producers::recover_producers;
-use crate::recovery::scan::{ScannedLog, scan};
+use crate::recovery::scan_from_recovery_point::{ScannedLog, scan};
 use crate::recovery::write_times::written;
 use crate::segment::log_state::{LogState, Segment};
 use crate::writer::log_writer::LogWriter;

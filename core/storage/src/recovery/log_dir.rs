@@ -22,7 +22,7 @@ use crate::recovery::outdated_dir::OutdatedDir;
 use crate::recovery::{journal_replay, salvage};
 use crate::segment::shared_logs::SharedLogs;
 use crate::writer::pending_deletions::Deleted;
-use crate::writer::removals::Removals;
+use crate::writer::removal_numbers::Removals;
 use crate::writer::store::{RunState, Store};
 
 /// The directories in the root of the log directory.

@@ -10,5 +10,5 @@ pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
 pub(crate) mod producers;
 pub(crate) mod salvage;
-pub(crate) mod scan;
+pub(crate) mod scan_from_recovery_point;
 pub(crate) mod write_times;

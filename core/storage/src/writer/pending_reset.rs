@@ -1,4 +1,4 @@
-//! The state of a log whose restart at another offset is not finished (see `restart.rs`).
+//! The state of a log whose restart at another offset is not finished (see `reset_log.rs`).
 
 use quipu_protocol::ids::{LeaderEpoch, Offset};
 

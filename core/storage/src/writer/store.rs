@@ -20,7 +20,7 @@ use crate::writer::append_journal::AppendJournal;
 use crate::writer::log_writer::{LogWriter, writer_of};
 use crate::writer::outdated_log::OutdatedLog;
 use crate::writer::pending_deletions::PendingDeletions;
-use crate::writer::removals::Removals;
+use crate::writer::removal_numbers::Removals;
 use crate::writer::replacements::Replacements;
 use crate::writer::round::Round;
 use crate::writer::unsynced_segments::UnsyncedSegments;

@@ -22,7 +22,7 @@ use super::properties::Properties;
 use crate::cli::arguments::pair;
 use crate::cli::error::{ArgumentError, CommandError};
 use crate::cli::reading::{Reading, ReadingSettings, Then};
-use crate::cli::unread::unread;
+use crate::cli::stdout_closed::unread;
 use crate::signals::SignalError;
 
 /// The names of the only formatter, since Kafka 3.8 and before.

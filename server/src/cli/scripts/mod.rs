@@ -30,7 +30,8 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
 use super::error::CommandError;
-use super::remote::{self, put};
+use super::exit_code;
+use super::remote::put;
 
 /// Flags of `quipu kafka`.
 #[derive(Args, Debug)]
@@ -161,7 +162,7 @@ impl Script {
 }
 
 fn finish(script: impl Future<Output = Result<(), CommandError>>) -> ExitCode {
-    remote::run(async { script.await.map(|()| ExitCode::SUCCESS) })
+    exit_code::run(async { script.await.map(|()| ExitCode::SUCCESS) })
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! own random numbers, so the rest of the plan is the same with and without it.
 
 use super::{draw_drift, draw_off, pair};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::config_operator::ConfigOperatorPlan;

@@ -20,7 +20,7 @@ use super::{
     draw_drift, draw_hostile, draw_off, draw_server, draw_topics, draw_users, forgets, pair,
 };
 use crate::plan::fault::{Blow, Fault, FaultPlan, Shape};
-use crate::plan::tide::{Course, between};
+use crate::plan::load_bursts::{Course, between};
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::reassignments::ReassignmentsPlan;

@@ -7,7 +7,7 @@ use super::compaction_races::Race;
 use super::{draw_producer, pair};
 use crate::history::COMPACTED;
 use crate::plan::fault::{Fault, FaultPlan};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::assigned_consumer::AssignedConsumerPlan;

@@ -4,7 +4,7 @@
 use super::pair;
 use crate::history::COMPACTED;
 use crate::plan::fault::{Fault, FaultPlan};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 use crate::workload::topic_operator::TopicOperatorPlan;
 use crate::workload::topic_plan::TopicPlan;

@@ -3,7 +3,7 @@
 use crate::plan::Plan;
 use crate::plan::costs::{Costs, Expectations, transfer_us};
 use crate::plan::heavy_load::{BROKERS, Conditions, FAST, MB, USUAL};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 
 /// The average size of a record in a batch of its own.

@@ -2,7 +2,7 @@
 //! some in quiet stretches.
 
 use crate::plan::fault::{Fault, FaultPlan};
-use crate::plan::tide::{Course, between};
+use crate::plan::load_bursts::{Course, between};
 use crate::rng::Rng;
 use crate::world::network::Weather;
 

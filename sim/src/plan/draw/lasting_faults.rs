@@ -5,7 +5,7 @@
 use super::pair;
 use crate::plan::ServerPlan;
 use crate::plan::fault::{Fault, FaultPlan, Shape};
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 
 /// The disk reserve of real brokers. Every disk that is drawn to be full is below it.

@@ -3,7 +3,7 @@
 
 use super::pair;
 use crate::accounts::USERS;
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, LoginPlan, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::security_operator::SecurityOperatorPlan;

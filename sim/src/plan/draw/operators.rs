@@ -4,8 +4,8 @@
 
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::load_bursts::between;
 use crate::plan::mistake::Mistake;
-use crate::plan::tide::between;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;

@@ -2,7 +2,7 @@
 //! random numbers, so the rest of the plan is the same with and without them.
 
 use super::pair;
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 

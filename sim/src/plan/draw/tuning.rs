@@ -11,7 +11,7 @@ use super::pair;
 use crate::history::COMPACTED;
 use crate::plan::fault::Fault;
 use crate::plan::limits::Limits;
-use crate::plan::tide::between;
+use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::topic_plan::TopicPlan;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
-use quipu_core::exchange::quota_meter::REQUEST_WAIT_MS;
+use quipu_core::exchange::quota_charges::REQUEST_WAIT_MS;
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::Entry;
 use quipu_core::exchange::sasl::{Context, FrameAction};

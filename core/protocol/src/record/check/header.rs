@@ -4,11 +4,10 @@ use bytes::Bytes;
 
 use super::{CheckContext, Refused, RefusedKind, TimestampType, TopicRules};
 use crate::record::batch::{Batch, BatchError, BatchHeader, Codec};
-use crate::time::Timestamp;
 
+use crate::record::check::max_message_bytes::check_size;
 use RefusedKind::{
-    CorruptMessage, InvalidRecord, InvalidTimestamp, MessageTooLarge, Transactional,
-    UnsupportedCompressionType,
+    CorruptMessage, InvalidRecord, InvalidTimestamp, Transactional, UnsupportedCompressionType,
 };
 
 /// Position of the format number, which is the same in all record formats.
@@ -87,21 +86,6 @@ fn codec_of(header: &BatchHeader, context: &CheckContext) -> Result<Codec, Refus
     }
 }
 
-/// Checks the size of the whole batch including its header, as Kafka does.
-pub(super) fn check_size(batch: &Batch, rules: &TopicRules) -> Result<(), Refused> {
-    if batch.size() <= rules.max_message_bytes {
-        return Ok(());
-    }
-
-    let message = format!(
-        "the record batch has {} bytes; max.message.bytes of the topic allows {}",
-        batch.size(),
-        rules.max_message_bytes
-    );
-
-    Err(Refused::batch(MessageTooLarge, message))
-}
-
 fn check_count(header: &BatchHeader) -> Result<(), Refused> {
     if header.count <= 0 {
         let message = format!("the record batch claims to have {} records", header.count);
@@ -162,26 +146,4 @@ fn check_producer(header: &BatchHeader) -> Result<(), Refused> {
     };
 
     Err(Refused::batch(InvalidRecord, message))
-}
-
-/// Returns true if a timestamp lies within the topic's bounds (Kafka:
-/// `LogValidator.validateTimestamp`). -1 means no timestamp and is always allowed. Other negative
-/// timestamps are times before 1970.
-#[inline]
-pub(super) fn in_bounds(timestamp: Timestamp, rules: &TopicRules, now: Timestamp) -> bool {
-    let (from, to) = bounds(rules, now);
-    timestamp.0 == -1 || from <= timestamp.0 && timestamp.0 <= to
-}
-
-/// Returns the error message for a timestamp out of bounds.
-pub(super) fn out_of_bounds(timestamp: Timestamp, rules: &TopicRules, now: Timestamp) -> String {
-    let (from, to) = bounds(rules, now);
-    format!("timestamp {} is out of range: the topic allows {from} to {to} now", timestamp.0)
-}
-
-fn bounds(rules: &TopicRules, now: Timestamp) -> (i64, i64) {
-    (
-        now.0.saturating_sub(rules.timestamp_before_max_ms),
-        now.0.saturating_add(rules.timestamp_after_max_ms),
-    )
 }

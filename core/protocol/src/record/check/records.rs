@@ -1,6 +1,6 @@
 //! Validates the records of a batch, and rewrites the batch if it cannot be stored as it was sent.
 
-use super::header::{in_bounds, out_of_bounds};
+use super::timestamp_bounds::{in_bounds, out_of_bounds};
 use super::{Refused, RefusedKind, TimestampType, TopicRules};
 use crate::record::batch::{Batch, BatchHeader, Codec, HEADER_BYTES};
 use crate::record::compress::{CompressionError, Compressor, Full};

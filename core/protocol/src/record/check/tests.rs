@@ -8,6 +8,7 @@ use crate::record::batch::{Batch, BatchHeader, Codec};
 use crate::record::build::BatchBuilder;
 use crate::record::compress::decompress;
 use crate::record::iter::{Record, Records};
+use crate::time::Timestamp;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 const CONTEXT: CheckContext =

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::epochs::Epochs;
-use super::segments::RollParams;
+use super::roll_and_retention::RollParams;
 use super::tail::TailSpace;
 use super::{AppendContext, Log};
 use crate::ids::{LeaderEpoch, LogId, Offset, ProducerId, TopicId};

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::claims::{self, shares};
+use crate::claims::{self, applied};
 use crate::coverage::Counts;
 
 /// The claims that must apply in a share of all seeds, each with that share in percent.
-const FLOORS: [(&str, u64); 2] = [(shares::DURABILITY, 95), (shares::DELETED_KEYS, 20)];
+const FLOORS: [(&str, u64); 2] = [(applied::DURABILITY, 95), (applied::DELETED_KEYS, 20)];
 
 /// The largest share of seeds that may prove nothing, in percent.
 const MAX_DISCARDED: u64 = 2;
@@ -39,7 +39,7 @@ impl Shares {
         self.seeds += 1;
         self.discarded += u64::from(is_discarded);
 
-        if is_discarded || !applied.contains(shares::DURABILITY) {
+        if is_discarded || !applied.contains(applied::DURABILITY) {
             self.weak.insert(seed);
         }
         if self.weak.len() > NAMED_SEEDS {
@@ -66,7 +66,7 @@ impl Shares {
         }
         writeln!(table, "  {:.1} % of the seeds prove nothing", self.percent(self.discarded))
             .expect("a string takes it");
-        writeln!(table, "  the first seeds without {}: {:?}", shares::DURABILITY, self.weak)
+        writeln!(table, "  the first seeds without {}: {:?}", applied::DURABILITY, self.weak)
             .expect("a string takes it");
 
         table
@@ -112,10 +112,10 @@ mod tests {
     fn shares(durable: u64, discarded: u64) -> Shares {
         let mut all = Shares::default();
         for seed in 0..100 {
-            let durability = (seed < durable).then_some(shares::DURABILITY);
+            let durability = (seed < durable).then_some(applied::DURABILITY);
             all.add(
                 seed,
-                &durability.into_iter().chain([shares::DELETED_KEYS]).collect(),
+                &durability.into_iter().chain([applied::DELETED_KEYS]).collect(),
                 seed < discarded,
             );
         }

@@ -5,7 +5,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
-use crate::broker::replication::isr_log;
+use crate::broker::replication::isr_log_lines;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
 use crate::ids::{BrokerId, LogId};
@@ -113,7 +113,8 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     }
     if let Some(proposal) = proposal {
         step.info(
-            Subject::replica(partition).line(isr_log::describe(now, log, partition, &proposal)),
+            Subject::replica(partition)
+                .line(isr_log_lines::describe(now, log, partition, &proposal)),
         );
         replication.proposals.push((log, proposal));
     }

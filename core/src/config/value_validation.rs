@@ -3,7 +3,7 @@
 use super::definition::{ConfigDef, Kind, Valid};
 use super::error::{ConfigError, ValueError};
 pub use super::list::words;
-use super::throttle::ThrottledReplicas;
+use super::throttled_replicas::ThrottledReplicas;
 use crate::quoted::quoted;
 
 /// Parses a boolean as Kafka does: `true` or `false` in any case.

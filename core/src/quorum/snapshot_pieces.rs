@@ -1,7 +1,7 @@
 //! A snapshot that a follower fetches piece by piece.
 
 use crate::quorum::messages::{Piece, SnapshotFetch};
-use crate::quorum::voters::Voter;
+use crate::quorum::voter_set::Voter;
 use crate::record::batch::crc32c;
 use crate::replica::divergence::OffsetAndEpoch;
 

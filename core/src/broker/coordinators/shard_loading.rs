@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use crate::broker::coordinators::coordinator_lookup::Topics;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::state_topics::Topics;
 use crate::broker::coordinators::{configs, decisions, share_state};
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::failing_logs::Access;
-use crate::broker::partitions::loads::Loads;
+use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::reply::reply;

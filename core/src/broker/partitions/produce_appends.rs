@@ -7,18 +7,16 @@ use crate::broker::interface::Produce;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata::topic_ids;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::replication::high_watermark;
-use crate::broker::reply::reply;
+use crate::broker::partitions::produce_acks::{ALL, Waits, acknowledge};
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::delayed_answers::{AnswerId, AnswerPart};
+use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::broker::waiting::state::DelayedRequests;
 use crate::broker::waiting::unverified_writes::TopicPartition;
-use crate::caller::{Client, ReplyTo};
+use crate::caller::Client;
 use crate::cluster::topic_names;
 use crate::config::min_isr::TooFew;
 use crate::ids::{LogId, Offset};
-use crate::log::Log;
 use crate::producer_state::{Admission, last_sequence};
 use crate::quoted::quoted;
 use crate::record::check::{Refused, RefusedKind};
@@ -33,9 +31,6 @@ use crate::wire::messages::produce::{
 
 /// The client id of Kafka's admin client, which may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
-
-/// The value of acks for every in-sync replica.
-const ALL: i16 = -1;
 
 /// An error code for the response, and its message.
 type Refusal = (ErrorCode, String);
@@ -71,15 +66,6 @@ struct Target<'a> {
     from: &'a Client,
     topic: &'a str,
     index: i32,
-}
-
-/// What a response waits for.
-struct Waits {
-    answer: AnswerId,
-    acks: i16,
-    timeout_ms: i64,
-    /// Each appended batch: its log, its end offset, and its place in the response.
-    batches: Vec<(LogId, Offset, AnswerPart)>,
 }
 
 /// The position of a batch in the log.
@@ -136,20 +122,8 @@ pub(crate) fn append_records(
     }
     logs.tails.arrive(None);
 
-    // Only a late answer slows a producer down. Otherwise the followers would fall behind until
-    // they leave the ISR.
-    let is_overloaded = |(log, ..): &(LogId, _, _)| {
-        high_watermark::is_overloaded(metadata, logs, context.step.now.mono, *log)
-    };
-    let acks = if acks == 1 && waits.iter().any(is_overloaded) { ALL } else { acks };
-
-    match acks {
-        0 => close_on_error(context.step, context.to, &response),
-        _ => {
-            let waits = Waits { answer, acks, timeout_ms, batches: waits };
-            answer_when_durable(metadata, logs, waiting, context.step, context.to, response, waits);
-        }
-    }
+    let waits = Waits { answer, acks, timeout_ms, batches: waits };
+    acknowledge(context, metadata, logs, waiting, response, waits);
 }
 
 /// Returns the position of a batch that an idempotent producer has sent before, or an error if
@@ -381,43 +355,6 @@ fn writable(
     }
 }
 
-/// Answers once the batches are durable: with acks=1 on this broker's disk, with acks=all on
-/// every in-sync replica's.
-fn answer_when_durable(
-    metadata: &Metadata,
-    logs: &mut Logs,
-    waiting: &mut DelayedRequests,
-    step: &mut StepContext,
-    to: ReplyTo,
-    response: ProduceResponse,
-    waits: Waits,
-) {
-    let Waits { answer, acks, timeout_ms, batches } = waits;
-    let far = |log: &Log| if acks == ALL { log.high_watermark() } else { log.flushed() };
-    let missing: Vec<_> =
-        batches.into_iter().filter(|(log, end, _)| far(&logs.partitions[log].log) < *end).collect();
-    if missing.is_empty() {
-        return reply(metadata, step, to, response.into());
-    }
-
-    let parts = missing.len();
-    for (log, _, part) in missing {
-        // A duplicate may end below the offsets that others already wait for. It waits for no
-        // less than they do.
-        let partition = logs.partitions.get_mut(&log).expect("it was appended to");
-        let end = partition.log.end();
-
-        if acks == ALL {
-            partition.waiters.push(end, part)
-        } else {
-            partition.local.push(end, part)
-        }
-    }
-
-    let deadline = step.now.mono.after_ms(timeout_ms);
-    waiting.answers.wait(answer, to, response.into(), parts, Some(deadline));
-}
-
 /// Returns the broker's timestamp of a batch for the response, or -1 if timestamps are the
 /// producer's.
 fn appended_at(batch: &BatchHeader, stored: Timestamp) -> i64 {
@@ -448,24 +385,5 @@ fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
         record_errors: record_errors.collect(),
         error_message: Some(refused.message),
         ..Default::default()
-    }
-}
-
-/// Closes the connection if a partition failed: a produce request with acks=0 has no response that
-/// could contain the error.
-fn close_on_error(step: &mut StepContext, to: ReplyTo, response: &ProduceResponse) {
-    let results = response
-        .responses
-        .iter()
-        .flat_map(|t| t.partition_responses.iter().map(move |p| (&t.name, p)));
-
-    if let Some((topic, failed)) =
-        results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE)
-    {
-        let why = failed.error_message.as_deref().unwrap_or(failed.error_code.message());
-        step.close(
-            to,
-            format!("a produce with acks=0 to {}-{} failed: {why}", quoted(topic), failed.index),
-        );
     }
 }

@@ -8,7 +8,7 @@ use super::context::ShardContext;
 use super::groups::Groups;
 use super::state::Group;
 use crate::caller::Client;
-use crate::config::consumer_groups::Protocol;
+use crate::config::group_protocols::Protocol;
 use crate::coordinator::{Decision, GroupTopics};
 use crate::time::Now;
 use crate::wire::ErrorCode;

@@ -6,7 +6,7 @@ use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::config::TopicConfig;
 use crate::ids::{LogId, Offset};
-use crate::log::segments::RollParams;
+use crate::log::roll_and_retention::RollParams;
 use crate::log::{AppendContext, Appended, OutOfSequence};
 use crate::mix::mix;
 use crate::record::Batch;

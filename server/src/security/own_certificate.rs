@@ -9,10 +9,10 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use x509_parser::certificate::{Validity, X509Certificate};
 
-use super::certificate::{self, Role, is_issued_by};
 use super::error::{KeyError, SecurityError};
 use super::keystore::{self, KEYSTORE};
 use super::settings::SecuritySettings;
+use super::x509_fields::{self, Role, is_issued_by};
 
 /// A key with its certificates.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ impl Identity {
 
         // A renewed certificate may stand beside the old one.
         let mut others: Vec<X509Certificate> =
-            all.iter().filter_map(|der| certificate::parse(der)).collect();
+            all.iter().filter_map(|der| x509_fields::parse(der)).collect();
         others.sort_by_cached_key(|other| !other.validity().is_valid());
 
         let at = others.iter().position(|other| other.public_key().raw == public_key.as_ref());
@@ -103,7 +103,7 @@ impl Identity {
         Ok(Identity {
             key: Arc::new(CertifiedKey::new(encoded, key)),
             validity: chain[0].validity().clone(),
-            suits_role: certificate::suits(&chain[0], role),
+            suits_role: x509_fields::suits(&chain[0], role),
         })
     }
 }

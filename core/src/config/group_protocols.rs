@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::error::ConfigError;
 use super::group_table::{GroupDef, OffsetReset, group_defs};
 use super::settings::Settings;
-use super::value::words;
+use super::value_validation::words;
 
 /// The protocol of such a group. Its number is its index in [`Protocol::ALL`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

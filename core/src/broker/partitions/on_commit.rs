@@ -5,7 +5,7 @@ use crate::broker::interface::Note;
 use crate::broker::metadata::apply_metadata;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
-use crate::broker::waiting::{completion, fetch_completion};
+use crate::broker::waiting::{completion, delayed_fetches};
 use crate::ids::LogId;
 
 /// Handles a new high watermark.
@@ -29,5 +29,5 @@ pub(crate) fn committed(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     share_state::share_state_committed(coordinators, step, log, high);
     shares.log_changed(log);
     logs.changed_for_followers.push(log);
-    fetch_completion::wake_fetches(metadata, logs, waiting, step, log);
+    delayed_fetches::wake_fetches(metadata, logs, waiting, step, log);
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::broker_table::BROKER_CONFIGS;
 use super::definition::{ConfigDef, Kind, Valid};
 use super::topic_table::TOPIC_CONFIGS;
-use super::value::validate;
+use super::value_validation::validate;
 use super::{BrokerConfig, Settings, TopicConfig, TopicOverrides, validate_overrides};
 
 /// Generates numbers, many of them near the limits of types and configs.

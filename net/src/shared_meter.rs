@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quipu_core::broker::interface::Request;
 use quipu_core::caller::Client;
-use quipu_core::exchange::quota_meter::QuotaMeter;
+use quipu_core::exchange::quota_charges::QuotaMeter;
 use quipu_core::security::quotas::Quotas;
 use quipu_core::time::Instant;
 use quipu_core::wire::Response;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::partitions::replica::Replica;
+use crate::broker::partitions::replica_type::Replica;
 use crate::ids::{BrokerId, LogId};
 use crate::replica::Role;
 use crate::replica::isr::Proposal;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::broker::interface::Request;
 use crate::caller::Client;
+use crate::security::quota_throttle_time::Throttles;
 use crate::security::quotas::{QuotaType, Quotas};
-use crate::security::throttles::Throttles;
 use crate::time::Instant;
 use crate::wire::{self, Records, Response};
 
