@@ -10,7 +10,7 @@ use std::time::Duration;
 use quipu_core::broker::interface::Input;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::broker::{Broker, Status};
-use quipu_core::cluster::broker_info::Endpoint;
+use quipu_core::cluster::registered_broker::Endpoint;
 use quipu_core::config::BrokerConfig;
 use quipu_core::disk::Disk;
 use quipu_core::ids::BrokerId;

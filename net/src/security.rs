@@ -85,6 +85,9 @@ pub enum HandshakeFailure {
     /// The handshake was rejected, for this reason.
     #[error("{0}")]
     Rejected(SecurityError),
+    /// The broker has refused the user or the password of a client.
+    #[error("{0}")]
+    LoginRefused(SecurityError),
 }
 
 impl Security {

@@ -1,6 +1,7 @@
 //! Single requests of the user. Each is sent to the broker that must answer it, retried while that
 //! is safe, and answered once.
 
+use crate::interface::ConnectionFailure;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::{Request, Response};
 
@@ -10,6 +11,9 @@ use super::coordinators::{Coordinated, Coordinators};
 use super::interface::{CallError, Event, Failure, Target};
 use super::requests::{Done, Line, Lost, OutboundRequest, Owner, Peer, RequestId};
 use super::routing::{misrouted, only_reads};
+
+/// How long a call is retried after a refused login. A new user may not have reached the broker yet.
+const LOGIN_PATIENCE_MS: i64 = 1_000;
 
 /// The calls in progress.
 #[derive(Debug, Default)]
@@ -111,6 +115,9 @@ impl Calls {
                 let failure = lost.failure();
                 if matches!(lost, Lost::Unknown(_)) && !only_reads(call.request.key()) {
                     return finish(net, call.tag, Err(CallError::Unknown(failure)));
+                }
+                if failure.connection == Some(ConnectionFailure::LoginRefused) {
+                    call.deadline = call.deadline.min(net.now.mono.after_ms(LOGIN_PATIENCE_MS));
                 }
                 call.retry(net, failure);
                 self.open.push(call);

@@ -314,14 +314,25 @@ pub struct Failure {
     pub code: ErrorCode,
     /// The error message.
     pub text: String,
-    /// True if the broker closed the connection without a response.
-    pub is_closed_by_broker: bool,
+    /// How the connection has failed, if that points to a setting.
+    pub connection: Option<ConnectionFailure>,
+}
+
+/// A way in which a connection fails when the client's security settings do not fit the listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionFailure {
+    /// The broker closed the connection without a response.
+    ClosedByBroker,
+    /// The TLS handshake or the SASL exchange broke off.
+    Handshake,
+    /// The broker refused the user or the password.
+    LoginRefused,
 }
 
 impl Failure {
     /// Returns a failure with an error code and a message.
     pub fn new(code: ErrorCode, text: impl Into<String>) -> Failure {
-        Failure { code, text: text.into(), is_closed_by_broker: false }
+        Failure { code, text: text.into(), connection: None }
     }
 
     /// Returns a failure in the client or the network.

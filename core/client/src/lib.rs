@@ -34,8 +34,8 @@ mod versions;
 pub use address::{Address, AddressError};
 pub use cluster::metadata_of;
 pub use interface::{
-    Assigned, CallError, ClientEffect, ClientInput, Command, Event, Failure, Fetched, NewRecord,
-    Outcome, Placed, Start, Target, TopicPartition,
+    Assigned, CallError, ClientEffect, ClientInput, Command, ConnectionFailure, Event, Failure,
+    Fetched, NewRecord, Outcome, Placed, Start, Target, TopicPartition,
 };
 pub use machine::Client;
 pub use member::assign::Strategy;

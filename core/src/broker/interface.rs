@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::broker_info::DirectoryId;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
 use crate::ids::{
     BrokerId, ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset, TopicId, WriteSequence,

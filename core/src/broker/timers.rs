@@ -15,6 +15,7 @@ use crate::broker::partitions::disk_stall::DiskStall;
 use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
+use crate::broker::partitions::truncate_retry;
 use crate::broker::partitions::{disk_errors, disk_timing};
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwards::Forwards;
@@ -200,7 +201,7 @@ impl Part for Logs {
     }
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {
-        parts.logs.retry_truncations(step);
+        truncate_retry::retry_truncations(&mut parts.logs, step);
         parts.logs.measure_space(step);
         parts.logs.failing.forget_old(step.now.mono);
         parts.logs.resume_compaction(step);

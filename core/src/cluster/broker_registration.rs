@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::{DirectoryId, Endpoint, PeerAddress, Registration};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::leader_selection::Lost;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress, Registration};
 use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, Offset};
 use crate::quoted::quoted;

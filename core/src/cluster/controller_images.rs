@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::cluster::broker_info::DirectoryId;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::log_comparison::MetadataPosition;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::TopicId;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 

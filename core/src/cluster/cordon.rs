@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::Registration;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::registered_broker::Registration;
 use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::broker_info::{DirectoryId, Holder, Registration};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::group_protocols::GroupOverrides;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
@@ -417,7 +417,7 @@ impl MetadataImage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::broker_info::PeerAddress;
+    use crate::cluster::registered_broker::PeerAddress;
     use crate::ids::Offset;
 
     fn created(id: u8, name: &str) -> MetadataRecord {

@@ -6,10 +6,10 @@
 //! replica may lead it any more. The records are still in the old directory. When the broker comes
 //! back with that directory, it is eligible again, without an unclean election.
 
-use crate::cluster::broker_info::{DirectoryId, Holder};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::{DirectoryId, Holder};
 use crate::ids::{BrokerId, LogId};
 
 impl MetadataImage {

@@ -3,7 +3,6 @@
 
 pub mod alter_partition;
 pub mod api_error;
-pub mod broker_info;
 pub mod broker_registration;
 pub mod clock_check;
 pub mod compaction_watermarks;
@@ -25,6 +24,7 @@ pub mod producer_ids;
 pub mod reassign;
 mod reassignment_completion;
 pub mod records;
+pub mod registered_broker;
 pub mod snapshot;
 pub mod topic_names;
 pub mod topics;
@@ -51,10 +51,10 @@ pub mod elections {
     pub use super::elect_leaders::*;
 }
 
-/// The former name of [`broker_info`].
-#[deprecated(note = "renamed to `broker_info`")]
+/// The former name of [`registered_broker`].
+#[deprecated(note = "renamed to `registered_broker`")]
 pub mod registration {
-    pub use super::broker_info::*;
+    pub use super::registered_broker::*;
 }
 
 /// The former name of [`broker_registration`].

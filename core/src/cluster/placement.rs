@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::Registration;
+use crate::cluster::registered_broker::Registration;
 use crate::ids::BrokerId;
 use crate::mix::mix;
 use crate::wire::error::ErrorCode;

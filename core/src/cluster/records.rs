@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::broker_info::{DirectoryId, Endpoint, PeerAddress};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
+use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityRecord;
 use crate::time::Instant;

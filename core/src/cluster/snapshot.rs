@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::cluster::broker_info::Registration;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::ConfigOwner;
+use crate::cluster::registered_broker::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 

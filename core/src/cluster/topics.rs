@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::Registration;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::placement::place;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::Registration;
 use crate::cluster::topic_names;
 use crate::ids::{BrokerId, TopicId};
 use crate::mix::mix;

@@ -4,7 +4,7 @@
 //! `start <= stable <= high <= end` and `flushed <= end`, always. `end` moves when the machine
 //! appends, `flushed` when the disk has synced, `high` when every in-sync replica has flushed.
 
-pub mod compaction;
+pub mod cleanable_range;
 pub mod epochs;
 mod last_stable_offset;
 #[cfg(test)]
@@ -502,4 +502,10 @@ pub struct AppendContext {
 #[deprecated(note = "renamed to `roll_and_retention`")]
 pub mod segments {
     pub use super::roll_and_retention::*;
+}
+
+/// The former name of [`cleanable_range`].
+#[deprecated(note = "renamed to `cleanable_range`")]
+pub mod compaction {
+    pub use super::cleanable_range::*;
 }

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::caller::FormerUser;
-use crate::cluster::broker_info::DirectoryId;
 use crate::cluster::broker_registration::RegistrationRequest;
 use crate::cluster::clock_check::ClockVerdict;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use crate::cluster::log_comparison::{Condition, LogReport};
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::record::Batch;

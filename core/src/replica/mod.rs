@@ -20,6 +20,7 @@
 //! The same holds for log starts. The low watermark is the lowest log start that is durable at
 //! every member of the maximal ISR, and a replica joins the ISR only if its log starts no lower.
 
+pub mod byte_rate;
 pub mod divergence;
 mod fetch_session;
 pub mod follower;
@@ -37,7 +38,6 @@ pub mod overload;
 pub mod progress;
 pub mod refused_batches;
 pub mod replica_fetcher;
-pub mod throttle;
 mod window;
 
 #[cfg(test)]
@@ -163,4 +163,10 @@ pub mod fetch_requests {
 #[deprecated(note = "renamed to `leader_parked_fetches`")]
 pub mod fetch_responses {
     pub use super::leader_parked_fetches::*;
+}
+
+/// The former name of [`byte_rate`].
+#[deprecated(note = "renamed to `byte_rate`")]
+pub mod throttle {
+    pub use super::byte_rate::*;
 }

@@ -3,7 +3,7 @@
 use crate::caller::Client;
 use crate::config::security::SecurityConfig;
 use crate::security::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType};
-use crate::security::acl_matching::Acls;
+use crate::security::acl_index::Acls;
 use crate::security::host;
 
 /// The principal of an ACL for all users.

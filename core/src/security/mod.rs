@@ -1,7 +1,7 @@
 //! Who may do what, and how much: ACLs, SCRAM credentials, delegation tokens and client quotas.
 
 pub mod acl;
-pub mod acl_matching;
+pub mod acl_index;
 pub mod authorizer;
 mod host;
 pub mod initial_users;
@@ -15,10 +15,4 @@ pub mod tokens;
 #[deprecated(note = "renamed to `quota_throttle_time`")]
 pub mod throttles {
     pub use super::quota_throttle_time::*;
-}
-
-/// The former name of [`acl_matching`].
-#[deprecated(note = "renamed to `acl_matching`")]
-pub mod acl_index {
-    pub use super::acl_matching::*;
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::security::SecurityConfig;
 use crate::quoted::quoted;
 use crate::security::acl::Acl;
-use crate::security::acl_matching::Acls;
+use crate::security::acl_index::Acls;
 use crate::security::quotas::{Entity, QuotaType, Quotas, Rate};
 use crate::security::scram::{Credential, Scram};
 use crate::security::tokens::{self, Token};

@@ -6,12 +6,14 @@ use std::io::{self, IoSlice};
 use bytes::{Buf, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::{AbortHandle, abortable};
+use quipu_client::ConnectionFailure;
 use quipu_client::Failure;
 use quipu_client::{Address, ClientInput};
 use quipu_core::ids::ConnId;
 
 use crate::connect_error::ConnectError;
 use crate::rt::{Either, ReadSide, Spawner, WriteSide, first, mpsc};
+use crate::security::HandshakeFailure;
 use crate::security::Security;
 
 /// Room for small responses. The buffer grows for a large frame as its bytes arrive.
@@ -52,6 +54,22 @@ enum Disconnect {
     ClientEnded,
 }
 
+impl Disconnect {
+    /// Returns the kind of this failure, if it points to a security setting.
+    fn failure(&self) -> Option<ConnectionFailure> {
+        match self {
+            Disconnect::ClosedByBroker => Some(ConnectionFailure::ClosedByBroker),
+            Disconnect::Connect(ConnectError::Io(error)) => {
+                match error.get_ref()?.downcast_ref()? {
+                    HandshakeFailure::LoginRefused(_) => Some(ConnectionFailure::LoginRefused),
+                    _ => Some(ConnectionFailure::Handshake),
+                }
+            }
+            _ => None,
+        }
+    }
+}
+
 /// The reason why the length of a frame is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum LengthError {
@@ -75,8 +93,7 @@ impl BrokerConnection {
         let (outgoing, chunks) = mpsc::unbounded_channel();
         let (running, task) = abortable(async move {
             let end = run(conn, &addr, &security, frame_max, &inputs, chunks).await;
-            let is_closed_by_broker = matches!(end, Disconnect::ClosedByBroker);
-            let why = Failure { is_closed_by_broker, ..Failure::local(end.to_string()) };
+            let why = Failure { connection: end.failure(), ..Failure::local(end.to_string()) };
 
             let _ = inputs.send(ClientInput::Disconnected { conn, why }).await;
         });

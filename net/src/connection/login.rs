@@ -63,7 +63,9 @@ impl From<HandshakeFailure> for LoginError {
     fn from(error: HandshakeFailure) -> LoginError {
         match error {
             HandshakeFailure::Left => LoginError::Left,
-            HandshakeFailure::Rejected(why) => LoginError::Tls(why),
+            HandshakeFailure::Rejected(why) | HandshakeFailure::LoginRefused(why) => {
+                LoginError::Tls(why)
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quipu_client::ConnectionFailure;
 use quipu_client::{CallError, Failure, TopicPartition};
 use quipu_core::cluster::topic_names::TRANSACTION_STATE;
 use quipu_core::wire::messages::describe_producers::ProducerState;
@@ -516,12 +517,20 @@ pub(crate) fn accepted(code: ErrorCode, message: &Option<String>) -> Result<(), 
 
 /// Returns the likely remedy for a request without a response.
 fn hint(error: &CallError) -> &'static str {
-    match error {
-        CallError::Failed(Failure { is_closed_by_broker: true, .. }) => {
+    let CallError::Failed(Failure { code, connection, .. }) = error else { return "" };
+
+    match connection {
+        Some(ConnectionFailure::ClosedByBroker) => {
             " (does this listener want TLS or SASL? see --command-config)"
         }
-        CallError::Failed(Failure { code: ErrorCode::NONE, .. }) => " (is --bootstrap right?)",
-        _ => "",
+        Some(ConnectionFailure::Handshake) => {
+            " (check security.protocol and ssl.truststore.location in --command-config)"
+        }
+        Some(ConnectionFailure::LoginRefused) => {
+            " (check the user and the password in --command-config)"
+        }
+        None if *code == ErrorCode::NONE => " (is --bootstrap right?)",
+        None => "",
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct ProduceArgs {
     /// Read lines from this file instead of standard input
     #[arg(long, short_alias = 'l', value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Write the whole input as one record
+    /// Write the whole input as one record, unless it is empty
     #[arg(long)]
     whole: bool,
     /// The separator between key and value in a line, with escapes: \t is a tab; without it lines

@@ -18,6 +18,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::error::SecurityError;
 use super::handshake_error::HandshakeError;
+use super::handshake_error::LoginError;
 use super::jaas;
 use super::own_certificate::Identity;
 use super::settings::SecuritySettings;
@@ -115,6 +116,9 @@ pub(super) fn handshake<'a, T>(
     Box::pin(async {
         steps.await.map_err(|error| match error {
             HandshakeError::Closed => HandshakeFailure::Left,
+            HandshakeError::Login { cause: LoginError::Refused { .. } } => {
+                HandshakeFailure::LoginRefused(error.into())
+            }
             error => HandshakeFailure::Rejected(error.into()),
         })
     })

@@ -23,6 +23,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<Vec<Given>, SettingsError>
                 " (names that begin with another name, such as max.connections.per.ip, must be in \
                  quotes)"
             }
+            Some(line) if is_bare_word(line) => " (a value that is text must be in quotes)",
             _ => "",
         };
 
@@ -112,6 +113,12 @@ fn is_in_key(text: &str, at: usize) -> bool {
     !line_before.contains('=') && line_after.contains('=')
 }
 
+/// Returns whether the value in a line begins with a letter, and not with a quote.
+fn is_bare_word(line: &str) -> bool {
+    line.split_once('=')
+        .is_some_and(|(_, value)| value.trim_start().starts_with(char::is_alphabetic))
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -152,6 +159,7 @@ mod tests {
             message("\na = 1979-05-27"),
             "q.toml:2: a: a setting cannot be a date; put the value in quotes"
         );
+        assert!(message("quipu.durability = none").contains("text must be in quotes"));
         assert!(message("a = [[1]]").contains("a list holds words"));
         let clash = message("max.connections = 5\nmax.connections.per.ip = 6\n");
         let pasted = message("a =\u{a0}1\nb\u{a0}= 2");

@@ -86,7 +86,7 @@ fn only_valid_certificates_get_in() {
         ("ssl.keystore.location=@/revoked.pem", "CertificateRevoked"),
         ("ssl.keystore.location=@/foreign.pem", "UnknownCA"),
         ("ssl.keystore.location=@/second.pem", "the connection broke"),
-        ("security.protocol=PLAINTEXT", "closed the connection"),
+        ("security.protocol=PLAINTEXT", "closed the connection (does this listener want TLS"),
     ] {
         client(&dir, settings);
         refused(node, why);
@@ -137,6 +137,7 @@ fn password_is_needed_and_no_secret_is_shown() {
     let [node] = &nodes;
     client(&dir, &format!("security.protocol=SASL_SSL\n{SASL}wrong-secret;"));
     refused(node, "Invalid username or password");
+    refused(node, "check the user and the password");
     client(&dir, "");
     refused(node, "the connection broke");
     client(&dir, &format!("security.protocol=SASL_SSL\n{SASL}bobs-secret;"));

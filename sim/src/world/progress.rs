@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
-use quipu_core::cluster::broker_info::DirectoryId;
 use quipu_core::cluster::partition::PartitionState;
 use quipu_core::cluster::records::MetadataRecord;
+use quipu_core::cluster::registered_broker::DirectoryId;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::{BrokerId, LogId};
 

@@ -1,14 +1,14 @@
 //! AddRaftVoter (KIP-853): an operator gives a broker a vote in the metadata quorum.
 
 use crate::broker::controller::state::ActiveController;
-use crate::broker::controller::{decide, voter_change_checks};
+use crate::broker::controller::{decide, voter_upkeep};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::DirectoryId;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -23,10 +23,10 @@ pub(crate) fn handle(
     request: &AddRaftVoterRequest,
 ) {
     let broker = BrokerId(request.voter_id);
-    let checked = voter_change_checks::check_cluster(metadata, request.cluster_id.as_deref());
+    let checked = voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref());
     let decided = checked
         .and_then(|()| add_voter(metadata, metadata_log, broker, request.voter_directory_id));
-    let (records, error_code, error_message) = voter_change_checks::split_result(decided);
+    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
     let response = AddRaftVoterResponse { error_code, error_message, ..Default::default() };
 
     decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
@@ -40,9 +40,8 @@ fn add_voter(
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = metadata.draft();
     let registered = image.brokers().get(&broker).filter(|r| r.is_active());
-    let Some(now) = registered
-        .and_then(|r| r.directory)
-        .filter(|now| voter_change_checks::is_meant(directory, *now))
+    let Some(now) =
+        registered.and_then(|r| r.directory).filter(|now| voter_upkeep::is_meant(directory, *now))
     else {
         let why = format!(
             "Broker {broker} does not run with that directory: start it first, without a vote."
@@ -61,8 +60,8 @@ fn add_voter(
         return Err((ErrorCode::DUPLICATE_VOTER, why));
     }
 
-    voter_change_checks::check_voters_may_change(metadata, metadata_log)?;
-    if !voter_change_checks::has_all_metadata(metadata, metadata_log, broker, now) {
+    voter_upkeep::check_voters_may_change(metadata, metadata_log)?;
+    if !voter_upkeep::has_all_metadata(metadata, metadata_log, broker, now) {
         let why = format!(
             "Broker {broker} has not caught up with the metadata yet. Try again in a moment."
         );
@@ -72,5 +71,5 @@ fn add_voter(
     let mut voters = image.voters().clone();
     voters.insert(broker, now);
     let allowed = image.is_removed_voter(broker).then_some(MetadataRecord::VoterAllowed { broker });
-    Ok(allowed.into_iter().chain([voter_change_checks::voters_are(metadata, voters)]).collect())
+    Ok(allowed.into_iter().chain([voter_upkeep::voters_are(metadata, voters)]).collect())
 }

@@ -10,7 +10,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
 use crate::security::acl::{Acl, check_filter};
-use crate::security::acl_matching::Acls;
+use crate::security::acl_index::Acls;
 use crate::security::state::{SecurityRecord, check_size};
 use crate::wire::ErrorCode;
 use crate::wire::messages::delete_acls::{

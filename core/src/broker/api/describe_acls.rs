@@ -5,7 +5,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
 use crate::security::acl::{Acl, check_filter};
-use crate::security::acl_matching::Acls;
+use crate::security::acl_index::Acls;
 use crate::wire::ErrorCode;
 use crate::wire::messages::delete_acls::DeleteAclsFilter;
 use crate::wire::messages::describe_acls::{

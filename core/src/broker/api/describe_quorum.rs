@@ -10,7 +10,7 @@ use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::held_request::HeldRequest;
-use crate::cluster::broker_info::Endpoint;
+use crate::cluster::registered_broker::Endpoint;
 use crate::cluster::topic_names::CLUSTER_METADATA;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::quorum::{NodeProgress, Quorum, Voter};

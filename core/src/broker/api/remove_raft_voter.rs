@@ -4,15 +4,15 @@
 //! lists for a while.
 
 use crate::broker::controller::state::ActiveController;
-use crate::broker::controller::{decide, feature_level, voter_change_checks};
+use crate::broker::controller::{decide, feature_level, voter_upkeep};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::DirectoryId;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
 use crate::wire::ErrorCode;
 use crate::wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
@@ -27,11 +27,11 @@ pub(crate) fn handle(
     request: &RemoveRaftVoterRequest,
 ) {
     let broker = BrokerId(request.voter_id);
-    let checked = voter_change_checks::check_cluster(metadata, request.cluster_id.as_deref());
+    let checked = voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref());
     let decided = checked.and_then(|()| {
         remove_voter(metadata, metadata_log, controller, broker, request.voter_directory_id)
     });
-    let (records, error_code, error_message) = voter_change_checks::split_result(decided);
+    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
     let response = RemoveRaftVoterResponse { error_code, error_message, ..Default::default() };
 
     decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
@@ -46,8 +46,7 @@ fn remove_voter(
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = metadata.draft();
     let mut voters = image.voters().clone();
-    if voters.remove(&broker).filter(|now| voter_change_checks::is_meant(directory, *now)).is_none()
-    {
+    if voters.remove(&broker).filter(|now| voter_upkeep::is_meant(directory, *now)).is_none() {
         let ids: Vec<String> = image.voters().keys().map(ToString::to_string).collect();
         let why = format!(
             "Broker {broker} has no vote with that directory. The voters are {}.",
@@ -73,9 +72,6 @@ fn remove_voter(
         return Err((ErrorCode::UNSUPPORTED_VERSION, why));
     }
 
-    voter_change_checks::check_voters_may_change(metadata, metadata_log)?;
-    Ok(vec![
-        MetadataRecord::VoterRemoved { broker },
-        voter_change_checks::voters_are(metadata, voters),
-    ])
+    voter_upkeep::check_voters_may_change(metadata, metadata_log)?;
+    Ok(vec![MetadataRecord::VoterRemoved { broker }, voter_upkeep::voters_are(metadata, voters)])
 }

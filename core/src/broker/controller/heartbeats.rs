@@ -3,7 +3,7 @@
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{
     clock_checks, decide, feature_level, fence_requests, replication_factor, security_changes,
-    voter_change_checks,
+    voter_upkeep,
 };
 use crate::broker::log_line::Subject;
 use crate::broker::parts::Parts;
@@ -55,7 +55,7 @@ pub(crate) fn heartbeat(
                 );
             }
 
-            voter_change_checks::give_back_vote(
+            voter_upkeep::give_back_vote(
                 &mut parts.metadata,
                 &parts.metadata_log,
                 &parts.controller,
@@ -64,7 +64,7 @@ pub(crate) fn heartbeat(
                 from,
             );
 
-            voter_change_checks::resign_without_vote(parts, step);
+            voter_upkeep::resign_without_vote(parts, step);
             Some(standing)
         }
         _ => None,
@@ -97,7 +97,7 @@ pub(crate) fn reported(
 
         active.reports.insert(from, now);
         if is_news {
-            voter_change_checks::compare_voter_lists(metadata, controller, step, from);
+            voter_upkeep::compare_voter_lists(metadata, controller, step, from);
             feature_level::raise_feature_level(metadata, controller, logs, step);
 
             security_changes::create_initial_users(metadata, logs, step);

@@ -24,4 +24,4 @@ pub(super) mod replication_factor;
 pub(super) mod security_changes;
 pub(super) mod state;
 pub(super) mod topic_creation;
-pub(super) mod voter_change_checks;
+pub(super) mod voter_upkeep;

@@ -3,7 +3,7 @@
 
 use crate::broker::audit_log;
 use crate::broker::controller::decide;
-use crate::broker::controller::decide::decide;
+use crate::broker::controller::decide::decide_some;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::interface::Note;
 use crate::broker::metadata::state::Metadata;
@@ -24,15 +24,27 @@ pub(crate) fn create_initial_users(
     logs: &mut Logs,
     step: &mut StepContext,
 ) {
+    let records = initial_user_records(metadata, step);
+    decide_some(metadata, logs, step, records);
+}
+
+/// Returns the records that create the initial users, if they are due.
+pub(crate) fn initial_user_records(
+    metadata: &Metadata,
+    step: &mut StepContext,
+) -> Vec<MetadataRecord> {
     let is_due = metadata.draft_has_feature(FeatureLevel::SECURITY)
         && !metadata.draft().security().had_users;
     let Some(list) = metadata.config().security.initial_users.clone().filter(|_| is_due) else {
-        return;
+        return Vec::new();
     };
 
     let users = match initial_users::parse(&list.0, &step.draw_bytes()) {
         Ok(users) => users,
-        Err(why) => return step.warn(format!("quipu.scram.initial.users: {why}")),
+        Err(why) => {
+            step.warn(format!("quipu.scram.initial.users: {why}"));
+            return Vec::new();
+        }
     };
     let records = users.into_iter().map(|user| {
         let credential = user.scram.credential(&user.salted, &user.salt, user.iterations);
@@ -41,8 +53,7 @@ pub(crate) fn create_initial_users(
         MetadataRecord::Security(record)
     });
 
-    let records = records.collect();
-    decide(metadata, logs, step, records);
+    records.collect()
 }
 
 /// Checks that all brokers can read the records of ACLs, quotas, users and tokens.

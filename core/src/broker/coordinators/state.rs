@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::broker::coordinators::concurrent_transactions::ConcurrentTransactions;
 use crate::broker::coordinators::configs;
-use crate::broker::coordinators::marker_queue::UndecidedMarkers;
 use crate::broker::coordinators::producer_id_block::ProducerIds;
 use crate::broker::coordinators::streams_topics::TopicCreations;
+use crate::broker::coordinators::undecided_markers::UndecidedMarkers;
 use crate::broker::peers::pending_requests::ReceivedRequest;
 use crate::config::BrokerConfig;
 use crate::group::Groups;

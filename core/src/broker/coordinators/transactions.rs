@@ -5,7 +5,7 @@ use crate::broker::coordinators::concurrent_transactions::TransactionRequest;
 use crate::broker::coordinators::coordinator_lookup::Topics;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::{decisions, marker_queue, producer_ids};
+use crate::broker::coordinators::{decisions, producer_ids, undecided_markers};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::peers::broker_requests;
@@ -134,7 +134,7 @@ pub(crate) fn markers_answered(
         written.entry(topic.name).or_default().extend(done.map(|part| part.partition_index));
     }
 
-    markers_written(parts, step, sent, &marker_queue::without(&sent.partitions, &written));
+    markers_written(parts, step, sent, &undecided_markers::without(&sent.partitions, &written));
 }
 
 /// Takes the committed block that this broker requested, and answers the waiting requests.
@@ -210,14 +210,14 @@ fn send_markers_once_committed(parts: &mut Parts, step: &mut StepContext, marker
 
 fn send_markers(parts: &mut Parts, step: &mut StepContext, log: LogId, markers: &Markers) {
     let coordinator_epoch = parts.logs.partitions.get(&log).map_or(-1, |shard| shard.epoch.0);
-    let by_leader = marker_queue::by_leader(&parts.metadata, markers);
+    let by_leader = undecided_markers::by_leader(&parts.metadata, markers);
     let mut existing = Partitions::new();
 
     for (topic, indexes) in by_leader.values().flatten() {
         existing.entry(topic.clone()).or_default().extend(indexes);
     }
 
-    let deleted = marker_queue::without(&markers.partitions, &existing);
+    let deleted = undecided_markers::without(&markers.partitions, &existing);
     if !deleted.is_empty() || markers.partitions.is_empty() {
         let part = Markers { partitions: deleted, ..markers.clone() };
         markers_written(parts, step, &part, &Partitions::new());
@@ -225,7 +225,7 @@ fn send_markers(parts: &mut Parts, step: &mut StepContext, log: LogId, markers: 
 
     for (leader, partitions) in by_leader {
         let part = Markers { partitions, ..markers.clone() };
-        let request = marker_queue::request(&part, coordinator_epoch).into();
+        let request = undecided_markers::request(&part, coordinator_epoch).into();
         let is_sent = leader.is_some_and(|leader| {
             broker_requests::ask_broker(
                 &parts.metadata,

@@ -19,7 +19,7 @@ use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
-use crate::cluster::broker_info::DirectoryId;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
 use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::PeerMessage;

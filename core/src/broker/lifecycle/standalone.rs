@@ -13,7 +13,10 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
+use crate::cluster::creation_limits::MAX_PARTITIONS;
+use crate::cluster::elect_leaders::elect_leaderless;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::view::ControllerView;
 use crate::replica::messages::Incarnation;
 
 /// Registers this run, once the broker has elected itself.
@@ -27,9 +30,19 @@ pub(crate) fn register(
 
     let incarnation = step.draw();
     lifecycle.run = Incarnation(incarnation);
-    security_changes::create_initial_users(metadata, logs, step);
 
-    let started = MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation };
-    let cordon = cordon::own_static_cordon(metadata);
-    decide(metadata, logs, step, cordon.into_iter().chain([started]).collect());
+    let mut records = security_changes::initial_user_records(metadata, step);
+    records.extend(cordon::own_static_cordon(metadata));
+    records.push(MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation });
+    decide(metadata, logs, step, records);
+
+    // If the broker was the only voter of a cluster before, it gave up its partitions as it stopped.
+    loop {
+        let view = ControllerView { image: metadata.draft(), config: metadata.config() };
+        let elected = elect_leaderless(&view, MAX_PARTITIONS);
+        if elected.is_empty() {
+            return;
+        }
+        decide(metadata, logs, step, elected);
+    }
 }

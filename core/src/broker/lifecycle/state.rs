@@ -10,7 +10,7 @@ use crate::broker::lifecycle::peer_identities::PeerIdentities;
 use crate::broker::lifecycle::stored_runs;
 use crate::broker::lifecycle::stored_runs::Marks;
 use crate::broker::metadata::state::peer_address;
-use crate::cluster::broker_info::{DirectoryId, PeerAddress, incarnation};
+use crate::cluster::registered_broker::{DirectoryId, PeerAddress, incarnation};
 use crate::config::BrokerConfig;
 use crate::ids::BrokerId;
 use crate::mix::mix;

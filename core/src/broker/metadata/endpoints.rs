@@ -9,8 +9,8 @@ use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
 use crate::caller::Client;
-use crate::cluster::broker_info::Endpoint;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::Endpoint;
 use crate::ids::BrokerId;
 use crate::time::Instant;
 

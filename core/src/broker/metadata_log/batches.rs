@@ -3,6 +3,7 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::errors::BatchError;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::Registration;
 use crate::record::iter::Record;
 use crate::record::{Batch, Records};
 
@@ -22,8 +23,18 @@ pub(crate) fn check_epoch(
         MetadataRecord::LeaderElected { epoch, .. } => Some(*epoch),
         _ => None,
     });
-    let known = || metadata.draft().metadata_leader().map(|(_, epoch)| epoch);
     let found = batch.header().leader_epoch;
+
+    // A standalone broker opens its epochs with a record that does not name them. It may have been
+    // the only voter of a cluster before.
+    let starts_standalone =
+        records.iter().any(|record| matches!(record, MetadataRecord::BrokerStarted { .. }));
+    let is_standalone =
+        || starts_standalone || metadata.draft().brokers().values().any(Registration::is_alone);
+    let known = || {
+        let (_, epoch) = metadata.draft().metadata_leader()?;
+        (found <= epoch || !is_standalone()).then_some(epoch)
+    };
 
     match opened.or_else(known) {
         Some(expected) if expected != found => {

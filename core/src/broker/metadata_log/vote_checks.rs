@@ -11,7 +11,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
-use crate::cluster::broker_info::DirectoryId;
+use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::{BrokerId, LogId, Offset};
 
 /// How long the votes must be missing before it is reported, in milliseconds. A broker that was

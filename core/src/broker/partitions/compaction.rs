@@ -23,7 +23,7 @@ use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset};
-use crate::log::compaction::CompactionRules;
+use crate::log::cleanable_range::CompactionRules;
 use crate::storage::compaction::progress::{
     CleanerError, CleanerOrder, Compaction, Progress, Summary,
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{LogId, Offset};
-use crate::log::compaction::Cleanable;
+use crate::log::cleanable_range::Cleanable;
 use crate::time::Instant;
 
 /// The state of compaction on this broker.

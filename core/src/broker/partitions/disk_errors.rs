@@ -15,6 +15,7 @@ use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::truncate_retry;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
@@ -75,9 +76,9 @@ pub(crate) fn undo_appends(
         replication.found_no_room(step.now.mono, following.leader(), failure.log);
     }
     if is_cut {
-        logs.retry_truncation_later(step.now.mono, failure.log);
+        truncate_retry::retry_truncation_later(logs, step.now.mono, failure.log);
     } else {
-        logs.truncate_on_disk(step, failure.log);
+        truncate_retry::truncate_on_disk(logs, step, failure.log);
     }
     logs.trim_again(step, failure.log);
     if shared {

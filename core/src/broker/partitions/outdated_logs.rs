@@ -14,6 +14,7 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::truncate_retry;
 use crate::broker::replication::apply_truncation;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
@@ -161,7 +162,7 @@ impl Logs {
         self.exchange_log(log, *outdated);
         self.lanes.store(step, StoreOp::AbandonCopy { log });
         // The disk may have records that were not flushed when the copy began.
-        self.truncate_on_disk(step, log);
+        truncate_retry::truncate_on_disk(self, step, log);
         true
     }
 

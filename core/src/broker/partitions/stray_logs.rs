@@ -45,8 +45,9 @@ pub(crate) fn remove_stray_log(
         "the metadata on this broker ends at offset {metadata_end} and does not contain the log \
          {}-{}, which was created {when}: probably an older copy of the metadata was restored. \
          The log is not deleted, but set aside in the directory whose name ends with \
-         {}-{}.*.aside. To get it back, restore the newer __cluster_metadata and remove .*.aside \
-         from the name. Otherwise delete that directory",
+         {}-{}.*.aside. To get it back, restore the newer __cluster_metadata, remove .*.aside from \
+         the name, delete the file recovery-point, and start once with --rescan. Otherwise \
+         delete that directory",
         log.topic, log.partition, log.partition, log.topic
     )));
 

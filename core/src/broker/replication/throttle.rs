@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use crate::config::ClusterConfig;
 use crate::ids::{BrokerId, LogId};
+use crate::replica::byte_rate::Quota;
 use crate::replica::follower_read::{FollowerRead, Share};
-use crate::replica::throttle::Quota;
 use crate::time::Instant;
 
 /// Both quotas of a broker, and the partitions that wait for its quota as a follower. What waits

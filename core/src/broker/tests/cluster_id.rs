@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{Rig, identity, recovered};
 use crate::broker::step_context::StepContext;
-use crate::cluster::broker_info::PeerAddress;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::PeerAddress;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;

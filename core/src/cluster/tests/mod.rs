@@ -4,13 +4,13 @@
 mod random;
 
 use crate::cluster::api_error::ApiError;
-use crate::cluster::broker_info::{Endpoint, PeerAddress};
 use crate::cluster::broker_registration::{RegistrationRequest, register};
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat, fence, heartbeat};
 use crate::cluster::image::MetadataImage;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::registered_broker::{Endpoint, PeerAddress};
 use crate::cluster::view::ControllerView;
 use crate::config::BrokerConfig;
 use crate::ids::{BrokerId, Offset, TopicId};

@@ -4,7 +4,6 @@
 use super::records::{CurrentAssignment, GroupRecord, Kind, MemberMetadata, Partition, Partitions};
 use super::state::{ConsumerGroup, Target};
 use crate::config::group_protocols::Protocol;
-use crate::coordinator::GroupTopics;
 use crate::group::context::ShardContext;
 use crate::group::history::History;
 use crate::group::streams::tasks::both;

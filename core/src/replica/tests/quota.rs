@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::mix::mix;
-use crate::replica::throttle::Quota;
+use crate::replica::byte_rate::Quota;
 use crate::time::Instant;
 
 const START: Instant = Instant(1_000_000_000);

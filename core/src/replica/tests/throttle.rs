@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::node::log_id;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::mix::mix;
+use crate::replica::byte_rate::Quota;
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::follower_read::{FollowerRead, Share};
 use crate::replica::leader_parked_fetches::{Received, Serving};
@@ -15,7 +16,6 @@ use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, Position, ReplicaAnswer, ReplicaFetch,
 };
 use crate::replica::replica_fetcher::{FetchLimits, ReplicaFetcher};
-use crate::replica::throttle::Quota;
 use crate::time::Instant;
 
 const MONTH: Duration = Duration::from_secs(30 * 86_400);

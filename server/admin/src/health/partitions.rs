@@ -26,7 +26,10 @@ pub(super) fn of_topic(
 
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|p| p.partition_index);
-    let needed = required.get(name).copied();
+    // The defaults of internal topics are meant for three brokers, and no replica can be added to a
+    // cluster that has fewer.
+    let possible = if topic.is_internal { view.brokers.len() as i32 } else { i32::MAX };
+    let needed = required.get(name).map(|needed| possible.min(*needed));
     let mut findings: Vec<Finding> = Vec::new();
 
     for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {

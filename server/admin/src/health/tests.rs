@@ -118,6 +118,30 @@ fn worst_problem_of_a_partition_is_reported() {
 }
 
 #[test]
+fn internal_topic_needs_no_more_replicas_than_there_are_brokers() {
+    let is_reported = |view: &ClusterView| {
+        let name = "__share_group_state";
+        let topic = MetadataResponseTopic {
+            name: Some(name.into()),
+            is_internal: true,
+            partitions: vec![partition(1, &[1], &[1])],
+            ..Default::default()
+        };
+        let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
+        let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
+
+        let health = Health::of(view, &metadata, &Required::from([(name.to_string(), 2)]));
+        health.findings.iter().any(|finding| finding.kind == "under_min_isr")
+    };
+
+    let mut view = well();
+    assert!(is_reported(&view));
+
+    view.brokers.truncate(1);
+    assert!(!is_reported(&view));
+}
+
+#[test]
 fn partitions_with_the_same_problem_are_grouped() {
     let partition = |(partition_index, isr): (i32, &[i32])| MetadataResponsePartition {
         partition_index,

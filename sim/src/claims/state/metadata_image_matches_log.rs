@@ -234,6 +234,7 @@ impl Fold {
         match record {
             MetadataRecord::BrokerStarted { broker, incarnation } => {
                 self.incarnations.insert(broker.0, incarnation);
+                self.away.remove(&broker.0);
                 let led = self.topics.values_mut().flat_map(|t| &mut t.partitions);
                 led.filter(|(leader, _)| *leader == broker.0).for_each(|(_, epoch)| *epoch += 1);
             }

@@ -73,6 +73,11 @@ impl Registration {
         }
     }
 
+    /// Returns whether this is the registration of a standalone broker.
+    pub fn is_alone(&self) -> bool {
+        self.peer.is_none()
+    }
+
     /// Returns whether it is a dedicated controller (`process.roles=controller`), which gets no
     /// replicas. Only such a node registers in a cluster without an address for clients.
     pub fn is_controller_only(&self) -> bool {
