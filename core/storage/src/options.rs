@@ -31,7 +31,7 @@ pub struct StoreOptions {
     /// The number of appended bytes after which segments are synced in advance, without `synced`.
     pub early_bytes: usize,
     /// Whether to start without a usable recovery point. Every log is then read completely (see
-    /// [`Store::open`]).
+    /// `Store::open`).
     pub rescan: bool,
     /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at
     /// their first damage.

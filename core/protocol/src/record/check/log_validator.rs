@@ -18,7 +18,7 @@ use crate::time::Timestamp;
 pub struct CheckContext {
     /// The time on the wall clock.
     pub now: Timestamp,
-    /// [`Rules::max_decompressed_bytes`].
+    /// The most bytes that the records of a batch may have once they are decompressed.
     pub max_decompressed_bytes: usize,
     /// Whether the version of the request allows zstd: Produce 7 and above (KIP-110).
     pub zstd_allowed: bool,

@@ -58,7 +58,7 @@ impl fmt::Display for CompressionError {
 impl std::error::Error for CompressionError {}
 
 /// Decompresses the body of a batch piece by piece. It keeps one piece and the codec's window in
-/// memory: see [`demand`]. It trusts no size that the input declares.
+/// memory: see [`demand()`]. It trusts no size that the input declares.
 pub struct Decompressor<'a> {
     codec: Codec,
     source: Source<'a>,
