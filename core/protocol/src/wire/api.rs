@@ -158,7 +158,10 @@ macro_rules! apis {
 
         /// Returns the schemas of a request and its response.
         pub(crate) fn rows(key: ApiKey, version: i16) -> (Rows, Rows) {
-            let (at, mut request, mut response) = (key.at(version), Rows::default(), Rows::default());
+            let at = key.at(version);
+            let mut request = Rows::default();
+            let mut response = Rows::default();
+
             match key {
                 $(ApiKey::$name => {
                     <$request>::rows(&mut request, at);

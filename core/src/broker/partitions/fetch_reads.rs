@@ -63,6 +63,13 @@ impl Reader<'_> {
     }
 }
 
+/// The room that a response has left for one partition.
+struct Room {
+    bytes: usize,
+    /// True while the response has no records. Its first batch may exceed the limits (KIP-74).
+    at_least_one: bool,
+}
+
 /// The result of reading one partition.
 struct Read {
     /// The high watermark and the last stable offset, if this broker knows them.
@@ -201,7 +208,8 @@ pub(crate) fn plan(
         let read = match unknown {
             Some(code) => Err(code),
             None => {
-                let room = (most.saturating_sub(plan.bytes), plan.bytes == 0);
+                let room =
+                    Room { bytes: most.saturating_sub(plan.bytes), at_least_one: plan.bytes == 0 };
                 read(metadata, logs, asked.partition, log, reader, room)
             }
         };
@@ -225,7 +233,8 @@ pub(crate) fn available_bytes(
     reader: Reader<'_>,
 ) -> u64 {
     let mut plan = Plan::default();
-    plan.take(log, reader, read(metadata, logs, asked, log, reader, (usize::MAX, true)));
+    let room = Room { bytes: usize::MAX, at_least_one: true };
+    plan.take(log, reader, read(metadata, logs, asked, log, reader, room));
 
     if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
 }
@@ -236,7 +245,7 @@ fn read(
     asked: &FetchPartition,
     log: LogId,
     reader: Reader<'_>,
-    room: (usize, bool),
+    room: Room,
 ) -> Result<Read, ErrorCode> {
     let partition = found(metadata, logs, log, reader)?;
     check_epoch(partition, asked.current_leader_epoch)?;
@@ -262,9 +271,8 @@ fn read(
     }
 
     let below = if reader.committed { partition.log.last_stable_offset().min(end) } else { end };
-    let (left, nothing_yet) = room;
-    let max_bytes = left.min(asked.partition_max_bytes.max(0) as usize);
-    let slice = if left == 0 && !nothing_yet {
+    let max_bytes = room.bytes.min(asked.partition_max_bytes.max(0) as usize);
+    let slice = if room.bytes == 0 && !room.at_least_one {
         Slice::Empty
     } else {
         match partition.log.read(LogRange {
@@ -272,7 +280,7 @@ fn read(
             from,
             below,
             max_bytes,
-            at_least_one: nothing_yet,
+            at_least_one: room.at_least_one,
         }) {
             Slice::OnDisk(range) => {
                 let max_bytes = max_bytes.min(metadata.bounds().fetch_from_disk_bytes);

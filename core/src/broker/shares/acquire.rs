@@ -8,7 +8,7 @@ use crate::broker::authorization::check;
 use crate::broker::authorization::fetch_topics::FetchTopics;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::shares::state::{Key, Piece, SharePartition, Shares, Wants};
+use crate::broker::shares::state::{Change, Key, Piece, SharePartition, Shares, Wants};
 use crate::broker::step_context::StepContext;
 use crate::caller::Client;
 use crate::config::group_protocols::ShareRules;
@@ -177,7 +177,7 @@ impl Shares {
         }
 
         if !taking.chunks.is_empty() {
-            self.await_storage(taking.number, key, false);
+            self.await_storage(taking.number, key, Change::Acquired);
         } else if records.version != before {
             self.touched.insert(key.clone());
         }

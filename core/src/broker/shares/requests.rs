@@ -6,7 +6,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::shares::acquire;
 use crate::broker::shares::acquire::acquire;
-use crate::broker::shares::state::{Alarm, Key, ShareApi, ShareRequest, Shares, Wants};
+use crate::broker::shares::state::{Alarm, Change, Key, ShareApi, ShareRequest, Shares, Wants};
 use crate::broker::step_context::StepContext;
 use crate::caller::{Client, ReplyTo};
 use crate::cluster::api_error::ApiError;
@@ -183,7 +183,7 @@ fn acknowledge(
     records
         .and_then(|records| records.acknowledge(session, batches, step.now.mono, &rules))
         .map_err(|code| (code, why))?;
-    shares.await_storage(number, key, true);
+    shares.await_storage(number, key, Change::Acknowledged);
     Ok(())
 }
 

@@ -174,13 +174,20 @@ impl Shares {
     }
 
     /// Lets a request wait until the current state of a share partition is stored.
-    pub(crate) fn await_storage(&mut self, number: u64, key: &Key, has_acknowledged: bool) {
+    pub(crate) fn await_storage(&mut self, number: u64, key: &Key, change: Change) {
         let Some(version) = self.records(key).map(|records| records.version) else { return };
         if let Some((partition, request)) =
             self.partitions.get_mut(key).zip(self.requests.get_mut(&number))
         {
             partition.unstored.insert(number, version);
-            *request.unstored.entry(key.0).or_default() |= has_acknowledged;
+            *request.unstored.entry(key.0).or_default() |= change == Change::Acknowledged;
         }
     }
+}
+
+/// What a request has done to the records of a share partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    Acquired,
+    Acknowledged,
 }
