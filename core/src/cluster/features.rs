@@ -17,6 +17,9 @@
 //! | 6 | 7 | several answers to a follower are in flight, on a connection of their own |
 //! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
 //! | 8 | 9 | forwarded requests have both spellings of a certificate's user; dynamic keystores and truststores |
+//! | 9 | 10 | markers are stored without headers, and compaction leaves no empty batches |
+//! | 10 | 11 | subscriptions to client metrics |
+//! | 11 | 12 | share groups write to dead-letter topics |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
 //! brokers have new messages.
@@ -63,8 +66,15 @@ impl FeatureLevel {
     /// The level from which on every broker checks and uses the keystores and truststores of its
     /// dynamic configs.
     pub const DYNAMIC_STORES: FeatureLevel = FeatureLevel(8);
+    /// The level from which on no broker needs the headers of markers, or empty batches in gaps.
+    pub const PLAIN_BATCHES: FeatureLevel = FeatureLevel(9);
+    /// The level from which on the metadata may have subscriptions to client metrics.
+    pub const CLIENT_METRICS: FeatureLevel = FeatureLevel(10);
+    /// The level from which on every leader and share coordinator knows records that wait for their
+    /// dead-letter topic.
+    pub const DEAD_LETTERS: FeatureLevel = FeatureLevel(11);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::FORMER_USERS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::DEAD_LETTERS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {
