@@ -41,6 +41,7 @@ mod txn;
 mod txn_abort;
 mod unregister;
 mod user;
+mod visibility;
 mod voters;
 
 use std::path::PathBuf;

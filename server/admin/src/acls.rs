@@ -1,7 +1,7 @@
 //! Lists, adds and removes ACLs.
 
 use quipu_client::Target;
-use quipu_core::security::acl::Acl;
+use quipu_core::security::acl::{ANY, Acl, ResourceType};
 use quipu_core::wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use quipu_core::wire::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse,
@@ -9,7 +9,7 @@ use quipu_core::wire::messages::delete_acls::{
 use quipu_core::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::connection::Connection;
-use crate::error::{AdminError, accepted};
+use crate::error::{AdminError, accepted, is_denial};
 
 /// Returns the ACLs that any of the filters selects, sorted.
 pub async fn list(
@@ -48,6 +48,23 @@ pub async fn list(
     }
 
     Ok(found.into_iter().collect())
+}
+
+/// Returns whether the cluster has an authorizer. Its lists then leave out the topics, groups and
+/// transactions that the user may not describe. False if the cluster does not say.
+pub async fn are_enforced(cluster: &Connection) -> bool {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ResourceType::Cluster as i8,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+
+    let response = cluster.send::<DescribeAclsResponse>(Target::Any, request).await;
+    response.is_ok_and(|response| response.error_code.is_none() || is_denial(response.error_code))
 }
 
 /// Adds ACLs, and returns them. None is sent if one is invalid.

@@ -12,6 +12,7 @@ use quipu_core::wire::{ErrorCode, Response};
 use crate::brokers::BrokerView;
 use crate::connection::Connection;
 use crate::direct::{Call, PATIENCE, call_at, call_each};
+use crate::error::is_denial;
 
 /// The configs that `BrokerReport` is read from.
 const QUORUM_VOTERS: &str = "quipu.quorum.voters";
@@ -69,10 +70,13 @@ pub struct BrokerReport {
     pub diverged: Vec<String>,
     /// Descriptions of its logs that are offline because their leaders lack committed records.
     pub ahead: Vec<String>,
+    /// True if the user may not ask for the report. The other fields say nothing then.
+    pub is_denied: bool,
 }
 
 impl BrokerReport {
     fn read(response: DescribeConfigsResponse) -> BrokerReport {
+        let is_denied = response.results.iter().any(|result| is_denial(result.error_code));
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
         let configs = broker.into_iter().flat_map(|broker| broker.configs);
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
@@ -108,6 +112,7 @@ impl BrokerReport {
             diverged: descriptions(DIVERGED),
             ahead: descriptions(AHEAD),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
+            is_denied,
         }
     }
 }

@@ -108,7 +108,7 @@ impl ClusterView {
 
             // A broker has sent the metadata, so they are not all dead.
             let may_be_dead = view.silent.keys().any(counts) && !view.reports.is_empty();
-            if view.quorum.is_err() || !may_be_dead || begun.elapsed() > limit {
+            if view.has_lost_quorum() || !may_be_dead || begun.elapsed() > limit {
                 return (metadata, view);
             }
 
@@ -117,10 +117,15 @@ impl ClusterView {
         }
     }
 
+    /// Returns whether the metadata quorum has no leader, as far as the user may know.
+    pub fn has_lost_quorum(&self) -> bool {
+        self.quorum.as_ref().is_err_and(|why| !why.is_unsupported() && !why.is_denial())
+    }
+
     /// Returns whether a broker does not answer because it is down, as far as the cluster knows.
     pub fn is_down(&self, broker: i32) -> bool {
         let is_missed =
-            self.quorum.is_err() || self.brokers.iter().any(|b| b.id == broker && b.fenced);
+            self.has_lost_quorum() || self.brokers.iter().any(|b| b.id == broker && b.fenced);
         is_missed && self.silent.contains_key(&broker) && !self.reports.is_empty()
     }
 }

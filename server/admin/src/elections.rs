@@ -8,6 +8,7 @@ use quipu_core::wire::messages::elect_leaders::{
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Partial};
+use crate::topics::why_not_listed;
 
 /// The replicas that may become leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +72,7 @@ async fn partitions_of(
     let all = metadata.topics.iter().flat_map(|found| &found.partitions);
     let partitions: Vec<i32> = all.map(|partition| partition.partition_index).collect();
     if partitions.is_empty() {
-        return Err(AdminError::TopicNotListed { topic });
+        return Err(why_not_listed(cluster, &topic).await);
     }
     Ok(TopicPartitions { topic, partitions })
 }

@@ -30,10 +30,26 @@ impl BrokerError {
         self.message.as_deref().filter(|text| !text.is_empty()).unwrap_or(self.code.message())
     }
 
+    /// Returns whether the user lacks an ACL.
+    pub fn is_denial(&self) -> bool {
+        is_denial(self.code)
+    }
+
     /// Fails with the error of a response, if it has one.
     pub fn check(code: ErrorCode, message: Option<&str>) -> Result<(), BrokerError> {
         if code.is_err() { Err(BrokerError::new(code, message)) } else { Ok(()) }
     }
+}
+
+/// Returns whether an error code means that the user lacks an ACL.
+pub fn is_denial(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            | ErrorCode::GROUP_AUTHORIZATION_FAILED
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    )
 }
 
 /// The result of an operation on several objects or brokers, of which some may fail.
@@ -128,6 +144,15 @@ pub enum AdminError {
         cause: BrokerError,
     },
 
+    /// The broker has refused to send the configs of a topic.
+    #[error("configs of topic {topic}: {cause}{}", needed_acl(.cause, "DescribeConfigs on the topic"))]
+    TopicConfigs {
+        /// The name of the topic.
+        topic: String,
+        /// The cause.
+        cause: BrokerError,
+    },
+
     /// A topic has no partition with this number.
     #[error("topic {topic} has no partition {partition}")]
     PartitionNotFound {
@@ -156,7 +181,7 @@ pub enum AdminError {
     },
 
     /// The leader has refused to send the offsets of a partition.
-    #[error("offsets of {partition}: {cause}")]
+    #[error("offsets of {partition}: {cause}{}", needed_acl(.cause, "Describe on the topic"))]
     Offsets {
         /// The partition.
         partition: TopicPartition,
@@ -465,6 +490,11 @@ impl QuorumError {
     pub fn is_unsupported(&self) -> bool {
         matches!(self, QuorumError::Unsupported { .. })
     }
+
+    /// Returns whether the user may not describe the quorum. That says nothing about its state.
+    pub fn is_denial(&self) -> bool {
+        matches!(self, QuorumError::Refused(cause) if cause.is_denial())
+    }
 }
 
 /// The part that a response lacks.
@@ -531,6 +561,15 @@ fn hint(error: &CallError) -> &'static str {
         }
         None if *code == ErrorCode::NONE => " (is --bootstrap right?)",
         None => "",
+    }
+}
+
+/// Names the ACL that a request needs, if the broker has denied it without a message.
+fn needed_acl(cause: &BrokerError, acl: &str) -> String {
+    if cause.is_denial() && cause.message.is_none() {
+        format!(" (this user needs an ACL for {acl})")
+    } else {
+        String::new()
     }
 }
 

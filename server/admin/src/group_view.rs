@@ -16,7 +16,7 @@ use quipu_core::wire::messages::offset_fetch::{
 use super::offsets::{END, Offsets, queries};
 use super::share_groups::{self, SHARE, STREAMS};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing};
+use crate::error::{AdminError, BrokerError, Missing, is_denial};
 use crate::offsets::list_offsets;
 
 /// The state of a consumer group.
@@ -28,6 +28,8 @@ pub struct GroupView {
     pub committed: BTreeMap<TopicPartition, i64>,
     /// The end offsets of all partitions that are committed or assigned.
     ends: Offsets,
+    /// The topics that members read and the user may not describe.
+    denied_topics: Vec<String>,
     /// The readers of each partition, as indexes into the members.
     readers: BTreeMap<TopicPartition, Vec<usize>>,
     /// The lags of a share group, which may have finished records beyond its start offsets.
@@ -71,8 +73,8 @@ impl GroupView {
         let readers = readers(&described);
         let topics: BTreeSet<String> =
             committed.keys().chain(readers.keys()).map(|of| of.topic.to_string()).collect();
-        let ends = ends(cluster, &topics.into_iter().collect::<Vec<_>>()).await?;
-        Ok(Some(GroupView { group: described, committed, ends, readers, lags }))
+        let (ends, denied_topics) = ends(cluster, &topics.into_iter().collect::<Vec<_>>()).await?;
+        Ok(Some(GroupView { group: described, committed, ends, denied_topics, readers, lags }))
     }
 
     /// Returns whether the group has no members, so that its offsets may be moved.
@@ -96,6 +98,15 @@ impl GroupView {
             .get(of)
             .copied()
             .or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
+    }
+
+    /// Returns an error for each topic whose end offsets the user may not see.
+    pub fn denials(&self) -> Vec<AdminError> {
+        let denial = |topic: &String| AdminError::Topic {
+            topic: topic.clone(),
+            cause: BrokerError::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, None),
+        };
+        self.denied_topics.iter().map(denial).collect()
     }
 
     /// Returns the members to which no partition is assigned.
@@ -179,11 +190,17 @@ fn readers(group: &DescribedGroup) -> BTreeMap<TopicPartition, Vec<usize>> {
     readers
 }
 
-async fn ends(cluster: &Connection, topics: &[String]) -> Result<Offsets, AdminError> {
+/// Returns the end offsets of these topics, and the topics that the user may not describe.
+async fn ends(
+    cluster: &Connection,
+    topics: &[String],
+) -> Result<(Offsets, Vec<String>), AdminError> {
     if topics.is_empty() {
-        return Ok(Offsets::new());
+        return Ok(Default::default());
     }
+
     let r = cluster.metadata(Some(topics)).await?;
     let all: Vec<_> = r.topics.iter().flat_map(|t| queries(t, END).0).collect();
-    list_offsets(cluster, &all).await
+    let denied = r.topics.into_iter().filter(|t| is_denial(t.error_code)).filter_map(|t| t.name);
+    Ok((list_offsets(cluster, &all).await?, denied.collect()))
 }

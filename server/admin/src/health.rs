@@ -3,6 +3,7 @@
 
 mod brokers;
 mod damage;
+mod denials;
 pub mod finding;
 mod partitions;
 mod reported_problems;
@@ -17,13 +18,13 @@ use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_core::wire::resource_type::TOPIC;
 
-use self::finding::{Finding, MIN_INSYNC, Required, bad, note};
+use self::finding::{Expectations, Finding, MIN_INSYNC, bad, note};
 use super::cluster_view::{ClusterView, QuorumView};
 use crate::answer::Answer;
 use crate::cluster_view::why_no_quorum;
 use crate::connection::Connection;
 use crate::direct::call_any;
-use crate::error::AdminError;
+use crate::error::{AdminError, QuorumError, is_denial};
 
 /// A voter that has not fetched for this long, or has not caught up with the leader for this long,
 /// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.
@@ -38,13 +39,15 @@ pub struct Health {
     pub findings: Vec<Finding>,
     /// The summary in one line.
     pub verdict: String,
+    /// True if the user may not describe the cluster. A lack of problems says little then.
+    pub is_denied: bool,
 }
 
 /// Requests `min.insync.replicas` of each topic.
-async fn required_replicas(
+async fn expectations(
     cluster: &Connection,
     metadata: &MetadataResponse,
-) -> Result<Required, AdminError> {
+) -> Result<Expectations, AdminError> {
     let names: Vec<&String> = metadata.topics.iter().filter_map(|t| t.name.as_ref()).collect();
     let resource = |name: &&String| DescribeConfigsResource {
         resource_type: TOPIC,
@@ -52,7 +55,7 @@ async fn required_replicas(
         configuration_keys: Some(vec![MIN_INSYNC.into()]),
     };
 
-    let mut required = Required::new();
+    let mut expected = Expectations::default();
     for some in names.chunks(TOPICS_AT_ONCE) {
         let resources = some.iter().map(resource).collect();
         let request = DescribeConfigsRequest { resources, ..Default::default() };
@@ -61,15 +64,21 @@ async fn required_replicas(
         let r: DescribeConfigsResponse =
             response.into_answer().ok_or(AdminError::UnexpectedResponse { api })?;
 
-        for topic in r.results.into_iter().filter(|topic| topic.error_code.is_none()) {
+        for topic in r.results {
+            if is_denial(topic.error_code) {
+                expected.denied_topics.push(topic.resource_name);
+                continue;
+            }
+
             let value =
                 topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
-            required
+            expected
+                .min_insync
                 .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
         }
     }
 
-    Ok(required)
+    Ok(expected)
 }
 
 impl Health {
@@ -95,43 +104,47 @@ impl Health {
         view: &ClusterView,
         metadata: &MetadataResponse,
     ) -> Result<Health, AdminError> {
-        let required = required_replicas(cluster, metadata).await?;
-        Ok(Health::of(view, metadata, &required))
+        let expected = expectations(cluster, metadata).await?;
+        Ok(Health::of(view, metadata, &expected))
     }
 
     /// Finds the problems in the state that the cluster reports.
-    fn of(view: &ClusterView, metadata: &MetadataResponse, required: &Required) -> Health {
+    fn of(view: &ClusterView, metadata: &MetadataResponse, expected: &Expectations) -> Health {
         let mut findings = match &view.quorum {
             Ok(quorum) => of_quorum(quorum),
             Err(none) if none.is_unsupported() => {
                 vec![note("quorum_unknown", Vec::new(), format!("the metadata quorum: {none}"))]
             }
+            Err(none) if none.is_denial() => Vec::new(),
             Err(none) => vec![brokers::of_lost_quorum(view, none)],
         };
 
         // Without a quorum, the metadata does not change any more and still lists dead brokers.
-        let is_frozen = view.quorum.as_ref().is_err_and(|none| !none.is_unsupported());
+        let is_frozen = view.has_lost_quorum();
         let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
         findings.extend(brokers::of_brokers(view, metadata));
         findings.extend(reported_problems::of_settings(view));
         findings.extend(damage::of_damage(view, metadata));
         findings.extend(
-            metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, required, &dead)),
+            metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, expected, &dead)),
         );
         findings.extend(partitions::unled(metadata));
+        findings.extend(denials::of_denials(view, expected));
 
         let problems = findings.iter().filter(|f| f.bad).count();
         let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();
         let there =
             view.brokers.iter().filter(|b| !b.fenced && !view.silent.contains_key(&b.id)).count();
         let seen = format!("{there} brokers, {partitions} partitions");
+        let is_denied = view.quorum.as_ref().is_err_and(QuorumError::is_denial);
         let verdict = match problems {
+            0 if is_denied => format!("unknown: this user may not describe the cluster; {seen}"),
             0 => format!("healthy: {seen}"),
             1 => format!("unhealthy: 1 problem; {seen}"),
             _ => format!("unhealthy: {problems} problems; {seen}"),
         };
 
-        Health { findings, verdict }
+        Health { findings, verdict, is_denied }
     }
 
     /// Returns whether there are no problems.
@@ -211,6 +224,7 @@ fn without_quorum(text: String) -> Health {
     Health {
         findings: vec![finding],
         verdict: "unhealthy: 1 problem; no broker serves clients".into(),
+        is_denied: false,
     }
 }
 

@@ -20,6 +20,7 @@ use self::placement::{Constraints, Move, place};
 use self::progress::{Partition, Reassignment, list_all};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
+use crate::topics::why_not_listed;
 
 /// The most partitions that one request moves.
 const MOVED_AT_ONCE: usize = 1_000;
@@ -61,7 +62,13 @@ pub async fn plan(cluster: &Connection, goal: &Goal) -> Result<Vec<Move>, AdminE
     }
 
     let ongoing = list_all(cluster).await?;
-    let mut chosen = goal.filter.chosen(&metadata)?;
+    let mut chosen = match goal.filter.chosen(&metadata) {
+        Err(AdminError::TopicNotListed { topic }) => {
+            return Err(why_not_listed(cluster, &topic).await);
+        }
+        chosen => chosen?,
+    };
+
     for (topic, p) in &mut chosen {
         if let Some(state) = ongoing.get(&(topic.clone(), p.partition_index)) {
             p.replica_nodes.retain(|id| !state.removing.contains(id));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_client::Target;
+use quipu_client::{Target, TopicPartition};
 use quipu_core::ids::TopicId;
 use quipu_core::wire::ErrorCode;
 use quipu_core::wire::messages::create_partitions::{
@@ -24,7 +24,7 @@ use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseTop
 
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing, Partial};
+use crate::error::{AdminError, BrokerError, Missing, Partial, is_denial};
 use crate::offsets::{END, START, list_offsets, queries};
 
 /// The source that DescribeConfigs returns for a config that was set for the topic.
@@ -70,10 +70,32 @@ pub struct TopicDescription {
     pub metadata: MetadataResponseTopic,
     /// The configs that were set for the topic. A sensitive one has no value.
     pub configs: Vec<(String, Option<String>)>,
+    /// Why the broker has not sent the configs. `configs` says nothing about the topic then.
+    pub configs_error: Option<BrokerError>,
     /// The log start offsets.
     pub starts: PartitionOffsets,
     /// The high watermarks.
     pub ends: PartitionOffsets,
+}
+
+impl TopicDescription {
+    /// Returns why parts of the description are missing. A partition without a leader is no error.
+    pub fn failures(&self) -> Vec<AdminError> {
+        let topic = self.metadata.name.as_deref().unwrap_or_default();
+        let of_configs = self
+            .configs_error
+            .iter()
+            .map(|cause| AdminError::TopicConfigs { topic: topic.into(), cause: cause.clone() });
+
+        // An ACL applies to all partitions, so one of them is named.
+        let denied = self.starts.iter().chain(&self.ends).find_map(|(partition, offset)| {
+            let code = offset.err().filter(|code| is_denial(*code))?;
+            let partition = TopicPartition::new(topic, *partition);
+            Some(AdminError::Offsets { partition, cause: BrokerError::new(code, None) })
+        });
+
+        of_configs.chain(denied).collect()
+    }
 }
 
 /// Creates a topic.
@@ -124,6 +146,16 @@ pub async fn find(cluster: &Connection, name: &str) -> Result<MetadataResponseTo
     topic_of(&metadata, name).cloned()
 }
 
+/// Returns why the list of all topics lacks a topic: it does not exist, or the user may not see it.
+pub(crate) async fn why_not_listed(cluster: &Connection, name: &str) -> AdminError {
+    match find(cluster, name).await {
+        Ok(_) | Err(AdminError::TopicNotFound { .. }) => {
+            AdminError::TopicNotListed { topic: name.into() }
+        }
+        Err(error) => error,
+    }
+}
+
 /// Describes one topic, or all that are not internal.
 pub async fn describe(
     cluster: &Connection,
@@ -140,8 +172,10 @@ pub async fn describe(
 
     let describe = |metadata: MetadataResponseTopic| {
         let name = metadata.name.as_deref().unwrap_or_default();
+        let configs = configs.remove(name).unwrap_or(Ok(Vec::new()));
         TopicDescription {
-            configs: configs.remove(name).unwrap_or_default(),
+            configs_error: configs.as_ref().err().cloned(),
+            configs: configs.unwrap_or_default(),
             starts: starts.remove(name).unwrap_or_default(),
             ends: ends.remove(name).unwrap_or_default(),
             metadata,
@@ -295,16 +329,20 @@ async fn offsets_by_topic(
     Ok(by_topic)
 }
 
+/// The names and values of the configs that were set for a topic, or why they are not known.
+type ChangedConfigs = Result<Vec<(String, Option<String>)>, BrokerError>;
+
 /// Returns the configs that were set for each topic.
 async fn changed_configs(
     cluster: &Connection,
     topics: &[MetadataResponseTopic],
-) -> Result<BTreeMap<String, Vec<(String, Option<String>)>>, AdminError> {
+) -> Result<BTreeMap<String, ChangedConfigs>, AdminError> {
     let names: Vec<String> = topics.iter().filter_map(|t| t.name.clone()).collect();
     let mut changed = BTreeMap::new();
     for result in configs::describe(cluster, ResourceKind::Topic, &names).await? {
+        let checked = BrokerError::check(result.error_code, result.error_message.as_deref());
         let set = result.configs.into_iter().filter(|c| c.config_source == SET_FOR_TOPIC);
-        let configs = set.map(|c| (c.name, c.value)).collect();
+        let configs = checked.map(|()| set.map(|c| (c.name, c.value)).collect());
         changed.insert(result.resource_name, configs);
     }
     Ok(changed)

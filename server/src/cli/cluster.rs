@@ -54,7 +54,7 @@ pub(crate) struct OverviewArgs {
 #[derive(Args, Debug)]
 #[command(
     after_help = "Exit codes: 0 all is well (notes do not count), 3 something is not, 1 the \
-                  cluster could not be asked, 2 wrong flags."
+                  cluster could not be asked or this user may not describe it, 2 wrong flags."
 )]
 pub(crate) struct HealthArgs {
     #[command(flatten)]
@@ -101,7 +101,10 @@ async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
         }
     }
 
-    Ok(if health.is_well() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) })
+    if !health.is_well() {
+        return Ok(ExitCode::from(UNHEALTHY));
+    }
+    Ok(if health.is_denied { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 fn cluster_text(view: &ClusterView) -> String {
@@ -227,7 +230,7 @@ fn health_json(health: &Health) -> Value {
         health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>()
     };
     json!({
-        "healthy": health.is_well(),
+        "healthy": health.is_well() && !health.is_denied,
         "problems": all(true),
         "notes": all(false),
         "text": health.verdict,

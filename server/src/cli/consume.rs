@@ -30,8 +30,8 @@ use super::share::Worker;
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicName,
-    /// Where to start: beginning, end, an offset, -N (the last N records of each partition), @TIME
-    /// (milliseconds or 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default:
+    /// Where to start: beginning, end, an offset, -N (N offsets before the end of each partition),
+    /// @TIME (milliseconds or 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default:
     /// beginning; stored with --group]
     #[arg(
         short = 'o',
@@ -85,7 +85,7 @@ pub(crate) struct ConsumeArgs {
 enum From {
     /// A position that the client finds itself.
     Start(Start),
-    /// This many records before the end.
+    /// This many offsets before the end.
     Last(i64),
     /// The group's committed offsets.
     Stored,
@@ -142,7 +142,11 @@ impl ConsumeArgs {
         let mut reading = Reading::new(kafka.clone(), settings);
 
         match &self.group {
-            Some(group) => self.join(kafka, group).await?,
+            Some(group) => {
+                // A group assigns nothing of a topic that is missing or denied, without an error.
+                with_complaints(topics::find(&cluster, &self.topic), &mut events).await?;
+                self.join(kafka, group).await?
+            }
             None => {
                 let starts = self.starts(&cluster, &mut events).await?;
                 reading.assign(starts.iter().map(|(of, _)| of.clone()));
@@ -248,7 +252,7 @@ impl ConsumeArgs {
     }
 }
 
-/// Returns the position `back` records before a partition's end.
+/// Returns the position `back` offsets before a partition's end.
 fn before_end(
     of: &TopicPartition,
     starts: &Offsets,

@@ -159,7 +159,7 @@ pub(crate) enum CommandError {
     ClientEnded,
     #[error("cannot read {partition}: {cause}")]
     Unreadable { partition: TopicPartition, cause: Failure },
-    #[error("removed from the group: {cause}")]
+    #[error("cannot read as a member of the group: {cause}")]
     Expelled { cause: Failure },
     #[error("{partition}, offset {offset}: {cause}")]
     Deserialize { partition: TopicPartition, offset: Offset, cause: DeserializeError },

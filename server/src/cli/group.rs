@@ -12,6 +12,7 @@ use super::names::GroupName;
 use super::remote::{Format, Remote, put};
 use super::reset::ResetArgs;
 use super::table::{printable, table};
+use super::visibility::note_hidden;
 use super::{group_output, moment};
 
 /// The subcommands of `quipu group`.
@@ -71,7 +72,12 @@ impl GroupCommand {
 }
 
 async fn list(args: ListArgs) -> Result<(), CommandError> {
-    let Partial { values: groups, failures } = groups::list(&args.remote.open()).await?;
+    let cluster = args.remote.open();
+    let Partial { values: groups, failures } = groups::list(&cluster).await?;
+    if groups.is_empty() {
+        note_hidden(&cluster, "groups").await;
+    }
+
     match args.remote.format {
         Format::Json => {
             let one = |g: &ListedGroup| {
@@ -111,11 +117,15 @@ async fn describe(args: OneArgs) -> Result<(), CommandError> {
         return Ok(());
     }
 
+    if view.partitions().is_empty() {
+        note_hidden(&cluster, "the offsets of topics").await;
+    }
+
     match args.remote.format {
         Format::Text => put(group_output::text(&view).trim_end()),
         Format::Json => put(group_output::json(&view)),
     }
-    Ok(())
+    CommandError::check_all(view.denials())
 }
 
 async fn delete(args: ManyArgs) -> Result<(), CommandError> {

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
 use super::table::table;
+use super::visibility::note_hidden;
 
 /// The time between two checks whether the reassignment is complete.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -110,6 +111,10 @@ impl ReassignArgs {
         };
 
         let moves = reassignments::plan(&cluster, &goal).await?;
+        if self.topic.is_empty() {
+            note_hidden(&cluster, "topics").await;
+        }
+
         if !self.dry_run {
             reassignments::start(&cluster, &moves).await?;
         }

@@ -15,6 +15,7 @@ use super::error::CommandError;
 use super::names::TopicName;
 use super::remote::{Format, Remote, put};
 use super::table::{printable, table};
+use super::visibility::note_hidden;
 
 /// The subcommands of `quipu topic`.
 #[derive(Debug, Subcommand)]
@@ -133,8 +134,12 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
 }
 
 async fn show_all(args: ListArgs) -> Result<(), CommandError> {
-    let mut topics = topics::list(&args.remote.open()).await?;
+    let cluster = args.remote.open();
+    let mut topics = topics::list(&cluster).await?;
     topics.retain(|t| args.internal || !t.is_internal);
+    if topics.is_empty() {
+        note_hidden(&cluster, "topics").await;
+    }
 
     let replicas =
         |t: &MetadataResponseTopic| t.partitions.first().map_or(0, |p| p.replica_nodes.len());
@@ -176,12 +181,15 @@ async fn describe(args: DescribeArgs) -> Result<(), CommandError> {
     let cluster = args.remote.open();
     let name = args.name.or(args.topic);
     let topics = topics::describe(&cluster, name.as_deref()).await?;
+    if topics.is_empty() {
+        note_hidden(&cluster, "topics").await;
+    }
 
     match args.remote.format {
         Format::Text => topics.iter().for_each(|topic| put(described(topic).trim_end())),
         Format::Json => put(topics.iter().map(described_json).collect::<Value>()),
     }
-    Ok(())
+    CommandError::check_all(topics.iter().flat_map(TopicDescription::failures).collect())
 }
 
 fn shown(config_value: &Option<String>) -> &str {
@@ -197,7 +205,7 @@ fn offset_text(found: &PartitionOffsets, partition: i32) -> String {
 }
 
 fn described(description: &TopicDescription) -> String {
-    let TopicDescription { metadata: topic, configs, starts, ends } = description;
+    let TopicDescription { metadata: topic, configs, configs_error, starts, ends } = description;
 
     let name = topic.name.as_deref().unwrap_or_default();
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
@@ -220,6 +228,10 @@ fn described(description: &TopicDescription) -> String {
     let head = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"];
     let mut out = format!("topic {name}  id {}  {} partitions\n", topic.topic_id, rows.len());
 
+    if let Some(cause) = configs_error {
+        out.push_str(&format!("  (configs not known: {})\n", cause.code));
+    }
+
     for (name, value) in configs {
         out.push_str(&format!("  {}={}\n", printable(name), printable(shown(value))));
     }
@@ -227,7 +239,7 @@ fn described(description: &TopicDescription) -> String {
 }
 
 fn described_json(description: &TopicDescription) -> Value {
-    let TopicDescription { metadata: topic, configs, starts, ends } = description;
+    let TopicDescription { metadata: topic, configs, configs_error, starts, ends } = description;
 
     let name = topic.name.as_deref().unwrap_or_default();
     let offset = |found: &PartitionOffsets, partition: i32| match found.get(&partition) {
@@ -251,7 +263,8 @@ fn described_json(description: &TopicDescription) -> Value {
     json!({
         "topic": name,
         "topic_id": topic.topic_id.to_string(),
-        "configs": configs,
+        "configs": configs_error.is_none().then_some(configs),
+        "configs_error": configs_error.as_ref().map(ToString::to_string),
         "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>(),
     })
 }

@@ -15,6 +15,7 @@ use super::names::TransactionName;
 use super::remote::{Format, Remote, put};
 use super::table::{printable, table};
 use super::txn_abort::AbortArgs;
+use super::visibility::note_hidden;
 
 /// The states of a transaction that Kafka stores.
 const STATES: [&str; 6] =
@@ -83,8 +84,11 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
         producer_ids: args.producer_id,
         longer_than: args.longer_than,
     };
-    let Partial { values: found, failures } =
-        transactions::list(&args.remote.open(), filter).await?;
+    let cluster = args.remote.open();
+    let Partial { values: found, failures } = transactions::list(&cluster, filter).await?;
+    if found.is_empty() {
+        note_hidden(&cluster, "transactions").await;
+    }
 
     match args.remote.format {
         Format::Json => {

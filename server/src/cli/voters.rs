@@ -2,9 +2,10 @@
 
 use clap::Args;
 use quipu_admin::voters;
+use serde_json::json;
 
 use super::error::CommandError;
-use super::remote::{Remote, put};
+use super::remote::{Format, Remote, put};
 
 /// Flags of `quipu cluster add-voter` and `remove-voter`.
 #[derive(Args, Debug)]
@@ -21,7 +22,12 @@ pub(crate) async fn add(args: VoterArgs) -> Result<(), CommandError> {
     let id = args.broker;
     voters::add(&args.remote.open(), id).await?;
 
-    put(format!("broker {id} votes in the metadata quorum. Add it to --voters of every broker"));
+    match args.remote.format {
+        Format::Json => put(json!({"broker": id, "voter": true})),
+        Format::Text => put(format!(
+            "broker {id} votes in the metadata quorum. Add it to --voters of every broker"
+        )),
+    }
     Ok(())
 }
 
@@ -30,6 +36,11 @@ pub(crate) async fn remove(args: VoterArgs) -> Result<(), CommandError> {
     let id = args.broker;
     voters::remove(&args.remote.open(), id).await?;
 
-    put(format!("broker {id} has no vote any more. Remove it from --voters of every broker"));
+    match args.remote.format {
+        Format::Json => put(json!({"broker": id, "voter": false})),
+        Format::Text => put(format!(
+            "broker {id} has no vote any more. Remove it from --voters of every broker"
+        )),
+    }
     Ok(())
 }

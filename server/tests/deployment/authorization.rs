@@ -5,7 +5,7 @@ use std::fs;
 use crate::node::{Node, cluster, start_all};
 
 /// Requires SCRAM and ACLs. All commands of a node read the file that [`log_in`] writes.
-fn secure(node: &mut Node) {
+pub(crate) fn secure(node: &mut Node) {
     node.set("QUIPU_COMMAND_CONFIG", &node.dir.join("client.properties").display().to_string())
         .set(
             "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
@@ -20,7 +20,7 @@ fn secure(node: &mut Node) {
         .set("KAFKA_SUPER_USERS", "User:root");
 }
 
-fn log_in(node: &Node, user: &str) {
+pub(crate) fn log_in(node: &Node, user: &str) {
     let jaas = format!("ScramLoginModule required username={user} password={user}-secret;");
     let text = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={jaas}"

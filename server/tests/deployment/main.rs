@@ -3,6 +3,7 @@
 
 mod authorization;
 mod certificates;
+mod denials;
 mod doctor;
 mod dynamic_stores;
 mod former_spelling;

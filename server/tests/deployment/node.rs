@@ -92,7 +92,7 @@ impl Node {
         fs::read_to_string(self.dir.join("banner")).unwrap()
     }
 
-    fn output(&self, words: &str, input: &str) -> Output {
+    pub(crate) fn output(&self, words: &str, input: &str) -> Output {
         fs::write(self.dir.join("input"), input).unwrap();
         self.command(words).stdin(File::open(self.dir.join("input")).unwrap()).output().unwrap()
     }

@@ -116,7 +116,7 @@ fn describe_broker(
             );
             ("broker_missing", text)
         }
-        Some(why) if view.quorum.is_err() => {
+        Some(why) if view.has_lost_quorum() => {
             ("broker_missing", format!("broker {id} ({at}) does not answer: {why}. Start it"))
         }
         Some(why) => {

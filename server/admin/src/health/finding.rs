@@ -12,6 +12,9 @@ pub(super) const MIN_INSYNC: &str = "min.insync.replicas";
 /// The kind of a finding about a broker that is not fenced, but that clients cannot reach.
 pub const UNREACHABLE: &str = "broker_unreachable";
 
+/// The kind of a note about a check that the user lacks an ACL for.
+pub const NOT_AUTHORIZED: &str = "not_authorized";
+
 /// A problem, or a note worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -27,8 +30,14 @@ pub struct Finding {
     pub text: String,
 }
 
-/// `min.insync.replicas` by topic. Topics that do not report it are missing.
-pub(super) type Required = BTreeMap<String, i32>;
+/// What the checks need to know beyond the metadata and the view of the cluster.
+#[derive(Debug, Default)]
+pub(super) struct Expectations {
+    /// `min.insync.replicas` by topic. Topics that do not report it are missing.
+    pub(super) min_insync: BTreeMap<String, i32>,
+    /// The topics whose configs the user may not describe.
+    pub(super) denied_topics: Vec<String>,
+}
 
 pub(super) fn bad(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
     Finding { bad: true, kind, partitions: Vec::new(), nodes, text: text.into() }

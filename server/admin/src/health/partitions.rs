@@ -6,7 +6,7 @@ use quipu_core::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 
-use super::finding::{Finding, MIN_INSYNC, Required, bad, note, partitions};
+use super::finding::{Expectations, Finding, MIN_INSYNC, bad, note, partitions};
 use crate::cluster_view::ClusterView;
 use crate::error::BrokerError;
 use crate::text::{list, named};
@@ -15,7 +15,7 @@ use crate::text::{list, named};
 pub(super) fn of_topic(
     view: &ClusterView,
     topic: &MetadataResponseTopic,
-    required: &Required,
+    expected: &Expectations,
     dead: &BTreeSet<i32>,
 ) -> Vec<Finding> {
     let name = topic.name.as_deref().unwrap_or_default();
@@ -29,7 +29,7 @@ pub(super) fn of_topic(
     // The defaults of internal topics are meant for three brokers, and no replica can be added to a
     // cluster that has fewer.
     let possible = if topic.is_internal { view.brokers.len() as i32 } else { i32::MAX };
-    let needed = required.get(name).map(|needed| possible.min(*needed));
+    let needed = expected.min_insync.get(name).map(|needed| possible.min(*needed));
     let mut findings: Vec<Finding> = Vec::new();
 
     for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {

@@ -13,7 +13,6 @@ use super::finding::UNREACHABLE;
 use super::*;
 use crate::broker_reports::BrokerReport;
 use crate::brokers::BrokerView;
-use crate::error::QuorumError;
 
 /// The leader's clock.
 const NOW: i64 = 1_700_000_100_000;
@@ -84,7 +83,11 @@ fn found(view: &ClusterView, of: MetadataResponsePartition, min_insync: i32) -> 
     let broker = |id| MetadataResponseBroker { node_id: id, ..Default::default() };
     let brokers = view.brokers.iter().filter(|b| !b.fenced).map(|b| broker(b.id)).collect();
     let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
-    Health::of(view, &metadata, &Required::from([("t".to_string(), min_insync)]))
+    Health::of(view, &metadata, &requiring("t", min_insync))
+}
+
+fn requiring(topic: &str, min_insync: i32) -> Expectations {
+    Expectations { min_insync: [(topic.to_string(), min_insync)].into(), ..Default::default() }
 }
 
 fn kinds(health: &Health) -> Vec<(&'static str, bool, Vec<i32>)> {
@@ -130,7 +133,7 @@ fn internal_topic_needs_no_more_replicas_than_there_are_brokers() {
         let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
         let metadata = MetadataResponse { topics: vec![topic], brokers, ..Default::default() };
 
-        let health = Health::of(view, &metadata, &Required::from([(name.to_string(), 2)]));
+        let health = Health::of(view, &metadata, &requiring(name, 2));
         health.findings.iter().any(|finding| finding.kind == "under_min_isr")
     };
 
@@ -151,7 +154,7 @@ fn partitions_with_the_same_problem_are_grouped() {
         [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
     let partitions = faults.into_iter().map(partition).collect();
     let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
-    let found = partitions::of_topic(&well(), &topic, &Required::new(), &BTreeSet::new());
+    let found = partitions::of_topic(&well(), &topic, &Expectations::default(), &BTreeSet::new());
     let lacks =
         |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
     let texts: Vec<&str> = found.iter().map(|f| f.text.as_str()).collect();
@@ -330,7 +333,7 @@ fn topic_error_is_a_problem() {
     let error_code = ErrorCode::LEADER_NOT_AVAILABLE;
     let topic = MetadataResponseTopic { error_code, name: Some("t".into()), ..Default::default() };
     let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
-    let health = Health::of(&well(), &metadata, &Required::new());
+    let health = Health::of(&well(), &metadata, &Expectations::default());
     assert_eq!(kinds(&health), [("topic_error", true, vec![])]);
     assert!(
         health.findings[0].text.contains("LEADER_NOT_AVAILABLE"),

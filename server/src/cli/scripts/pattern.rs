@@ -8,6 +8,7 @@ use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 use regex_lite::Regex;
 
 use crate::cli::error::{ArgumentError, CommandError};
+use crate::cli::visibility::note_hidden;
 
 /// A regular expression for whole topic names. A comma separates alternatives.
 #[derive(Clone, Debug)]
@@ -48,6 +49,9 @@ pub(super) async fn matching(
         !(exclude_internal && t.is_internal) && pattern.is_none_or(|p| p.matches(name_of(t)))
     });
 
+    if topics.is_empty() {
+        note_hidden(cluster, "topics").await;
+    }
     Ok(topics)
 }
 

@@ -1,0 +1,73 @@
+//! What the commands tell a user who lacks an ACL.
+
+use serde_json::Value;
+
+use crate::authorization::{log_in, secure};
+use crate::node::Node;
+
+/// Returns a broker with the topics `orders` and `hidden`, whose commands run as a user with these
+/// ACLs.
+fn broker_for_user_with(acls: &[&str]) -> Node {
+    let mut node = Node::new(1);
+    secure(&mut node);
+    node.set(
+        "QUIPU_SCRAM_INITIAL_USERS",
+        "SCRAM-SHA-512=[name=root,password=root-secret];SCRAM-SHA-512=[name=ann,password=ann-secret]",
+    );
+    node.start();
+    node.wait_until_ready();
+
+    log_in(&node, "root");
+    node.run("topic create orders -c retention.ms=60000", "");
+    node.run("topic create hidden", "");
+    for acl in acls {
+        node.run(&format!("acl add --allow ann {acl}"), "");
+    }
+
+    log_in(&node, "ann");
+    node
+}
+
+#[test]
+fn denied_topics_and_configs_are_named() {
+    let node = broker_for_user_with(&["--consumer --topic orders --group g", "--cluster"]);
+
+    let described = node.fails("topic describe orders");
+    assert!(
+        described.contains("PARTITION") && described.contains("DescribeConfigs"),
+        "{described}"
+    );
+
+    let output = node.output("topic describe orders --format json", "");
+    let described: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(described[0]["configs"], Value::Null, "{described}");
+
+    for line in [
+        "topic describe hidden",
+        "consume hidden -g g -e",
+        "cluster elect -t hidden",
+        "cluster reassign -t hidden -r 1",
+    ] {
+        let printed = node.fails(line);
+        assert!(printed.contains("TOPIC_AUTHORIZATION_FAILED"), "{line}: {printed}");
+    }
+
+    let health = node.run("cluster health", "");
+    assert!(health.contains("not authorized to check min.insync.replicas of orders"), "{health}");
+}
+
+#[test]
+fn missing_acls_are_neither_health_nor_a_lost_quorum() {
+    let node = broker_for_user_with(&[]);
+
+    for printed in [node.run("doctor", ""), node.fails("cluster health")] {
+        assert!(printed.contains("needs an ACL for Describe on the cluster"), "{printed}");
+        assert!(printed.contains("not authorized to check disks"), "{printed}");
+        assert!(!printed.contains("no leader") && !printed.contains("healthy"), "{printed}");
+    }
+
+    for line in ["topic list", "topic describe", "group list", "txn list"] {
+        let notes = String::from_utf8(node.output(line, "").stderr).unwrap();
+        assert!(notes.contains("not authorized to describe"), "{line}: {notes}");
+    }
+}
