@@ -54,9 +54,10 @@ fn topic_entry(
         own.map(|value| (def.name, Some(value.clone()), Source::Topic)).into_iter().collect();
     synonyms.extend(def.synonyms.iter().flat_map(|synonym| layers(settings, synonym.name)));
 
-    // Without a synonym, only the config itself can provide a value.
-    if let Some((name, value)) = default_of(def).filter(|_| !def.synonyms.is_empty()) {
-        synonyms.push((name, Some(value), Source::Default));
+    // Kafka lists the default only of the first synonym, and `log.retention.ms` has none.
+    let first = def.synonyms.first().and_then(|synonym| broker_def(synonym.name));
+    if let Some(ConfigDef { name, default: Some(value), .. }) = first {
+        synonyms.push((name, Some(value.to_string()), Source::Default));
     }
 
     let value = own.cloned().or_else(|| settings.effective(def));
@@ -155,8 +156,7 @@ mod tests {
             chain,
             [
                 ("retention.ms", "5", Source::Topic),
-                ("log.retention.hours", "24", Source::StaticBroker),
-                ("log.retention.hours", "168", Source::Default)
+                ("log.retention.hours", "24", Source::StaticBroker)
             ]
         );
 
@@ -167,6 +167,19 @@ mod tests {
             (Some("86400000"), Source::StaticBroker)
         );
         assert_eq!(find(&entries, "segment.bytes").source, Source::Default);
+    }
+
+    #[test]
+    fn default_is_a_synonym_only_under_the_first_name() {
+        let entries = describe_topic(&BrokerConfig::new(Settings::new()), &TopicOverrides::new());
+
+        for (name, value) in [("retention.ms", "604800000"), ("segment.jitter.ms", "0")] {
+            let entry = find(&entries, name);
+            assert_eq!((entry.value.as_deref(), &entry.synonyms[..]), (Some(value), &[][..]));
+        }
+
+        let default = ("log.segment.bytes", Some("1073741824".to_string()), Source::Default);
+        assert_eq!(find(&entries, "segment.bytes").synonyms, [default]);
     }
 
     #[test]

@@ -173,6 +173,21 @@ pub enum ExpectedGroupValue {
     /// One of two words.
     #[error("{0} or {1}")]
     Either(&'static str, &'static str),
+    /// One word.
+    #[error("{0}")]
+    Only(&'static str),
+    /// A number of 64 bits that is not negative.
+    #[error("a number from 0 on")]
+    NotNegative,
+    /// A list of different names, with at most so many bytes.
+    #[error("different names with commas between them, at most {0} bytes in all")]
+    Names(usize),
+    /// The name of a dead-letter topic, with this prefix.
+    #[error(
+        "empty, or a topic name that begins with \"{0}\" (the broker's \
+         errors.deadletterqueue.topic.name.prefix) and not with \"__\""
+    )]
+    DeadLetterTopic(String),
     /// A value of `share.auto.offset.reset`.
     #[error("earliest, latest, or a duration such as by_duration:P1DT12H")]
     OffsetReset,

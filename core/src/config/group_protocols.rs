@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::error::ConfigError;
-use super::group_table::{GroupDef, OffsetReset, group_defs};
+use super::group_table::{
+    DEAD_LETTER_COPIES, DEAD_LETTER_TOPIC, GroupDef, OffsetReset, group_defs,
+};
 use super::settings::Settings;
 use super::value_validation::words;
 
@@ -117,6 +119,8 @@ impl ConsumerConfig {
                 .unwrap_or(OffsetReset::Latest),
             reads_committed: self.text(own, "share.isolation.level") == "read_committed",
             renews: self.text(own, "share.renew.acknowledge.enable") == "true",
+            has_dead_letters: !self.text(own, DEAD_LETTER_TOPIC).is_empty(),
+            copies_dead_letters: self.text(own, DEAD_LETTER_COPIES) == "true",
         }
     }
 
@@ -150,6 +154,10 @@ pub struct ShareRules {
     pub reads_committed: bool,
     /// Whether members may renew their locks.
     pub renews: bool,
+    /// Whether the group has a dead-letter topic.
+    pub has_dead_letters: bool,
+    /// Whether its dead letters have the key and the value of their record.
+    pub copies_dead_letters: bool,
 }
 
 /// The configs of a broker for all share groups.
@@ -157,6 +165,8 @@ pub struct ShareRules {
 pub struct ShareConfig {
     /// `group.share.max.share.sessions`.
     pub max_sessions: usize,
+    /// `errors.deadletterqueue.auto.create.topics.enable`.
+    pub creates_dead_letter_topics: bool,
     /// The partitions of `__share_group_state`.
     pub partitions: i32,
     /// Their replicas.
@@ -174,6 +184,7 @@ impl ShareConfig {
             |name| s.number::<i32>(&format!("share.coordinator.state.topic.{name}")).max(1);
         ShareConfig {
             max_sessions: s.number::<i32>("group.share.max.share.sessions").max(1) as usize,
+            creates_dead_letter_topics: s.flag("errors.deadletterqueue.auto.create.topics.enable"),
             partitions: of_topic("num.partitions"),
             replication_factor: of_topic("replication.factor") as i16,
             min_isr: of_topic("min.isr"),

@@ -1,11 +1,12 @@
 //! The configs that one group can set, with their defaults and allowed values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use super::definition::Kind;
 use super::error::ExpectedGroupValue;
 use super::settings::Settings;
+use super::value_validation::words;
 
 /// The configs whose default and bounds are broker configs: `group.share.X`, `group.share.min.X`
 /// and `group.share.max.X`.
@@ -21,11 +22,31 @@ const BOUNDED: [&str; 9] = [
     "streams.heartbeat.interval.ms",
 ];
 
+/// The dead-letter topic of a share group (KIP-1191).
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// Whether dead letters have the key and the value of their record.
+pub const DEAD_LETTER_COPIES: &str = "errors.deadletterqueue.copy.record.enable";
+/// The broker config for how the names of dead-letter topics begin.
+pub const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+
+/// The assignor of streams groups.
+const STICKY: &str = "sticky";
+/// The longest list of names, in bytes.
+const MAX_LIST_BYTES: usize = 1_000;
+
 /// The values that a config may have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Allowed {
     Numbers(RangeInclusive<i32>),
+    /// Numbers of 64 bits that are not negative.
+    Longs,
     Words([&'static str; 2]),
+    /// The only assignor that Quipu has.
+    Assignor,
+    /// Different names, separated by commas.
+    Names,
+    /// The name of a topic with this prefix, or nothing.
+    DeadLetterTopic(String),
     Resets,
 }
 
@@ -54,7 +75,7 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
         default: default.to_string(),
         allowed: Allowed::Numbers(range),
     };
-    let words = |words: [&'static str; 2]| GroupDef {
+    let either = |words: [&'static str; 2]| GroupDef {
         default: words[0].into(),
         allowed: Allowed::Words(words),
     };
@@ -72,6 +93,9 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
     };
 
     let up_to = |name, most| (name, numbers(of_broker(name, "."), 0..=most));
+    let text = |default: &str, allowed| GroupDef { default: default.into(), allowed };
+    let offset_interval = "streams.task.offset.interval.ms";
+
     let others = [
         ("consumer.assignment.interval.ms", numbers(1_000, 0..=15_000)),
         ("share.assignment.interval.ms", numbers(1_000, 0..=15_000)),
@@ -80,10 +104,32 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
             "share.auto.offset.reset",
             GroupDef { default: "latest".into(), allowed: Allowed::Resets },
         ),
-        ("share.isolation.level", words(["read_uncommitted", "read_committed"])),
-        ("share.renew.acknowledge.enable", words(["true", "false"])),
+        ("share.isolation.level", either(["read_uncommitted", "read_committed"])),
+        ("share.renew.acknowledge.enable", either(["true", "false"])),
         up_to("streams.num.standby.replicas", s.number("group.streams.max.standby.replicas")),
         up_to("streams.initial.rebalance.delay.ms", i32::MAX),
+        up_to("streams.num.warmup.replicas", s.number("group.streams.max.warmup.replicas")),
+        (
+            offset_interval,
+            numbers(
+                of_broker(offset_interval, ".").max(1),
+                of_broker(offset_interval, ".min.").max(1)..=i32::MAX,
+            ),
+        ),
+        (
+            "streams.acceptable.recovery.lag",
+            text(&s.text("group.streams.acceptable.recovery.lag"), Allowed::Longs),
+        ),
+        (
+            "streams.rack.aware.assignment.tags",
+            text(&s.text("group.streams.rack.aware.assignment.tags"), Allowed::Names),
+        ),
+        ("streams.assignor.name", text(STICKY, Allowed::Assignor)),
+        ("consumer.assignor.offload.enable", either(["true", "false"])),
+        ("share.assignor.offload.enable", either(["true", "false"])),
+        ("streams.assignor.offload.enable", either(["true", "false"])),
+        (DEAD_LETTER_TOPIC, text("", Allowed::DeadLetterTopic(s.text(DEAD_LETTER_PREFIX)))),
+        (DEAD_LETTER_COPIES, either(["false", "true"])),
     ];
 
     BOUNDED.map(bounded).into_iter().chain(others).collect()
@@ -94,8 +140,13 @@ impl GroupDef {
     pub fn kind(&self) -> Kind {
         match self.allowed {
             Allowed::Numbers(_) => Kind::Int,
-            Allowed::Words(["true", _]) => Kind::Boolean,
-            Allowed::Words(_) | Allowed::Resets => Kind::String,
+            Allowed::Longs => Kind::Long,
+            Allowed::Words(["true" | "false", _]) => Kind::Boolean,
+            Allowed::Names => Kind::List,
+            Allowed::Words(_)
+            | Allowed::Assignor
+            | Allowed::DeadLetterTopic(_)
+            | Allowed::Resets => Kind::String,
         }
     }
 
@@ -110,10 +161,34 @@ impl GroupDef {
                 Ok(value.to_lowercase())
             }
             Allowed::Words([one, other]) => Err(ExpectedGroupValue::Either(one, other)),
+            Allowed::Longs => match value.parse::<i64>() {
+                Ok(number @ 0..) => Ok(number.to_string()),
+                _ => Err(ExpectedGroupValue::NotNegative),
+            },
+            Allowed::Assignor if value == STICKY => Ok(value.into()),
+            Allowed::Assignor => Err(ExpectedGroupValue::Only(STICKY)),
+            Allowed::Names if are_different_names(value) => Ok(value.into()),
+            Allowed::Names => Err(ExpectedGroupValue::Names(MAX_LIST_BYTES)),
+            Allowed::DeadLetterTopic(prefix) if names_dead_letter_topic(value, prefix) => {
+                Ok(value.into())
+            }
+            Allowed::DeadLetterTopic(prefix) => {
+                Err(ExpectedGroupValue::DeadLetterTopic(prefix.clone()))
+            }
             Allowed::Resets if OffsetReset::parse(value).is_some() => Ok(value.into()),
             Allowed::Resets => Err(ExpectedGroupValue::OffsetReset),
         }
     }
+}
+
+fn are_different_names(list: &str) -> bool {
+    let different: BTreeSet<&str> = words(list).collect();
+    list.len() <= MAX_LIST_BYTES && different.len() == words(list).count()
+}
+
+/// Returns whether a value is empty, or begins as the name of a dead-letter topic must.
+fn names_dead_letter_topic(value: &str, prefix: &str) -> bool {
+    value.is_empty() || value.starts_with(prefix) && !value.starts_with("__")
 }
 
 impl OffsetReset {
@@ -158,4 +233,22 @@ fn durations_are_those_of_iso_8601() {
         ["P", "PT", "P1M", "PT-1S", "PT1S1M", "1D", "P1DT", "PTINFS"].map(duration_ms),
         [None; 8]
     );
+}
+
+#[test]
+fn values_of_kafka_4_4_are_checked() {
+    let defs = group_defs(&Settings::new());
+    let accepts = |name, value| defs[name].check(value).is_ok();
+
+    for (name, def) in &defs {
+        assert_eq!(def.check(&def.default).as_ref(), Ok(&def.default), "{name}");
+    }
+
+    assert!(accepts(DEAD_LETTER_TOPIC, "dlq.jobs") && !accepts(DEAD_LETTER_TOPIC, "jobs"));
+    assert!(!names_dead_letter_topic("__consumer_offsets", ""));
+    assert!(!accepts("streams.assignor.name", "com.example.Assignor"));
+    assert!(accepts("streams.rack.aware.assignment.tags", "zone,rack"));
+    assert!(!accepts("streams.rack.aware.assignment.tags", "zone, zone"));
+    assert!(accepts("streams.acceptable.recovery.lag", "9223372036854775807"));
+    assert!(!accepts("streams.acceptable.recovery.lag", "-1"));
 }

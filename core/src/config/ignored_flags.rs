@@ -1,4 +1,4 @@
-//! Properties of the broker configs that have no effect here, as in Kafka 4.3: which of them can be
+//! Properties of the broker configs that have no effect here, as in Kafka 4.4: which of them can be
 //! altered while a broker runs, and which of them it does not show. For configs with effect, the
 //! config tables contain this.
 
@@ -23,6 +23,8 @@ const ALTERED: &[&str] = &[
     "log.local.retention.bytes",
     "log.local.retention.ms",
     "log.preallocate",
+    "log.remote.copy.lag.bytes",
+    "log.remote.copy.lag.ms",
     "log.segment.delete.delay.ms",
     "metric.reporters",
     "num.io.threads",
@@ -42,7 +44,7 @@ const ALTERED: &[&str] = &[
     "transaction.partition.verification.enable",
 ];
 
-/// Configs that Kafka 4.3 does not show or no longer has. They are shown only if they are set.
+/// Configs that Kafka 4.4 does not show or no longer has. They are shown only if they are set.
 const UNSHOWN: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
@@ -54,10 +56,16 @@ const UNSHOWN: &[&str] = &[
     "group.consumer.assignor.offload.enable",
     "group.consumer.regex.refresh.interval.ms",
     "group.share.assignor.offload.enable",
+    "group.share.dlq.manager.class.name",
     "group.share.enable",
     "group.share.initialize.retry.interval.ms",
     "group.share.persister.class.name",
+    "group.streams.acceptable.recovery.lag",
     "group.streams.assignor.offload.enable",
+    "group.streams.max.warmup.replicas",
+    "group.streams.min.task.offset.interval.ms",
+    "group.streams.num.warmup.replicas",
+    "group.streams.task.offset.interval.ms",
     "inter.broker.protocol.version",
     "internal.metadata.delete.delay.millis",
     "internal.metadata.log.segment.bytes",

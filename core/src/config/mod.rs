@@ -1,6 +1,6 @@
 //! Kafka's configs as tables, and their values for this broker and for each topic.
 //!
-//! The tables contain every name that Kafka 4.3 knows: the configs that have an effect in Quipu,
+//! The tables contain every name that Kafka 4.4 knows: the configs that have an effect in Quipu,
 //! and those that are accepted and ignored because they have no meaning here. Any other name is an
 //! error that suggests the nearest match.
 

@@ -10,6 +10,7 @@ use super::settings::Settings;
 use super::throttled_replicas::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
 use super::value_validation::{boolean, validate, words};
+use crate::record::check::DEFAULT_MAX_RECORD_BYTES;
 use crate::record::check::{CompressionType, TimestampType, TopicRules};
 
 /// How thoroughly batches are checked before they are appended (`quipu.validate.records`).
@@ -54,6 +55,10 @@ pub struct TopicConfig {
     pub index_interval_bytes: u32,
     /// `max.message.bytes`.
     pub max_message_bytes: u32,
+    /// `max.decompressed.message.bytes`.
+    pub max_record_bytes: u32,
+    /// `errors.deadletterqueue.group.enable`.
+    pub takes_dead_letters: bool,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
     /// `message.timestamp.before.max.ms`; `i64::MAX` for no limit.
@@ -99,6 +104,8 @@ const KAFKAS: TopicConfig = TopicConfig {
     segment_jitter_ms: 0,
     index_interval_bytes: 4096,
     max_message_bytes: 1_048_588,
+    max_record_bytes: DEFAULT_MAX_RECORD_BYTES as u32,
+    takes_dead_letters: false,
     timestamp_type: TimestampType::CreateTime,
     timestamp_before_max_ms: i64::MAX,
     timestamp_after_max_ms: 3_600_000,
@@ -161,6 +168,7 @@ impl TopicConfig {
     pub fn rules(&self, validation: Validation) -> TopicRules {
         TopicRules {
             max_message_bytes: self.max_message_bytes as usize,
+            max_record_bytes: self.max_record_bytes as usize,
             compression: self.compression,
             timestamp_type: self.timestamp_type,
             timestamp_before_max_ms: self.timestamp_before_max_ms,
@@ -197,6 +205,10 @@ impl TopicConfig {
             "segment.jitter.ms" => self.segment_jitter_ms = number(),
             "index.interval.bytes" => self.index_interval_bytes = bytes(),
             "max.message.bytes" => self.max_message_bytes = bytes(),
+            "max.decompressed.message.bytes" => self.max_record_bytes = bytes(),
+            "errors.deadletterqueue.group.enable" => {
+                self.takes_dead_letters = boolean(value) == Some(true)
+            }
             "message.timestamp.type" => self.timestamp_type = timestamp_type(value),
             "message.timestamp.before.max.ms" => self.timestamp_before_max_ms = number(),
             "message.timestamp.after.max.ms" => self.timestamp_after_max_ms = number(),

@@ -39,6 +39,8 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(0)
         .from(&[same("log.cleaner.delete.retention.ms")])
         .doc("How long compaction keeps tombstones."),
+    def("errors.deadletterqueue.group.enable", Boolean, "false")
+        .doc("Whether share groups may use this topic as their dead-letter topic."),
     def("file.delete.delay.ms", Long, "60000")
         .at_least(0)
         .from(&[same("log.segment.delete.delay.ms")])
@@ -93,6 +95,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .at_least(1)
         .from(&[same("log.cleaner.max.compaction.lag.ms")])
         .doc("A record becomes eligible for compaction at the latest after this time."),
+    def("max.decompressed.message.bytes", Int, "2147483639")
+        .valid(Valid::Between(1, 2_147_483_639))
+        .from(&[same("max.decompressed.message.bytes")])
+        .doc("The largest record accepted in a compressed batch, once it is decompressed."),
     def("max.message.bytes", Int, "1048588")
         .at_least(0)
         .from(&[same("message.max.bytes")])
@@ -135,6 +141,16 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         "Reserve the space of a whole segment. Ignored: the storage prepares ahead as it sees \
          fit.",
     ),
+    def("remote.copy.lag.bytes", Long, "-1")
+        .at_least(-1)
+        .from(&[same("log.remote.copy.lag.bytes")])
+        .ignored()
+        .doc("With tiered storage: the bytes after a segment at which it is copied."),
+    def("remote.copy.lag.ms", Long, "0")
+        .at_least(-1)
+        .from(&[same("log.remote.copy.lag.ms")])
+        .ignored()
+        .doc("With tiered storage: the age of a segment at which it is copied."),
     def("remote.log.copy.disable", Boolean, "false")
         .ignored()
         .doc("With tiered storage: copy nothing more."),

@@ -37,7 +37,8 @@ impl Outline {
         varint::size(size as i64) + size
     }
 
-    fn length_at(&self, index: i32) -> usize {
+    /// Returns the same without the length field.
+    pub(super) fn length_at(&self, index: i32) -> usize {
         1 + varint::size(self.timestamp_delta) + varint::size(i64::from(index)) + self.contents
     }
 }

@@ -1,6 +1,6 @@
 //! The broker configs of the group coordinator and the share coordinator.
 
-use crate::config::definition::Kind::{Int, List, Long, Short, String};
+use crate::config::definition::Kind::{Boolean, Int, List, Long, Short, String};
 use crate::config::definition::{ConfigDef, def};
 
 /// Classic groups and committed offsets.
@@ -124,6 +124,10 @@ pub(super) const SHARE: &[ConfigDef] = &[
     def("group.share.session.timeout.ms", Int, "45000")
         .at_start()
         .doc("How long a member may be silent."),
+    def("errors.deadletterqueue.auto.create.topics.enable", Boolean, "false")
+        .doc("Whether a missing dead-letter topic is created when its first record is due."),
+    def("errors.deadletterqueue.topic.name.prefix", String, "dlq.")
+        .doc("How the names of dead-letter topics must begin; empty allows all."),
     def("share.coordinator.state.topic.min.isr", Short, "2")
         .at_start()
         .doc("min.insync.replicas of __share_group_state."),

@@ -19,6 +19,9 @@ pub(super) const TOPICS: &[ConfigDef] = &[
         .doc("Whether a client that asks for a topic creates it."),
     def("delete.topic.enable", Boolean, "true").doc("Whether topics can be deleted."),
     def("min.insync.replicas", Int, "1").at_least(1).doc("Default of the topic config."),
+    def("max.decompressed.message.bytes", Int, "2147483639")
+        .valid(Valid::Between(1, 2_147_483_639))
+        .doc("Default of the topic config."),
     def("unclean.leader.election.enable", Boolean, "false").doc("Default of the topic config."),
     // Records.
     def("message.max.bytes", Int, "1048588").at_least(0).doc("Default of max.message.bytes."),

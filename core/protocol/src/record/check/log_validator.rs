@@ -44,6 +44,10 @@ pub fn check(bytes: Bytes, rules: &TopicRules, context: &CheckContext) -> Result
     let mut header = *batch.header();
     header.set_create_time();
     let seen = records::examine(stream(), &header, rules, context.now)?;
+    if seen.bytes > rules.max_record_bytes && sent != Codec::None {
+        let records = stream().map_err(records::unreadable)?;
+        records::check_record_sizes(records, rules.max_record_bytes)?;
+    }
 
     let mut wanted = BatchHeader { max_timestamp: seen.max_timestamp, ..header };
     if rules.timestamp_type == TimestampType::LogAppendTime {

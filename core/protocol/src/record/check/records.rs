@@ -44,6 +44,23 @@ pub(super) fn examine(
     faults.verdict().map_or(Ok(seen), Err)
 }
 
+/// Checks the size of each record of a compressed batch.
+pub(super) fn check_record_sizes(records: Stream<'_>, limit: usize) -> Result<(), Refused> {
+    for (index, record) in (0..).zip(records) {
+        let bytes = record.map_err(unreadable)?.length_at(index);
+
+        if bytes > limit {
+            let message = format!(
+                "record {index} of the batch has {bytes} bytes once it is decompressed; \
+                 max.decompressed.message.bytes of the topic allows {limit}"
+            );
+            return Err(Refused::batch(RefusedKind::InvalidRecord, message));
+        }
+    }
+
+    Ok(())
+}
+
 pub(super) fn unreadable(error: RecordError) -> Refused {
     let kind = match &error {
         RecordError::Compression(CompressionError::TooLarge { .. }) => RefusedKind::MessageTooLarge,

@@ -8,6 +8,8 @@ use crate::record::batch::Codec;
 /// Default of `max.message.bytes`: 1 MiB of records and the overhead of the oldest record format,
 /// as in Kafka.
 pub const DEFAULT_MAX_MESSAGE_BYTES: usize = 1_048_588;
+/// Default of `max.decompressed.message.bytes`: the length of Java's longest array.
+pub const DEFAULT_MAX_RECORD_BYTES: usize = 2_147_483_639;
 /// Default of [`Rules::max_decompressed_bytes`]. It is larger than the default frame limit (100
 /// MiB), so that a batch which would be accepted uncompressed is never refused because it is
 /// compressed.
@@ -71,6 +73,8 @@ pub struct TopicRules {
     /// `max.message.bytes`: the size limit of a whole batch. It applies to the batch as sent and to
     /// the batch as stored.
     pub max_message_bytes: usize,
+    /// `max.decompressed.message.bytes`: the size limit of one record in a compressed batch.
+    pub max_record_bytes: usize,
     /// `compression.type` and the level of its codec.
     pub compression: CompressionType,
     /// `message.timestamp.type`.
@@ -91,6 +95,7 @@ impl Default for TopicRules {
     fn default() -> TopicRules {
         TopicRules {
             max_message_bytes: DEFAULT_MAX_MESSAGE_BYTES,
+            max_record_bytes: DEFAULT_MAX_RECORD_BYTES,
             compression: CompressionType::Producer,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: i64::MAX,

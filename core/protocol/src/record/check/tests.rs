@@ -405,3 +405,17 @@ fn a_topic_without_rules_of_its_own_has_the_default_ones() {
     assert!(rules.of("t").compacted);
     assert!(!rules.of("u").compacted);
 }
+
+#[test]
+fn record_size_is_limited_in_compressed_batches() {
+    // Each record has 21 bytes after its length.
+    let allowing = |max_record_bytes| TopicRules { max_record_bytes, ..TopicRules::default() };
+    let bytes = |codec| batch(codec, &[NOW, NOW]).to_bytes();
+
+    assert!(check(bytes(Codec::Lz4), &allowing(21), &CONTEXT).is_ok());
+    assert!(check(bytes(Codec::None), &allowing(20), &CONTEXT).is_ok());
+
+    let refused = refusal(bytes(Codec::Lz4), &allowing(20));
+    assert_eq!(refused.kind, RefusedKind::InvalidRecord);
+    assert!(refused.message.contains("max.decompressed.message.bytes"), "{refused}");
+}
