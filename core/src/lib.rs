@@ -14,6 +14,7 @@ pub mod coordinator;
 pub mod exchange;
 pub mod group;
 pub mod log;
+mod pattern;
 pub mod peer;
 pub mod quorum;
 pub mod replica;

@@ -6,7 +6,7 @@ use crate::syntax::{Anchor, NamedPath};
 /// The modules of `core` and `core/protocol`, lowest floor first. Core re-exports the packages
 /// below it, so their modules are listed too.
 const FLOORS: &[&[&str]] = &[
-    &["ids", "mix", "quoted", "time"],
+    &["ids", "mix", "pattern", "quoted", "time"],
     &["caller", "record", "disk"],
     &["producer_state", "config"],
     &["wire", "storage"],

@@ -3,24 +3,23 @@
 
 use std::collections::BTreeSet;
 
-use regex_lite::{Regex, RegexBuilder};
-
 use crate::coordinator::GroupTopics;
+use crate::pattern::{Pattern, PatternError};
 
-/// The most memory of a compiled expression.
-const MAX_BYTES: usize = 64 << 10;
-/// The bytes of topic names that one heartbeat matches.
+/// The most bytes of topic names that one heartbeat matches.
 const BYTES_AT_ONCE: usize = 8 << 10;
+/// The most comparisons of one heartbeat, unless a single name needs more.
+const STEPS_AT_ONCE: usize = 16 << 20;
 
 /// The error for a subscription that does not compile.
 #[derive(Debug, thiserror::Error)]
 #[error("The subscription is not a valid regular expression: {0}.")]
-pub(super) struct InvalidRegex(regex_lite::Error);
+pub(super) struct InvalidRegex(PatternError);
 
 /// An expression, and the topics that it matches.
 #[derive(Debug)]
 pub(crate) struct RegexScan {
-    regex: Regex,
+    regex: Pattern,
     /// The result of the last whole pass.
     pub topics: Option<BTreeSet<String>>,
     /// The version of the metadata when the newest pass began, or up to which its result was
@@ -33,9 +32,7 @@ pub(crate) struct RegexScan {
 impl RegexScan {
     /// Compiles an expression that must match whole names.
     pub(super) fn new(pattern: &str) -> Result<RegexScan, InvalidRegex> {
-        let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_BYTES).build();
-        let regex = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
-        let regex = regex.map_err(InvalidRegex)?;
+        let regex = Pattern::new(pattern).map_err(InvalidRegex)?;
         Ok(RegexScan { regex, topics: None, version: None, pass: None })
     }
 
@@ -46,6 +43,8 @@ impl RegexScan {
     /// Continues a pass, or catches up with changed metadata. Returns whether the result may have
     /// changed.
     pub(super) fn advance(&mut self, topics: &dyn GroupTopics) -> bool {
+        let bytes_at_once = BYTES_AT_ONCE.min(STEPS_AT_ONCE / self.regex.steps_per_byte());
+
         if self.pass.is_none() {
             let before = self.version.replace(topics.version());
             if before == self.version {
@@ -54,7 +53,7 @@ impl RegexScan {
 
             let changed = before.and_then(|version| topics.changed_since(version));
             let is_few = |names: &Vec<&str>| {
-                names.iter().map(|name| name.len()).sum::<usize>() <= BYTES_AT_ONCE
+                names.iter().map(|name| name.len()).sum::<usize>() <= bytes_at_once
             };
             if let Some(names) = changed.filter(is_few) {
                 return self.match_again(&names, topics);
@@ -65,12 +64,12 @@ impl RegexScan {
         let mut bytes = 0;
         for name in topics.names_from(&first) {
             bytes += name.len();
-            if bytes > BYTES_AT_ONCE {
+            if bytes > bytes_at_once && bytes > name.len() {
                 self.pass = Some((name.into(), found));
                 return false;
             }
 
-            if self.regex.is_match(name) && topics.is_visible(name) {
+            if self.regex.matches(name) && topics.is_visible(name) {
                 found.insert(name.into());
             }
         }
@@ -83,7 +82,7 @@ impl RegexScan {
         let found = self.topics.get_or_insert_default();
         let mut has_changed = false;
 
-        for name in names.iter().filter(|name| self.regex.is_match(name)) {
+        for name in names.iter().filter(|name| self.regex.matches(name)) {
             has_changed |= if topics.id(name).is_some() && topics.is_visible(name) {
                 found.insert((*name).into())
             } else {
