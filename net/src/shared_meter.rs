@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quipu_core::broker::interface::Request;
 use quipu_core::caller::Client;
-use quipu_core::exchange::quota_charges::QuotaMeter;
+use quipu_core::exchange::quota_charges::{QuotaMeter, RequestHead};
 use quipu_core::security::quotas::Quotas;
 use quipu_core::time::Instant;
 use quipu_core::wire::Response;
@@ -30,8 +30,18 @@ impl SharedMeter {
         self.is_used.load(Relaxed)
     }
 
-    pub(crate) fn request(&self, now: Instant, client: &Client, request: &mut Request) -> i32 {
-        self.meter().request(now, client, request)
+    pub(crate) fn arriving(
+        &self,
+        now: Instant,
+        client: &Client,
+        head: RequestHead<'_>,
+        frame_bytes: usize,
+    ) -> i32 {
+        self.meter().arriving(now, client, head, frame_bytes)
+    }
+
+    pub(crate) fn limit_fetch(&self, client: &Client, request: &mut Request) {
+        self.meter().limit_fetch(client, request);
     }
 
     pub(crate) fn handled(&self, now: Instant, client: &Client, since: Instant) {

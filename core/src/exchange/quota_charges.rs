@@ -9,12 +9,39 @@ use crate::caller::Client;
 use crate::security::quota_throttle_time::Throttles;
 use crate::security::quotas::{QuotaType, Quotas};
 use crate::time::Instant;
-use crate::wire::{self, Records, Response};
+use crate::wire::{self, ApiKey, Records, Response};
 
 /// The longest that a new connection waits for its quota. Then it is closed (KIP-612).
 pub const CONNECTION_WAIT: Duration = Duration::from_secs(1);
-/// The longest that a request waits for its quota, since it holds memory that all clients share.
+/// The longest that a request waits for its quota once it is counted. If its client owes more, it
+/// is counted later, so that further connections cannot raise the debt without limit.
 pub const REQUEST_WAIT_MS: i32 = 20_000;
+
+/// The beginning of a request's header: enough to find its quota before the rest has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestHead<'a> {
+    api_key: i16,
+    /// The client id, which may not be valid UTF-8.
+    pub client_id: &'a [u8],
+}
+
+impl RequestHead<'_> {
+    /// Reads the first bytes of a frame. Returns `None` if they end before the client id does.
+    pub fn read(frame: &[u8]) -> Option<RequestHead<'_>> {
+        let (api_key, rest) = frame.split_first_chunk()?;
+        // The version and the correlation id come next.
+        let (length, rest) = rest.get(6..)?.split_first_chunk()?;
+        let length = usize::try_from(i16::from_be_bytes(*length)).unwrap_or(0);
+
+        Some(RequestHead { api_key: i16::from_be_bytes(*api_key), client_id: rest.get(..length)? })
+    }
+}
+
+/// Returns the pause after which a request is counted again, or `None` if it was counted when its
+/// client owed so much. The pause is short enough to notice a changed quota.
+pub fn pause_before_counting_ms(owed_ms: i32) -> Option<i32> {
+    (owed_ms > REQUEST_WAIT_MS).then(|| REQUEST_WAIT_MS.min(owed_ms - REQUEST_WAIT_MS))
+}
 
 /// The use of the quotas on one broker. Waiting times are in milliseconds.
 #[derive(Debug, Default)]
@@ -28,21 +55,54 @@ impl QuotaMeter {
         self.throttles.set(quotas, window);
     }
 
-    /// Counts a request, and returns how long it waits: for what its client owed before, so that a
-    /// new connection does not escape a throttle. Beyond [`REQUEST_WAIT_MS`], the request is not
-    /// counted, and the caller drops it.
+    /// Does [`QuotaMeter::arriving`] and [`QuotaMeter::limit_fetch`] for a decoded request.
     pub fn request(&mut self, now: Instant, client: &Client, request: &mut Request) -> i32 {
-        let (kind, bytes) = match request {
-            Request::Produce(produce) => (QuotaType::Produce, produce.frame_bytes),
-            Request::Api(wire::Request::Fetch(fetch)) => {
-                if let Some(most) = self.throttles.burst(QuotaType::Fetch, client) {
-                    fetch.max_bytes = fetch.max_bytes.min(most as i32);
-                    fetch.min_bytes = fetch.min_bytes.min(most as i32);
-                }
-                (QuotaType::Fetch, 0)
+        self.limit_fetch(client, request);
+
+        match request {
+            Request::Produce(produce) => {
+                self.count(now, client, ApiKey::Produce, produce.frame_bytes)
             }
-            Request::Api(wire::Request::ShareFetch(_)) => (QuotaType::Fetch, 0),
-            Request::Api(_) => (QuotaType::Request, 0),
+            Request::Api(other) => self.count(now, client, other.key(), 0),
+        }
+    }
+
+    /// Counts a request of `frame_bytes`, and returns how long it waits: for what its client owed
+    /// before, so that a new connection does not escape a throttle. Beyond [`REQUEST_WAIT_MS`], the
+    /// request is not counted, and the caller asks again after [`pause_before_counting_ms`].
+    pub fn arriving(
+        &mut self,
+        now: Instant,
+        client: &Client,
+        head: RequestHead<'_>,
+        frame_bytes: usize,
+    ) -> i32 {
+        match ApiKey::from_number(head.api_key) {
+            None | Some(ApiKey::ApiVersions) => 0,
+            Some(key) => self.count(now, client, key, frame_bytes),
+        }
+    }
+
+    /// Limits a fetch to the bytes that its client may use at once.
+    pub fn limit_fetch(&self, client: &Client, request: &mut Request) {
+        let (min_bytes, max_bytes) = match request {
+            Request::Api(wire::Request::Fetch(r)) => (&mut r.min_bytes, &mut r.max_bytes),
+            Request::Api(wire::Request::ShareFetch(r)) => (&mut r.min_bytes, &mut r.max_bytes),
+            Request::Api(_) | Request::Produce(_) => return,
+        };
+        let Some(burst) = self.throttles.burst(QuotaType::Fetch, client) else { return };
+
+        // A ShareFetch of 0 bytes would only acknowledge.
+        let most = (burst as i32).max(1);
+        *min_bytes = most.min(*min_bytes);
+        *max_bytes = most.min(*max_bytes);
+    }
+
+    fn count(&mut self, now: Instant, client: &Client, key: ApiKey, frame_bytes: usize) -> i32 {
+        let (kind, bytes) = match key {
+            ApiKey::Produce => (QuotaType::Produce, frame_bytes),
+            ApiKey::Fetch | ApiKey::ShareFetch => (QuotaType::Fetch, 0),
+            _ => (QuotaType::Request, 0),
         };
 
         let owed = self.charge(now, kind, client, 0);
@@ -97,5 +157,55 @@ impl QuotaMeter {
         let for_time = self.throttles.charge(now, QuotaType::Request, client, 0.0);
 
         for_bytes.max(for_time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::quotas::{Entity, Name, Rate};
+    use crate::wire::messages::share_fetch::ShareFetchRequest;
+
+    /// The header of a produce request from the client `c`.
+    const PRODUCE: &[u8] = b"\0\0\0\x09\0\0\0\x01\0\x01c";
+
+    /// Returns a meter that allows each client 100 bytes a second, and as many at once.
+    fn meter(kind: QuotaType) -> QuotaMeter {
+        let everybody = Entity([Name::Absent, Name::Default, Name::Absent]);
+        let quotas = [(kind, [(everybody, Rate(100.0))].into_iter().collect())];
+        let mut meter = QuotaMeter::default();
+
+        meter.set(Arc::new(quotas.into()), Duration::from_secs(1));
+        meter
+    }
+
+    #[test]
+    fn head_is_read_once_the_client_id_is_complete() {
+        assert_eq!(RequestHead::read(PRODUCE), Some(RequestHead { api_key: 0, client_id: b"c" }));
+        assert!((0..PRODUCE.len()).all(|end| RequestHead::read(&PRODUCE[..end]).is_none()));
+    }
+
+    #[test]
+    fn request_behind_a_large_debt_is_counted_once() {
+        let mut meter = meter(QuotaType::Produce);
+        let head = RequestHead::read(PRODUCE).unwrap();
+        let mut arrive =
+            |ms, bytes| meter.arriving(Instant(0).after_ms(ms), &Client::default(), head, bytes);
+
+        assert_eq!(arrive(0, 5_100), 0);
+        assert_eq!(pause_before_counting_ms(arrive(0, 100)), Some(20_000));
+        assert_eq!(pause_before_counting_ms(arrive(20_000, 100)), Some(10_000));
+        assert_eq!(arrive(30_000, 100), REQUEST_WAIT_MS);
+        assert_eq!(arrive(50_000, 100), 1_000);
+    }
+
+    #[test]
+    fn share_fetch_is_limited_to_the_burst() {
+        let large = ShareFetchRequest { min_bytes: 500, max_bytes: 1 << 20, ..Default::default() };
+        let mut request = Request::Api(large.into());
+        meter(QuotaType::Fetch).limit_fetch(&Client::default(), &mut request);
+
+        let Request::Api(wire::Request::ShareFetch(limited)) = request else { panic!("changed") };
+        assert_eq!((limited.min_bytes, limited.max_bytes), (100, 100));
     }
 }

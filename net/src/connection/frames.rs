@@ -110,6 +110,17 @@ impl Frames {
         &mut self.buffer
     }
 
+    /// Returns the buffer to read into, with room for only a little more of a large frame.
+    pub(crate) fn room_for_header(&mut self) -> &mut BytesMut {
+        self.buffer.reserve(SMALL_WINDOW);
+        &mut self.buffer
+    }
+
+    /// Returns what has arrived of the next frame, without its prefix.
+    pub(crate) fn arrived(&self) -> &[u8] {
+        self.buffer.get(PREFIX..).unwrap_or_default()
+    }
+
     /// Returns the next whole frame without its prefix, or `None` if more must be read.
     pub(crate) fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         if self.begun.is_none() && self.buffer.len() >= PREFIX {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quipu_core::broker::StoreChange;
 use quipu_core::broker::interface::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
-use quipu_core::exchange::quota_charges::REQUEST_WAIT_MS;
+use quipu_core::exchange::quota_charges::{RequestHead, pause_before_counting_ms};
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::{Decoded, Entry, LONG_CHECK_BYTES};
 use quipu_core::exchange::sasl::{FrameAction, Session};
@@ -122,14 +122,11 @@ impl RequestReader {
     /// Reads the bytes that have arrived; waits for at least one.
     async fn read(&mut self) -> Result<(), End> {
         self.unmuted().await?;
-        if let Some(total) =
-            self.frames.begun().filter(|total| *total > AHEAD_FROM && self.ahead == 0)
-        {
-            self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
-        }
+        let has_memory = self.reserve_large_frame().await?;
 
         self.expect_bytes();
-        let read = until_end(&self.conn, self.socket.read(self.frames.room())).await?;
+        let room = if has_memory { self.frames.room() } else { self.frames.room_for_header() };
+        let read = until_end(&self.conn, self.socket.read(room)).await?;
         match read {
             Ok(0) | Err(_) => Err(End::Lost),
             Ok(n) => {
@@ -141,6 +138,22 @@ impl RequestReader {
                 self.unmuted().await
             }
         }
+    }
+
+    /// Takes the bytes of a large frame from the budget before it is read, once its client's quota
+    /// allows it. Returns false if more of its header is needed for that.
+    async fn reserve_large_frame(&mut self) -> Result<bool, End> {
+        let large = self.frames.begun().filter(|total| *total > AHEAD_FROM && self.ahead == 0);
+        let Some(total) = large else { return Ok(true) };
+
+        if self.conn.shell.quotas.is_used() {
+            let arrived = self.frames.arrived().to_vec();
+            let Some(head) = RequestHead::read(&arrived) else { return Ok(false) };
+            self.wait_for_quota(head, total - PREFIX).await?;
+        }
+
+        self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
+        Ok(true)
     }
 
     /// Sets the deadline for the frame that is arriving, if there is one.
@@ -168,7 +181,7 @@ impl RequestReader {
             let mut waits_at = None;
 
             if self.passes_sasl(&frame).await? {
-                let taken = self.charge(frame.len()).await?;
+                let taken = self.charge(&frame).await?;
                 waits_at = self.take_frame(&frame, taken).await?;
             }
 
@@ -224,12 +237,20 @@ impl RequestReader {
         Ok(next)
     }
 
-    /// Takes the bytes of a frame from the budget, unless they were taken before the frame was
-    /// read.
-    async fn charge(&mut self, bytes: usize) -> Result<usize, End> {
+    /// Waits for the quota of a frame's client and takes its bytes from the budget, unless that was
+    /// done before the frame was read.
+    async fn charge(&mut self, frame: &[u8]) -> Result<usize, End> {
         if self.ahead > 0 {
             return Ok(std::mem::take(&mut self.ahead));
         }
+
+        let bytes = frame.len();
+        if self.conn.shell.quotas.is_used()
+            && let Some(head) = RequestHead::read(frame)
+        {
+            self.wait_for_quota(head, bytes).await?;
+        }
+
         if let Some(taken) = self.conn.shell.queued.try_take(bytes) {
             return Ok(taken);
         }
@@ -260,9 +281,7 @@ impl RequestReader {
             Entry::Ask { ask, client_id, version_flags, mut request } => {
                 self.set_client_id(client_id);
                 if began.is_some() {
-                    self.wait_for_quota(&mut request)
-                        .await
-                        .inspect_err(|_| self.conn.shell.queued.give(taken))?;
+                    self.conn.shell.quotas.limit_fetch(&self.client, &mut request);
                 }
 
                 if let Request::Api(api) = &request
@@ -382,24 +401,27 @@ impl RequestReader {
         }
     }
 
-    async fn wait_for_quota(&mut self, request: &mut Request) -> Result<(), End> {
-        let owed_ms =
-            self.conn.shell.quotas.request(self.conn.shell.clock.mono(), &self.client, request);
-        if owed_ms > 0 {
-            self.conn.throttle(owed_ms);
+    /// Counts a request towards its client's quota, and waits for what the client owed before. The
+    /// request has none of the memory that all clients share, so it can wait for any time.
+    async fn wait_for_quota(&mut self, head: RequestHead<'_>, bytes: usize) -> Result<(), End> {
+        self.set_client_id(String::from_utf8_lossy(head.client_id).into_owned());
+
+        loop {
+            let now = self.conn.shell.clock.mono();
+            let owed_ms = self.conn.shell.quotas.arriving(now, &self.client, head, bytes);
+            if owed_ms == 0 {
+                return Ok(());
+            }
+
+            let pause_ms = pause_before_counting_ms(owed_ms);
+            self.conn.throttle(pause_ms.unwrap_or(owed_ms));
             self.submit();
+            self.unmuted().await?;
 
-            let wait = Duration::from_millis(owed_ms.min(REQUEST_WAIT_MS).unsigned_abs().into());
-            until_end(&self.conn, rt::sleep(wait)).await?;
+            if pause_ms.is_none() {
+                return Ok(());
+            }
         }
-
-        if owed_ms > REQUEST_WAIT_MS {
-            return Err(self.client_fault(
-                &"it is far beyond its quota; raise the quota, or use smaller batches",
-            ));
-        }
-
-        Ok(())
     }
 
     fn set_client_id(&mut self, client_id: String) {

@@ -36,7 +36,9 @@ impl Connection {
             return Some(CloseReason::ResponsesUnread.into());
         }
 
-        let idle = now.since(Instant(self.last_active.load(Relaxed)));
+        // A muted client is not idle: its requests wait unread.
+        let active = self.last_active.load(Relaxed).max(self.muted_until.load(Relaxed));
+        let idle = now.since(Instant(active));
         (idle >= self.shell.limits.idle && !self.is_waiting()).then_some(End::Idle(idle))
     }
 

@@ -90,8 +90,15 @@ pub(super) struct Session {
 /// The wait of a request for its quota.
 pub(super) struct Delayed {
     pub(super) until: Instant,
-    /// The request, or `None` if it would have to wait too long. The connection is then closed.
-    pub(super) request: Option<ReadRequest>,
+    pub(super) request: DelayedRequest,
+}
+
+/// A request that waits for its quota.
+pub(super) enum DelayedRequest {
+    /// It is counted, and goes to the machine next.
+    Counted(ReadRequest),
+    /// Its client owed too much, so its frame is read again.
+    Uncounted(bytes::Bytes),
 }
 
 /// A request that was read, and has not reached the machine.

@@ -10,4 +10,5 @@ mod leaving;
 mod order;
 mod peer;
 mod peers;
+mod quotas;
 mod server;

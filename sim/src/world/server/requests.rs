@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
-use quipu_core::exchange::quota_charges::REQUEST_WAIT_MS;
+use quipu_core::exchange::quota_charges::pause_before_counting_ms;
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::Entry;
 use quipu_core::exchange::sasl::{Context, FrameAction};
@@ -17,7 +17,7 @@ use crate::coverage::sometimes;
 use crate::workload::guest::GUEST;
 use crate::world::event::{Event, ServerEvent};
 use crate::world::event_queue::EventQueue;
-use crate::world::process::{Delayed, ReadRequest};
+use crate::world::process::{Delayed, DelayedRequest, ReadRequest};
 
 impl Server {
     /// Handles a frame that was read from a connection.
@@ -54,9 +54,17 @@ impl Server {
                 );
 
                 let request = ReadRequest { ask, version_flags, request };
-                match wait_ms {
-                    0 => self.admit(around, conn, request),
-                    _ => self.delay(around.queue, conn, request, wait_ms),
+                if let Some(pause_ms) = pause_before_counting_ms(wait_ms) {
+                    self.delay(
+                        around.queue,
+                        conn,
+                        DelayedRequest::Uncounted(frame.clone()),
+                        pause_ms,
+                    );
+                } else if wait_ms > 0 {
+                    self.delay(around.queue, conn, DelayedRequest::Counted(request), wait_ms);
+                } else {
+                    self.admit(around, conn, request);
                 }
             }
         }
@@ -120,7 +128,7 @@ impl Server {
         &mut self,
         queue: &mut EventQueue<Event>,
         conn: ConnId,
-        request: ReadRequest,
+        request: DelayedRequest,
         wait_ms: i32,
     ) {
         let Some(session) = self.process.as_mut().and_then(|p| p.sessions.get_mut(&conn)) else {
@@ -129,9 +137,8 @@ impl Server {
         sometimes("quota: a request waits");
 
         let now = self.clock.at(queue.now()).mono;
-        let until = now.after_ms(wait_ms.min(REQUEST_WAIT_MS).into());
-        session.delayed =
-            Some(Delayed { until, request: (wait_ms <= REQUEST_WAIT_MS).then_some(request) });
+        let until = now.after_ms(wait_ms.into());
+        session.delayed = Some(Delayed { until, request });
         self.resume_at(queue, conn, until);
     }
 
@@ -189,9 +196,10 @@ impl Server {
 
         let now = self.clock.at(around.queue.now()).mono;
         let held = std::mem::take(&mut session.held);
-        match session.delayed.take_if(|delayed| delayed.until <= now) {
-            Some(Delayed { request: Some(request), .. }) => self.admit(around, conn, request),
-            Some(Delayed { request: None, .. }) => return self.cut(around, conn),
+        match session.delayed.take_if(|delayed| delayed.until <= now).map(|delayed| delayed.request)
+        {
+            Some(DelayedRequest::Counted(request)) => self.admit(around, conn, request),
+            Some(DelayedRequest::Uncounted(frame)) => self.frame(around, conn, &frame),
             None => {}
         }
 
