@@ -21,12 +21,13 @@ pub struct StoreOptions {
     pub batches_at_once: usize,
     /// Memory for the indexes of segments that are read but not written, in bytes.
     pub index_cache_bytes: usize,
-    /// The number of bytes by which a segment file with many small writes is extended in advance.
-    /// Files are not extended if this is 0 or without `synced`.
+    /// The size of each file of the append journal while it serves fewer segments than
+    /// `journal_from_segments`: so many bytes are appended ahead of their syncs. With 0, such
+    /// segments are always synced themselves.
     pub ahead_bytes: u64,
     /// The size of the append journal in bytes. There is none if this is 0 or without `synced`.
     pub journal_bytes: u64,
-    /// The number of segments from which on a round of small appends is synced through the journal.
+    /// The number of segments from which on a round of small appends uses the whole journal.
     pub journal_from_segments: usize,
     /// The number of appended bytes after which segments are synced in advance, without `synced`.
     pub early_bytes: usize,
@@ -46,7 +47,7 @@ impl Default for StoreOptions {
             max_open_files: 1024,
             batches_at_once: MAX_BATCHES,
             index_cache_bytes: 32 << 20,
-            ahead_bytes: 64 << 10,
+            ahead_bytes: 512 << 10,
             journal_bytes: 32 << 20,
             journal_from_segments: 3,
             early_bytes: 4 << 20,

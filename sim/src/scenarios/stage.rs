@@ -78,7 +78,8 @@ impl Stage {
         };
         let (store, found) = match Store::open(
             self.disk.clone(),
-            StoreOptions::default(),
+            // A start would restore from the journal what a scenario has damaged.
+            StoreOptions { ahead_bytes: 0, ..StoreOptions::default() },
             &fresh,
             self.now().wall,
         ) {

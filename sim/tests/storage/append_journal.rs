@@ -200,6 +200,33 @@ fn damage_before_a_later_frame_is_reported_and_the_journal_is_kept() {
 }
 
 #[test]
+fn small_appends_to_one_log_overwrite_a_short_journal() {
+    let disk = SimDisk::new(4);
+    let change = |options: &mut StoreOptions| {
+        options.journal_bytes = 32 << 20;
+        options.ahead_bytes = 1000;
+    };
+    let (mut store, _) = try_open(&disk, change).expect("starts");
+    let length = |file| disk.contents(file).map_or(0, |contents| contents.len());
+    let size = batch(0, &[0], 100).size();
+    run(&mut store, vec![create(LOG)]);
+
+    for at in 0..50 {
+        run(&mut store, vec![append(at, 100)]);
+        assert_eq!(length(FIRST), (at as usize + 1) * size, "nothing follows the last batch");
+
+        if let Some(early) = store.early_sync() {
+            early.run();
+        }
+    }
+
+    assert!(JOURNAL.iter().all(|file| (1..=1000).contains(&length(file))));
+    let last = disk.bytes_after(Loss::Power, FIRST, 49 * size as u64, size);
+    assert!(last.is_none(), "only the journal has it");
+    assert_eq!(ends_after_power_loss(&disk, store).1, [50]);
+}
+
+#[test]
 fn only_small_appends_to_many_logs_suit_the_journal() {
     let (store, _) =
         try_open(&SimDisk::new(0), |options| options.journal_bytes = 32 << 20).expect("starts");

@@ -307,57 +307,27 @@ fn recovery_rewrites_what_a_failed_sync_left_in_the_cache() {
 }
 
 #[test]
-fn preallocated_zeros_are_removed_from_an_idle_log() {
+fn zeros_that_earlier_releases_left_in_segments_are_removed() {
     let batch_bytes = batch(0, &[0], 100).size();
-    let length = |disk: &SimDisk| disk.contents(FIRST).expect("there").len();
-    for leave in ["roll", "idle", "stop", "crash"] {
-        let disk = SimDisk::new(9);
-        let mut store = filled(&disk, 1);
-        assert_eq!(length(&disk), batch_bytes, "a log with one record has no tail");
-        run(&mut store, vec![append(1, 100)]);
-        assert_eq!(length(&disk), 2 * batch_bytes + 1000);
-        let checkpoint = |clean| StoreOp::Checkpoint { clean };
-        match leave {
-            "roll" => {
-                let batches = vec![batch(2, &[2], 100)];
-                drop(run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll: true }]));
-            }
-            "idle" => {
-                run(&mut store, vec![checkpoint(false)]);
-                assert_eq!(
-                    length(&disk),
-                    2 * batch_bytes + 1000,
-                    "it was written since the checkpoint before"
-                );
-                run(&mut store, vec![checkpoint(false)]);
-            }
-            "stop" => drop(run(&mut store, vec![checkpoint(true)])),
-            _ => {}
-        }
-        disk.lose_power();
-        let (_, found) = open(&disk);
-        assert_eq!(length(&disk), 2 * batch_bytes, "after {leave}");
-        assert!(found.logs[0].end.0 >= 2 && found.logs[0].damage.is_none(), "after {leave}");
-    }
-}
 
-#[test]
-fn missing_file_at_the_removal_of_zeros_affects_only_its_log() {
-    let other = LogId { partition: 4, ..LOG };
-    let disk = SimDisk::new(9);
-    let (mut store, _) = try_open(&disk, |options| options.max_open_files = 1).expect("starts");
-    run(&mut store, vec![create(LOG), create(other)]);
-    let to_other =
-        |at: i64| StoreOp::Append { log: other, batches: vec![batch(at, &[at], 100)], roll: false };
-    (0..3).for_each(|at| drop(run(&mut store, vec![append(at, 100)])));
-    // By now, only the file of the log that was written to last is open.
-    (0..3).for_each(|at| drop(run(&mut store, vec![to_other(at)])));
-    disk.remove(FIRST).expect("it was there");
-    for _ in 0..2 {
-        assert!(run(&mut store, vec![StoreOp::Checkpoint { clean: false }]).failed.is_empty());
+    for is_rolled in [false, true] {
+        let disk = SimDisk::new(9);
+        let mut store = filled(&disk, 2);
+        if is_rolled {
+            let batches = vec![batch(2, &[2], 100)];
+            run(&mut store, vec![StoreOp::Append { log: LOG, batches, roll: true }]);
+        }
+        run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+        drop(store);
+
+        let segment = disk.open(FIRST).expect("there");
+        disk.set_len(&segment, 2 * batch_bytes as u64 + 1000).expect("room");
+
+        let (_, found) = open(&disk);
+        assert_eq!(disk.contents(FIRST).expect("there").len(), 2 * batch_bytes);
+        assert_eq!(found.logs[0].end.0, 2 + i64::from(is_rolled));
+        assert!(found.logs[0].damage.is_none());
     }
-    assert!(run(&mut store, vec![to_other(3)]).failed.is_empty());
-    assert!(store.reader().read(all(0, 3)).is_err(), "and who reads it is told");
 }
 
 #[test]

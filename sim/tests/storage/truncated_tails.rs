@@ -41,7 +41,10 @@ fn summary(disk: &SimDisk) -> Option<(i64, i64, TailKind)> {
 
 #[test]
 fn preallocated_zeros_are_no_tail() {
-    assert_eq!(summary(&crashed()), None);
+    let disk = crashed();
+    zero(&disk, position(5), position(5) + 1000);
+
+    assert_eq!(summary(&disk), None);
 }
 
 #[test]

@@ -17,7 +17,9 @@ use crate::files::zeros::are_zeros;
 use crate::ops::{SegmentSpan, TruncatedTail};
 use crate::recovery::error::RecoveryError;
 use crate::recovery::salvage::Salvage;
-use crate::writer::preallocation::MAX_PREALLOCATED;
+
+/// The most zeros by which earlier releases have extended a segment file in advance.
+const MAX_PREALLOCATED: u64 = 1 << 20;
 
 /// A log that has a directory, an entry in the recovery point, or both.
 pub(crate) struct FoundLog {
@@ -138,7 +140,7 @@ pub(crate) fn standing(point: &LogPoint, files: &LogFiles) -> Vec<SegmentSpan> {
     spans.filter(|s| files.trimmed.last().is_none_or(|last| s.base > *last)).collect()
 }
 
-/// Truncates closed segments whose files end with zeros.
+/// Truncates closed segments whose files end with zeros, as earlier releases could leave them.
 ///
 /// The truncation at the end of a segment may never have become durable. If the process dies
 /// between the truncation and its sync, the next start still finds the short file, and only a power

@@ -16,7 +16,7 @@ use crate::locks::{read, write};
 use crate::options::MAX_BATCHES;
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::log_state::{LogState, Segment};
-use crate::writer::log_writer::{LogWriter, writer_of};
+use crate::writer::log_writer::LogWriter;
 use crate::writer::store::Store;
 
 /// The largest number of bytes in one write, unless a single operation has more.
@@ -115,10 +115,6 @@ impl<D: Disk> Store<D> {
             (Arc::clone(&state.dir), state.end)
         };
 
-        let writer = writer_of(&mut self.logs, log);
-        let truncated = writer.truncate_preallocation(log, &self.shared, &mut self.round);
-        self.or_full(log, truncated)?;
-
         let made = self.shared.disk.create(&names::file(&dir, base, FileKind::Log));
         let file = self.or_full(log, made)?;
         self.new_file(SegmentKey { log, base, generation }, dir, file);
@@ -165,10 +161,6 @@ impl<D: Disk> Store<D> {
         self.unsynced.count_appended(pending.bytes);
 
         let position = view.span.bytes;
-        let bytes = pending.bytes as u64;
-        let writer = writer_of(&mut self.logs, log);
-        writer.preallocate(&self.shared.disk, &self.options, &file, position, bytes)?;
-
         for chunk in pending.batches.chunks(self.batches_at_once()) {
             let at = read(&state).segments.last().expect("a log has a segment").span.bytes;
             let parts = parts(chunk);
@@ -177,7 +169,6 @@ impl<D: Disk> Store<D> {
             if written.as_ref().is_err_and(DiskError::is_shortage) {
                 // A part of the batches may have been written.
                 self.shared.disk.set_len(&file, at)?;
-                self.writer(log).preallocated_to = 0;
                 self.round.segments_written.insert(view.key, (file.clone(), Arc::clone(&view.dir)));
             }
 

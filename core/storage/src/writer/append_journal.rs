@@ -7,6 +7,10 @@
 //! (`recovery/journal_replay.rs`), and recovers the logs as if they had been synced. A checkpoint
 //! therefore need not sync them.
 //!
+//! Appends of up to a page to one or two logs use the journal, too. A sync that must store a new
+//! length of its file costs the disk a second write, and the journal is overwritten in place. Zeros
+//! at the end of a segment would do the same, but `kafka-dump-log` fails on them.
+//!
 //! The journal must never bring back what has changed since. Before that can happen, everything is
 //! synced and the journal is emptied: before a log is truncated, restarted or removed, and before a
 //! compacted segment takes the place of one with appends in the journal. Trimmed segments are not
@@ -129,13 +133,14 @@ impl<F: Clone> AppendJournal<F> {
         unsynced: &mut UnsyncedSegments,
     ) -> DiskResult<bool> {
         let mut writes = std::mem::take(&mut round.writes);
-        if !options.synced || writes.len() < options.journal_from_segments {
+        if !options.synced {
             return Ok(false);
         }
 
         writes.retain(|write| write.key.log != LogId::METADATA);
         let segments: BTreeSet<SegmentKey> = writes.iter().map(|write| write.key).collect();
-        if segments.len() < options.journal_from_segments.max(1) {
+        let is_few = segments.len() < options.journal_from_segments;
+        if segments.is_empty() || is_few && options.ahead_bytes == 0 {
             return Ok(false);
         }
 
@@ -144,11 +149,20 @@ impl<F: Clone> AppendJournal<F> {
         let only_appends = round.dirs.is_empty()
             && round.others.is_empty()
             && round.segments_written.keys().all(is_journaled);
-        if !only_appends || bytes > segments.len() * self.journaled_bytes {
+        let bytes_a_segment = if is_few { PAGE_BYTES } else { self.journaled_bytes };
+        if !only_appends || bytes > segments.len() * bytes_a_segment {
             return Ok(false);
         }
 
-        let room = options.journal_bytes / 2;
+        // A few segments are soon synced, so a short file does. It need not grow for long.
+        let mut room = options.journal_bytes / 2;
+        if is_few && self.files[self.current].segments.len() < options.journal_from_segments {
+            room = room.min(options.ahead_bytes);
+        }
+        if bytes as u64 > room {
+            return Ok(false);
+        }
+
         let frame = match self.next_frame(&writes, room) {
             None if self.change_file(disk, unsynced)? => self.next_frame(&writes, room),
             frame => frame,

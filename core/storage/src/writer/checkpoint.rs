@@ -60,8 +60,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Writes the index and epoch files of these logs. If nothing was appended to a log since the
-    /// last time, or if its writer stops, its active segment file is also truncated to its batches,
-    /// and the memory for its indexes is released.
+    /// last time, or if its writer stops, the memory for its indexes is released.
     pub(crate) fn tidy(&mut self, logs: &[LogId], run: RunState) -> Result<(), StoreError> {
         for &log in logs {
             let flushed = self.flush(log);
@@ -70,9 +69,6 @@ impl<D: Disk> Store<D> {
             let writer = writer_of(&mut self.logs, log);
             let is_busy = run == RunState::Running && writer.written;
             let activity = if is_busy { Activity::Busy } else { Activity::Idle };
-            if activity == Activity::Idle {
-                writer.truncate_idle_preallocation(log, &self.shared, &mut self.round)?;
-            }
 
             writer.write_indexes(&self.shared.disk, log, activity)?;
             writer.write_epochs(&self.shared.disk)?;

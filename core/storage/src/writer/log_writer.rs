@@ -21,9 +21,6 @@ pub(crate) struct LogWriter {
     /// Whether the log has no files yet. Its directory and first segment file are created with the
     /// first batch.
     pub(crate) has_no_files: bool,
-    /// The length to which the file of the active segment was extended in advance, or a value up to
-    /// the end of its batches if it was not extended.
-    pub(crate) preallocated_to: u64,
     /// The last batch.
     pub(crate) last: Option<Witness>,
     /// The log end offset in the recovery point on disk.
@@ -54,7 +51,6 @@ impl LogWriter {
         LogWriter {
             state,
             has_no_files: false,
-            preallocated_to: 0,
             last: None,
             point_end: end,
             written: false,

@@ -15,7 +15,6 @@ pub(crate) mod open;
 pub(crate) mod outdated_log;
 pub(crate) mod pending_deletions;
 pub(crate) mod pending_reset;
-pub(crate) mod preallocation;
 pub(crate) mod removal_numbers;
 pub(crate) mod replacements;
 pub(crate) mod reset_log;

@@ -144,7 +144,8 @@ impl<D: Disk> Store<D> {
             (state.dir.to_string(), gone)
         };
 
-        (writer.written, writer.epochs_changed, writer.preallocated_to) = (false, true, 0);
+        writer.written = false;
+        writer.epochs_changed = true;
         (writer.last, writer.producers, writer.fills_to) = (None, ProducersKept::default(), None);
         writer.producer_files.clear();
 

@@ -236,7 +236,6 @@ impl<D: Disk> Store<D> {
 
         let file = self.shared.file(&view)?;
         disk.set_len(&file, point.position)?;
-        self.writer(log).preallocated_to = 0;
 
         self.round.others.push(file);
         self.round.dirs.insert(view.dir.to_string());

@@ -104,8 +104,9 @@ impl Node {
             node_id: self.at as i32 + 1,
             directory_id,
         };
-        let opened =
-            Store::open(self.disk.clone(), StoreOptions::default(), &fresh, self.now().wall);
+        // A start would restore from the journal what a scenario has damaged.
+        let options = StoreOptions { ahead_bytes: 0, ..StoreOptions::default() };
+        let opened = Store::open(self.disk.clone(), options, &fresh, self.now().wall);
         let (store, mut found) = opened.map_err(|why| why.to_string())?;
         // The disks of scenarios sync everything, or claims would rightly fail. A broker with
         // `quipu.durability=none` is told that its logs may have lost their ends, as it would be on

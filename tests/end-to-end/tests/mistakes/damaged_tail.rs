@@ -74,6 +74,7 @@ pub(crate) fn write_one_by_one(bootstrap: &str, count: usize) {
 /// Flips a bit in the value of the second record, and returns the path of its segment.
 pub(crate) fn damage_second_record(home: &Path) -> PathBuf {
     let segment = first_segment(home);
+    forget_the_journal(home);
 
     let mut bytes = fs::read(&segment).expect("the first segment");
     let at = position_of(&bytes, "record 1").expect("the second record");
@@ -81,6 +82,15 @@ pub(crate) fn damage_second_record(home: &Path) -> PathBuf {
     fs::write(&segment, bytes).expect("the segment can be written");
 
     segment
+}
+
+/// Removes the append journal, from which a start would restore the newest records.
+pub(crate) fn forget_the_journal(home: &Path) {
+    let files = ["append-journal-1", "append-journal-2"].map(|name| home.join(name));
+
+    for file in files.iter().filter(|file| file.exists()) {
+        fs::remove_file(file).expect("the journal can be removed");
+    }
 }
 
 pub(crate) fn first_segment(home: &Path) -> PathBuf {

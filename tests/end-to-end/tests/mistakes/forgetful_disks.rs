@@ -8,7 +8,7 @@ use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 
 use crate::damaged_tail::{
     TOPIC, assert_names_the_lost_records, damage_second_record, first_segment, first_segment_of,
-    in_one_line, position_of, write_one_by_one,
+    forget_the_journal, in_one_line, position_of, write_one_by_one,
 };
 use crate::{THREE, has, three, write, writes_nothing};
 
@@ -235,6 +235,7 @@ pub(crate) fn forget_all_but_the_first_record(home: &Path) {
     let segment = first_segment(home);
     let bytes = fs::read(&segment).expect("the first segment");
 
+    forget_the_journal(home);
     fs::write(&segment, &bytes[..first_batch_size(&bytes)]).expect("the segment can be written");
 }
 
