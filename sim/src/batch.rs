@@ -31,6 +31,17 @@ pub struct Written {
     pub max_timestamp: i64,
     /// A hash of all bytes except the leader epoch.
     pub hash: u64,
+    /// What the record of a marker holds.
+    pub marker_record: Option<MarkerRecord>,
+}
+
+/// The record of a marker, whose headers consumers do not get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MarkerRecord {
+    /// A hash of the batch from its attributes on, without the record's length and headers.
+    pub hash: u64,
+    /// Whether the record has headers.
+    pub has_headers: bool,
 }
 
 impl Written {
@@ -62,6 +73,7 @@ impl Written {
             is_marker,
             max_timestamp,
             hash,
+            marker_record: None,
         }
     }
 }
@@ -93,7 +105,25 @@ pub fn read(bytes: &[u8]) -> Option<Written> {
         is_marker: whole[22] & 1 << 5 != 0,
         max_timestamp: i64_at(35)?,
         hash: hash(&whole[..12]) ^ hash(&whole[16..]).rotate_left(1),
+        marker_record: marker_record(whole),
     })
+}
+
+/// Reads the record of a batch, if that is a marker.
+fn marker_record(whole: &[u8]) -> Option<MarkerRecord> {
+    /// The offset delta, a key of four bytes and a value of six, each with its length.
+    const FIXED_BYTES: usize = 1 + 5 + 7;
+
+    let is_marker = whole[22] & 1 << 5 != 0;
+    let record = whole.get(HEADER..).filter(|_| is_marker)?;
+    let varint_bytes = |bytes: &[u8]| Some(bytes.iter().position(|byte| *byte < 0x80)? + 1);
+
+    let fields = &record[varint_bytes(record)?..];
+    let timestamp_bytes = varint_bytes(fields.get(1..)?)?;
+    let (before, headers) = fields.split_at_checked(1 + timestamp_bytes + FIXED_BYTES)?;
+
+    let hash = hash(&[&whole[21..HEADER], before].concat());
+    Some(MarkerRecord { hash, has_headers: headers != [0] })
 }
 
 /// Returns all complete batches at the start of `bytes`.

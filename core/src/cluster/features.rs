@@ -17,7 +17,7 @@
 //! | 6 | 7 | several answers to a follower are in flight, on a connection of their own |
 //! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
 //! | 8 | 9 | forwarded requests have both spellings of a certificate's user; dynamic keystores and truststores |
-//! | 9 | 10 | markers are stored without headers, and compaction leaves no empty batches |
+//! | 9 | 10 | commit markers are stored without headers |
 //! | 10 | 11 | subscriptions to client metrics |
 //! | 11 | 12 | share groups write to dead-letter topics |
 //!
@@ -66,7 +66,7 @@ impl FeatureLevel {
     /// The level from which on every broker checks and uses the keystores and truststores of its
     /// dynamic configs.
     pub const DYNAMIC_STORES: FeatureLevel = FeatureLevel(8);
-    /// The level from which on no broker needs the headers of markers, or empty batches in gaps.
+    /// The level from which on commit markers are stored without headers.
     pub const PLAIN_BATCHES: FeatureLevel = FeatureLevel(9);
     /// The level from which on the metadata may have subscriptions to client metrics.
     pub const CLIENT_METRICS: FeatureLevel = FeatureLevel(10);

@@ -203,11 +203,14 @@ impl Log {
             });
         }
 
-        Ok(self.take_in(
-            batch,
-            &AppendContext { epoch: header.leader_epoch, shape: roll_params, at },
-            space,
-        ))
+        let context = AppendContext { epoch: header.leader_epoch, shape: roll_params, at };
+        let appended = self.take_in(batch, &context, space);
+
+        // Only reads from disk leave out what consumers must not get of compacted batches.
+        if header.lacks_records() {
+            self.clear_tail(space);
+        }
+        Ok(appended)
     }
 
     fn take_in(

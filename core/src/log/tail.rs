@@ -14,6 +14,7 @@ use crate::ids::LogRange;
 use crate::ids::{LogId, Offset};
 use crate::log::tail_memory::{FrameId, Pins};
 use crate::record::Batch;
+use crate::record::control::{is_marker, without_headers};
 
 /// Batches smaller than this are copied whole. Frames of such a size may share the memory in which
 /// they arrive.
@@ -105,6 +106,7 @@ struct Kept {
     /// Its position in the order of eviction.
     at: u64,
     frame: Option<FrameId>,
+    is_marker: bool,
 }
 
 impl Kept {
@@ -146,21 +148,27 @@ impl Tail {
         let (at, frame) = space.keep(log, header.base_offset, head.len(), pinned);
         let base = header.base_offset;
         let next = header.next_offset();
-        self.batches.push_back(Kept { base, next, head, shared, at, frame });
+        let is_marker = is_marker(header);
+        self.batches.push_back(Kept { base, next, head, shared, at, frame, is_marker });
     }
 
     /// Returns whole batches, beginning with the one that contains `range.from`, as long as they
-    /// fit. The caller has checked that this batch is in the tail.
+    /// fit. The caller has checked that this batch is in the tail. They are for a consumer, so
+    /// markers lose their headers.
     pub fn read(&self, range: &LogRange) -> Vec<Bytes> {
         let mut chunks = Vec::new();
         for kept in self.fitting(range) {
-            chunks.push(kept.head.clone());
-            chunks.extend(kept.shared.as_ref().map(Batch::rest));
+            if let Some(plain) = kept.is_marker.then(|| without_headers(&kept.batch())).flatten() {
+                chunks.push(plain.to_bytes());
+            } else {
+                chunks.push(kept.head.clone());
+                chunks.extend(kept.shared.as_ref().map(Batch::rest));
+            }
         }
         chunks
     }
 
-    /// Like [`Tail::read`], but returns parsed batches, for another broker.
+    /// Like [`Tail::read`], but returns the batches as they are stored, for another broker.
     pub fn batches(&self, range: &LogRange) -> Vec<Batch> {
         self.fitting(range).map(Kept::batch).collect()
     }

@@ -3,6 +3,7 @@
 
 mod append_journal;
 mod compaction;
+mod consumer_view;
 mod election;
 mod faults;
 mod full;
@@ -49,7 +50,8 @@ fn try_open(
     };
     let mut options = StoreOptions {
         max_open_files: 8,
-        ahead_bytes: 1000,
+        // Tests damage segments, which a start would restore from the journal.
+        ahead_bytes: 0,
         journal_bytes: 4000,
         ..StoreOptions::default()
     };

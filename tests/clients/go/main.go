@@ -444,6 +444,10 @@ func main() {
 		runSecured()
 		return
 	}
+	if len(os.Args) > 1 && os.Args[1] == "kafka-go" {
+		runKafkaGo()
+		return
+	}
 	codecs := []struct {
 		name  string
 		codec kgo.CompressionCodec

@@ -199,6 +199,11 @@ impl BatchHeader {
         self.last_offset() + 1
     }
 
+    /// Returns true if compaction has removed some or all of the records.
+    pub fn lacks_records(&self) -> bool {
+        self.count <= self.last_offset_delta
+    }
+
     /// Returns true if this can be the next batch of a log that ends at `end`. `epoch` is the
     /// leader epoch of the last batch, negative if there is none.
     ///

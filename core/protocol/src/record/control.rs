@@ -1,18 +1,23 @@
 //! The markers that end transactions: control batches with one record, COMMIT or ABORT (Kafka:
 //! `EndTransactionMarker`).
 //!
-//! Two headers of the record, which clients skip, hold the first offset of the transaction in this
-//! partition and the last stable offset after the marker. The aborted transactions of a segment can
-//! therefore be listed from its markers alone, whatever has become of earlier segments.
+//! Two headers of an ABORT record hold the first offset of the transaction in this partition and
+//! the last stable offset after the marker. The aborted transactions of a segment can therefore be
+//! listed from its markers alone, whatever has become of earlier segments. The headers are for
+//! brokers: consumers get markers without them ([`without_headers`]).
 
 use crate::ids::{Offset, ProducerId};
 use crate::record::batch::{Batch, BatchHeader};
 use crate::record::build::BatchBuilder;
+use crate::record::filter::Unpacked;
 use crate::record::iter::{Record, Records};
 use crate::time::Timestamp;
 
 const FIRST: &[u8] = b"first-offset";
 const STABLE: &[u8] = b"last-stable-offset";
+
+/// The size of a marker without headers, unless a delete horizon has made its timestamp longer.
+const PLAIN_BYTES: usize = 78;
 
 /// How a transaction ends. The numbers are those of Kafka's `ControlRecordType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +40,8 @@ pub struct Marker {
     pub coordinator_epoch: i32,
     /// How the transaction ends.
     pub outcome: Outcome,
-    /// The transaction, or `None` if the producer had none in this partition.
+    /// The transaction, or `None` if the producer had none in this partition. A stored commit need
+    /// not name it.
     pub ends: Option<Ends>,
 }
 
@@ -153,6 +159,17 @@ pub fn is_marker(header: &BatchHeader) -> bool {
     header.is_control() && header.has_producer()
 }
 
+/// Returns a marker as Kafka writes it, or `None` if the batch is no marker with headers. Some
+/// clients, such as kafkajs, show the headers of markers to applications.
+pub fn without_headers(batch: &Batch) -> Option<Batch> {
+    if !is_marker(batch.header()) || batch.size() <= PLAIN_BYTES {
+        return None;
+    }
+
+    let plain = Unpacked::open(batch).ok()?.without_headers().ok()?;
+    (plain.size() < batch.size()).then_some(plain)
+}
+
 fn offset_in(record: &Record, key: &[u8]) -> Option<Offset> {
     let header = record.headers.iter().find(|header| header.key == key)?;
     Some(Offset(i64::from_be_bytes(header.value.as_deref()?.try_into().ok()?)))
@@ -206,6 +223,31 @@ mod tests {
         let header = batch.header();
         assert!(header.is_control() && header.is_transactional());
         assert_eq!((header.count, header.base_sequence), (1, -1));
+    }
+
+    #[test]
+    fn marker_loses_nothing_but_its_headers() {
+        let ends = Some(Ends { first_offset: Offset(5), last_stable_offset: Offset(9) });
+        let stored = |ends| {
+            let mut batch = Marker { outcome: Outcome::Abort, ends, ..COMMIT }.build(Timestamp(1));
+            batch.stamp(Offset(11), crate::ids::LeaderEpoch(4));
+            batch
+        };
+        let with_horizon = |batch: Batch| {
+            let unpacked = Unpacked::open(&batch).expect("readable");
+            match unpacked.retain(Some(Timestamp(1 << 40)), |_| true) {
+                Ok(crate::record::filter::Filtered::Other(batch)) => batch,
+                other => panic!("{other:?}"),
+            }
+        };
+
+        assert_eq!(stored(None).size(), PLAIN_BYTES);
+        for (full, plain) in
+            [(stored(ends), stored(None)), (with_horizon(stored(ends)), with_horizon(stored(None)))]
+        {
+            assert_eq!(without_headers(&full).map(|b| b.to_bytes()), Some(plain.to_bytes()));
+            assert_eq!(without_headers(&plain), None);
+        }
     }
 
     #[test]

@@ -116,6 +116,28 @@ impl Unpacked {
         }))
     }
 
+    /// Returns the batch with the same records, without their headers and not compressed.
+    pub(super) fn without_headers(&self) -> Result<Batch, RecordError> {
+        let mut body = Vec::with_capacity(self.body.len());
+        self.each_raw(|raw| {
+            let mut contents = Vec::with_capacity(raw.contents.len());
+            for field in [raw.key, raw.value] {
+                varint::put(&mut contents, field.map_or(-1, |bytes| bytes.len() as i64));
+                contents.extend_from_slice(field.unwrap_or_default());
+            }
+            varint::put(&mut contents, 0);
+
+            let mut plain = *raw;
+            plain.contents = &contents;
+            put(&mut body, &plain, raw.timestamp_delta);
+            Ok(())
+        })?;
+
+        let mut header = self.header;
+        header.set_codec(Codec::None);
+        Ok(Batch::assemble(header, &body))
+    }
+
     fn each_raw(
         &self,
         mut see: impl FnMut(&RawRecord<'_>) -> Result<(), RecordError>,

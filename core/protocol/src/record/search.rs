@@ -58,6 +58,20 @@ pub fn of_max_timestamp_from(
     Ok(best)
 }
 
+/// Returns true if a batch has a record at offset `from` or later. Its records are read only if its
+/// header does not say.
+pub fn has_record_from(batch: &Batch, from: Offset) -> Result<bool, RecordError> {
+    let header = batch.header();
+    if header.count == 0 || header.last_offset() < from {
+        return Ok(false);
+    }
+    if header.base_offset + i64::from(header.count) > from {
+        return Ok(true);
+    }
+
+    Ok(find(batch, |offset, _| offset >= from)?.is_some())
+}
+
 fn find(
     batch: &Batch,
     mut wanted: impl FnMut(Offset, Timestamp) -> bool,

@@ -284,7 +284,8 @@ fn read(
         }) {
             Slice::OnDisk(range) => {
                 let max_bytes = max_bytes.min(metadata.bounds().fetch_from_disk_bytes);
-                Slice::OnDisk(LogRange { max_bytes, ..range })
+                // The read may go on into the tail: compaction may have left no record before it.
+                Slice::OnDisk(LogRange { max_bytes, below, ..range })
             }
             held => held,
         }

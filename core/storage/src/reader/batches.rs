@@ -10,6 +10,7 @@ use quipu_protocol::record::control::AbortedTransaction;
 use crate::disk::Disk;
 use crate::error::ReadError;
 use crate::locks::{read, write};
+use crate::reader::consumer_view;
 use crate::segment::batch_scanner::{BatchScanner, ScanError, ScannedBatch};
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::index::{IndexEntry, Indexes};
@@ -20,6 +21,8 @@ use crate::segment::shared_logs::SharedLogs;
 const CHUNK: (usize, usize) = (16 << 10, 1 << 20);
 /// How many times a read is attempted while the lane truncates or trims the log.
 const ATTEMPTS: usize = 5;
+/// The most bytes that one read for a consumer looks through for a batch with records.
+const MAX_SKIPPED_BYTES: usize = 16 << 20;
 
 /// Reads the logs of one directory from any thread. Clones share their caches.
 pub struct Reader<D: Disk> {
@@ -84,6 +87,8 @@ struct Gathered {
     bytes: usize,
     /// Whether the read is complete: there is no room for more, or no need.
     done: bool,
+    /// Whether the range has a further batch, for which there is no room.
+    lacks_room: bool,
 }
 
 impl<D: Disk> Reader<D> {
@@ -96,6 +101,10 @@ impl<D: Disk> Reader<D> {
     /// that offset, or after it if compaction has removed the batch that contained it. The result
     /// is empty if there are no records below `range.below`, or if the first batch is too large and
     /// `range.at_least_one` is not set.
+    ///
+    /// Markers lose their headers, and batches without a record from `range.from` on are left out.
+    /// If the range has only such batches, the last one is returned, so that the consumer's
+    /// position advances.
     ///
     /// # Errors
     /// See [`ReadError`]. A damaged batch is never returned. Batches before it are returned without
@@ -110,11 +119,43 @@ impl<D: Disk> Reader<D> {
     /// # Errors
     /// As [`Reader::read`].
     pub fn stretch(&self, range: LogRange) -> Result<Stretch, ReadError> {
-        let gathered = self.gather(range)?;
-        let next = gathered.batches.last().map_or(range.from, |batch| batch.header().next_offset());
-        let aborted = self.aborted(range.log, range.from, next)?;
-        let chunks = Chunks { bytes: gathered.runs, aborted };
-        Ok(Stretch { range, chunks, next, sources: gathered.sources })
+        let mut stretch = Stretch {
+            range,
+            chunks: Chunks::default(),
+            next: range.from,
+            sources: Sources::default(),
+        };
+        let mut skipped_bytes = 0;
+
+        loop {
+            let gathered = self.gather(LogRange { from: stretch.next, ..range })?;
+            stretch.sources.0.extend(gathered.sources.0);
+            stretch.sources.0.dedup();
+
+            let Some(last) = gathered.batches.last() else {
+                if gathered.lacks_room {
+                    stretch.chunks.bytes.clear();
+                    stretch.next = range.from;
+                }
+                break;
+            };
+            if let Some(sent) = consumer_view::sent(&gathered.batches, &gathered.runs, range.from) {
+                (stretch.chunks.bytes, stretch.next) = sent;
+                break;
+            }
+
+            // Sent only if no batch with records follows.
+            stretch.chunks.bytes = vec![last.to_bytes()];
+            stretch.next = last.header().next_offset();
+
+            skipped_bytes += gathered.bytes.max(CHUNK.0);
+            if skipped_bytes >= MAX_SKIPPED_BYTES {
+                break;
+            }
+        }
+
+        stretch.chunks.aborted = self.aborted(range.log, range.from, stretch.next)?;
+        Ok(stretch)
     }
 
     /// Returns true if reading this stretch again would return the same batches, and perhaps more:
@@ -129,7 +170,7 @@ impl<D: Disk> Reader<D> {
             && stretch.sources.0.iter().all(there)
     }
 
-    /// Like [`Reader::read`], but returns parsed batches.
+    /// Like [`Reader::read`], but returns all batches as they are stored, and parsed.
     ///
     /// # Errors
     /// As [`Reader::read`].
@@ -346,6 +387,7 @@ fn pick<D: Disk>(
         };
         if is_too_much(scanner, range, &step, gathered)? {
             gathered.done = true;
+            gathered.lacks_room = step.header.last_offset() < range.below;
             break Ok(None);
         }
 

@@ -1,5 +1,5 @@
 //! S9: a fetch never returns records at or beyond the high watermark, and returns the records that
-//! were written.
+//! were written. Its markers have no headers, and a batch without records comes only alone.
 
 use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::{ErrorCode, Records, Response};
@@ -47,16 +47,23 @@ impl Claim for ReadsBelowHighWatermark {
 /// epoch of a batch, so a damaged disk may return any.
 fn committed(log: &LogModel, part: &PartitionData, damaged: bool) -> Verdict {
     let Some(Records::Held(chunks)) = &part.records else { return Ok(()) };
-    for batch in batch::read_all(&chunks.concat()) {
+    let batches = batch::read_all(&chunks.concat());
+    let is_alone = batches.len() == 1;
+
+    for batch in batches {
+        if batch.marker_record.is_some_and(|record| record.has_headers) {
+            return Err(format!("{batch:?} is returned with its headers"));
+        }
+        if batch.count == 0 && !is_alone {
+            return Err(format!("{batch:?} is returned beside other batches"));
+        }
         if batch.next > log.committed {
             return Err(format!("{batch:?} is returned, but only {} is committed", log.committed));
         }
         let written = log.at(batch.base);
         let is_it = |w: &Written| {
-            log.may_be(
-                w,
-                Some(&Written { epoch: if damaged { w.epoch } else { batch.epoch }, ..batch }),
-            )
+            let epoch = if damaged { w.epoch } else { batch.epoch };
+            log.may_be(w, Some(&Written { epoch, ..with_headers_of(batch, w) }))
         };
         if !log.has_hole && !written.is_some_and(is_it) {
             return Err(format!("{batch:?} is returned, but {written:?} was written"));
@@ -65,11 +72,23 @@ fn committed(log: &LogModel, part: &PartitionData, damaged: bool) -> Verdict {
     Ok(())
 }
 
+/// Returns a batch as it was written, if it is that marker without its headers.
+fn with_headers_of(returned: Written, written: &Written) -> Written {
+    let hash = |batch: &Written| batch.marker_record.map(|record| record.hash);
+    if hash(&returned).is_none() || hash(&returned) != hash(written) {
+        return returned;
+    }
+
+    let Written { size, hash, marker_record, .. } = *written;
+    Written { size, hash, marker_record, ..returned }
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::ids::{LeaderEpoch, Offset};
-    use quipu_core::record::BatchBuilder;
+    use quipu_core::ids::{LeaderEpoch, Offset, ProducerId};
+    use quipu_core::record::control::{Ends, Marker, Outcome};
+    use quipu_core::record::{Batch, BatchBuilder};
     use quipu_core::time::Timestamp;
 
     use super::*;
@@ -106,5 +125,31 @@ mod tests {
         assert!(committed(&log(5), &part(bytes("a")), false).is_ok());
         assert!(committed(&log(5), &part(of_epoch(7)), true).is_ok(), "a flipped bit of the epoch");
         assert!(committed(&log(0), &part(Bytes::new()), false).is_ok());
+    }
+
+    #[test]
+    fn marker_is_returned_without_its_headers_and_otherwise_unchanged() {
+        let marker = |outcome, ends| {
+            let producer_id = ProducerId(7);
+            let marker =
+                Marker { producer_id, producer_epoch: 0, coordinator_epoch: 1, outcome, ends };
+            marker.build(Timestamp(1)).to_bytes()
+        };
+        let ends = Some(Ends { first_offset: Offset(0), last_stable_offset: Offset(1) });
+        let log = LogModel::of(vec![batch::read(&marker(Outcome::Abort, ends)).unwrap()], 1);
+
+        assert!(committed(&log, &part(marker(Outcome::Abort, None)), false).is_ok());
+        assert!(committed(&log, &part(marker(Outcome::Abort, ends)), false).is_err());
+        assert!(committed(&log, &part(marker(Outcome::Commit, None)), false).is_err());
+    }
+
+    #[test]
+    fn batch_without_records_is_returned_only_alone() {
+        let empty = Batch::filler(Offset(3), Offset(4), LeaderEpoch(0)).to_bytes();
+        let both = Bytes::from([empty.clone(), bytes("a")].concat());
+        let log = LogModel::of(batch::read_all(&both), 5);
+
+        assert!(committed(&log, &part(empty), false).is_ok());
+        assert!(committed(&log, &part(both), false).is_err());
     }
 }
