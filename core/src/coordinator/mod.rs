@@ -4,11 +4,12 @@
 pub(crate) mod codec;
 pub(crate) mod shard_ownership;
 pub(crate) mod timers;
+pub(crate) mod uncommitted;
 
 use bytes::Bytes;
 
 use crate::caller::ReplyTo;
-use crate::ids::{ProducerId, TopicId};
+use crate::ids::{Offset, ProducerId, TopicId};
 use crate::time::Now;
 use crate::wire::Response;
 use crate::wire::messages::create_topics::CreatableTopic;
@@ -89,6 +90,12 @@ pub trait Replicated {
     /// Ends the transaction of a producer in this partition: its records take effect, or are
     /// dropped.
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool);
+
+    /// See [`ShardLogs::appended`]. A state whose answers all wait for their commit ignores it.
+    fn appended(&mut self, _end: Offset) {}
+
+    /// See [`ShardLogs::committed`].
+    fn committed(&mut self, _high_watermark: Offset) {}
 }
 
 /// What a coordinator needs to know about topics.
@@ -116,6 +123,10 @@ pub trait GroupTopics: TopicView {
     fn is_visible(&self, name: &str) -> bool;
     /// Returns whether a partition has a replica in a rack.
     fn is_in_rack(&self, partition: (TopicId, i32), rack: &str) -> bool;
+    /// Returns whether the partition of a shard has enough in-sync replicas to commit records.
+    fn can_commit(&self, _shard: i32) -> bool {
+        true
+    }
 }
 
 /// A coordinator that stores its state in the partitions of a topic, one shard in each (Kafka's

@@ -2,7 +2,7 @@
 //! the broker has loaded from there.
 
 use super::{CoordinatorRecord, Decision, Replicated};
-use crate::ids::ProducerId;
+use crate::ids::{Offset, ProducerId};
 use crate::wire::ErrorCode;
 
 /// The state of this broker for a shard.
@@ -155,6 +155,14 @@ pub trait ShardLogs {
     /// and when it is appended.
     fn end_transaction(&mut self, shard: i32, producer: ProducerId, is_committed: bool);
 
+    /// Notes the end of a shard's log: when the shard is loaded, and before the records or the
+    /// marker of each further batch are applied.
+    fn appended(&mut self, _shard: i32, _end: Offset) {}
+
+    /// Notes the high watermark of a shard's log. Requests that only read are answered with the
+    /// state at that offset.
+    fn committed(&mut self, _shard: i32, _high_watermark: Offset) {}
+
     /// Returns how many records of a shard were skipped because they could not be read. They were
     /// written by a newer broker or for a feature that this one does not have, or are damaged.
     fn skipped(&self, shard: i32) -> u64;
@@ -194,6 +202,17 @@ impl<S: Replicated + Default> ShardLogs for Shards<S> {
         let own = &mut self.0[shard as usize];
         assert_ne!(own.standing, Standing::Elsewhere, "shard {shard} is not led here");
         own.state.end_transaction(producer, is_committed);
+    }
+
+    fn appended(&mut self, shard: i32, end: Offset) {
+        self.state_mut(shard).appended(end);
+    }
+
+    fn committed(&mut self, shard: i32, high_watermark: Offset) {
+        let own = self.0.get_mut(shard as usize);
+        if let Some(own) = own.filter(|own| own.standing == Standing::Leading) {
+            own.state.committed(high_watermark);
+        }
     }
 
     fn skipped(&self, shard: i32) -> u64 {

@@ -7,13 +7,16 @@ use std::time::Duration;
 use super::classic::state::State;
 use super::consumer::records::GroupRecord;
 use super::context::ShardContext;
+use super::describe_list_delete;
 use super::offsets::{Offsets, read_committed};
 use super::records::{self, Id, Key};
 use super::state::Group;
 use super::timers::{Alarm, Alarms};
+use crate::coordinator::uncommitted::Uncommitted;
 use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
-use crate::ids::ProducerId;
+use crate::ids::{Offset, ProducerId};
 use crate::time::Instant;
+use crate::wire::messages::list_groups::ListedGroup;
 
 /// How many groups are checked for expired offsets at once.
 const GROUPS_PER_LOOK: usize = 100;
@@ -24,12 +27,39 @@ pub(crate) struct Shard {
     /// All groups, also those that only have committed offsets.
     pub groups: BTreeMap<Id, Group>,
     pub offsets: Offsets,
+    /// The groups that uncommitted records have created, changed or removed, as they were listed
+    /// before.
+    uncommitted: Uncommitted<Id, Option<ListedGroup>>,
     pub alarms: Alarms,
     /// The group after which the check for expired offsets continues.
     pub cursor: Option<Id>,
 }
 
 impl Shard {
+    /// Returns the entries of all groups in ListGroups, and whether they are committed.
+    pub(crate) fn list(&self) -> (Vec<ListedGroup>, bool) {
+        let committed = self.uncommitted.committed_values(&Id::default(), |_| true);
+        let is_committed = committed.is_some();
+        let changed = committed.unwrap_or_default();
+
+        let unchanged = self.groups.values().filter(|group| !changed.contains_key(&group.id));
+        let entries = unchanged.map(describe_list_delete::entry);
+        let before = changed.values().filter_map(|before| (*before).clone());
+
+        (entries.chain(before).collect(), is_committed)
+    }
+
+    /// Returns whether all records about a group are committed, apart from its offsets.
+    pub(crate) fn is_settled(&self, group: &str) -> bool {
+        self.uncommitted.has_none(&Id::from(group), |changed| **changed == *group)
+    }
+
+    /// Notes that the record which is applied next changes a group.
+    fn note_change(&mut self, group: &str) {
+        let before = || self.groups.get(group).map(describe_list_delete::entry);
+        self.uncommitted.change(Id::from(group), before);
+    }
+
     fn forget_group(&mut self, group: &str) {
         let Some(known) = self.groups.get_mut(group) else { return };
         known.classic.stored = None;
@@ -59,6 +89,7 @@ impl Replicated for Shard {
         transaction: Option<ProducerId>,
     ) -> Result<(), Unreadable> {
         if let Some((group, change)) = GroupRecord::read(record)? {
+            self.note_change(&group);
             entry(&mut self.groups, &group).consumer.apply(change);
             self.tidy(&group);
             return Ok(());
@@ -68,6 +99,10 @@ impl Replicated for Shard {
             Key::Offset { group, topic, partition } => match &record.value {
                 Some(value) => {
                     let committed = read_committed(value)?;
+                    if !self.groups.contains_key(group.as_str()) {
+                        self.note_change(&group);
+                    }
+
                     let id = &entry(&mut self.groups, &group).id;
                     match transaction {
                         Some(producer) => {
@@ -77,6 +112,7 @@ impl Replicated for Shard {
                     }
                 }
                 None => {
+                    self.note_change(&group);
                     self.offsets.remove(&group, &topic, partition);
                     self.tidy(&group);
                 }
@@ -84,9 +120,13 @@ impl Replicated for Shard {
             Key::Group { group } => match &record.value {
                 Some(value) => {
                     let stored = records::read_group(value)?;
+                    self.note_change(&group);
                     entry(&mut self.groups, &group).classic.stored = Some(stored);
                 }
-                None => self.forget_group(&group),
+                None => {
+                    self.note_change(&group);
+                    self.forget_group(&group);
+                }
             },
         }
 
@@ -95,8 +135,21 @@ impl Replicated for Shard {
 
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool) {
         for group in self.offsets.end_transaction(producer, is_committed) {
+            if !self.offsets.has_any(&group) {
+                self.note_change(&group);
+            }
             self.tidy(&group);
         }
+    }
+
+    fn appended(&mut self, end: Offset) {
+        self.uncommitted.appended(end);
+        self.offsets.uncommitted.appended(end);
+    }
+
+    fn committed(&mut self, high_watermark: Offset) {
+        self.uncommitted.committed(high_watermark);
+        self.offsets.uncommitted.committed(high_watermark);
     }
 }
 

@@ -71,12 +71,18 @@ pub(crate) fn with_operations(group: DescribedGroup, asked: bool) -> DescribedGr
     }
 }
 
-/// Returns a group's entry for ListGroups, or `None` if a filter excludes it. Filters ignore case,
-/// and unknown values match nothing.
-pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedGroup> {
+/// Returns whether a group passes the filters of a request.
+pub(crate) fn is_listed(group: &ListedGroup, request: &ListGroupsRequest) -> bool {
     let passes = |filter: &[String], own: &str| {
         filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(own))
     };
+
+    passes(&request.states_filter, &group.group_state)
+        && passes(&request.types_filter, &group.group_type)
+}
+
+/// Returns the entry of a group in ListGroups.
+pub(crate) fn entry(group: &Group) -> ListedGroup {
     let (state, kind, protocol_type) = match group.consumer.is_active() {
         true => (
             group.consumer.state(),
@@ -89,16 +95,13 @@ pub(crate) fn list(group: &Group, request: &ListGroupsRequest) -> Option<ListedG
             group.classic.roster.protocol_type.as_deref().unwrap_or_default(),
         ),
     };
-    if !passes(&request.states_filter, state) || !passes(&request.types_filter, kind) {
-        return None;
-    }
 
-    Some(ListedGroup {
+    ListedGroup {
         group_id: group.id.to_string(),
         protocol_type: protocol_type.to_owned(),
         group_state: state.to_owned(),
         group_type: kind.to_owned(),
-    })
+    }
 }
 
 /// Deletes a group with all its offsets, if it has no members.

@@ -203,7 +203,7 @@ impl Groups {
         out: &'a mut Decision,
     ) -> (&'a mut BTreeMap<Id, Group>, &'a mut Option<Id>, ShardContext<'a>) {
         let Groups { config, shards, parks, ids, .. } = self;
-        let Shard { groups, offsets, alarms, cursor } = shards.state_mut(shard);
+        let Shard { groups, offsets, alarms, cursor, .. } = shards.state_mut(shard);
         (groups, cursor, ShardContext { now, config, shard, alarms, offsets, parks, ids, out })
     }
 }

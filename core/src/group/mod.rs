@@ -24,6 +24,7 @@ mod heartbeat_requests;
 mod history;
 mod member_ids;
 mod metrics;
+mod offset_reads;
 mod offset_rules;
 mod offsets;
 mod records;

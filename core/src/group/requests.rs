@@ -1,5 +1,7 @@
 //! The requests of the group coordinator's APIs.
 
+use std::collections::BTreeSet;
+
 use super::classic::answers::{join_refused, sync_refused};
 use super::classic::join::Join;
 use super::consumer::records::Kind;
@@ -8,6 +10,7 @@ use super::describe_list_delete;
 use super::error_responses::refusal;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
+use super::offset_reads;
 use super::offsets;
 use super::records::Id;
 use super::state::Group;
@@ -287,17 +290,20 @@ impl Groups {
         (answer, if standing.is_ok() { vec![shard] } else { Vec::new() })
     }
 
-    /// Returns the state of a group's shard. Adds the shard to those that the answer depends on.
+    /// Returns the state of a group's shard. If the group has uncommitted changes, adds the shard to
+    /// those that the answer waits for.
     pub(super) fn look_up(
         &self,
         group_id: &str,
         after: &mut Vec<i32>,
     ) -> Result<&Shard, ErrorCode> {
         let shard = self.shards.check(group_id)?;
-        if !after.contains(&shard) {
+        let state = self.shards.state(shard);
+
+        if !state.is_settled(group_id) && !after.contains(&shard) {
             after.push(shard);
         }
-        Ok(self.shards.state(shard))
+        Ok(state)
     }
 
     fn fetch(
@@ -306,25 +312,25 @@ impl Groups {
         request: m::offset_fetch::OffsetFetchRequest,
         out: &mut Decision,
     ) {
-        let mut after = Vec::new();
+        let mut after = BTreeSet::new();
         let groups = request.groups.into_iter().map(|mut of_group| {
             let asked = offsets::asked(&mut of_group);
-            let found = self.look_up(&of_group.group_id, &mut after).and_then(|shard| {
-                let check = |group: &Group| {
-                    group.consumer.check_fetch(of_group.member_id.as_deref(), of_group.member_epoch)
-                };
-                shard.groups.get(of_group.group_id.as_str()).map_or(Ok(()), check).map(|()| shard)
+            let group_id = of_group.group_id.as_str();
+            let found = self.shards.check(group_id).and_then(|shard| {
+                let state = self.shards.state(shard);
+                let read = offset_reads::read(state, &of_group, request.require_stable, || {
+                    origin.topics.can_commit(shard)
+                });
+
+                after.extend(read.must_wait.then_some(shard));
+                Ok((state, read.offsets?))
             });
 
             let (topics, error_code) = match found {
-                Ok(shard) => {
-                    let mut topics = offsets::fetched(shard.offsets.of(&of_group.group_id), asked);
+                Ok((shard, known)) => {
+                    let mut topics = offsets::fetched(Some(&known), asked);
                     if request.require_stable {
-                        offsets::hide_unstable(
-                            &mut topics,
-                            &of_group.group_id,
-                            shard.offsets.pending(),
-                        );
+                        offsets::hide_unstable(&mut topics, group_id, shard.offsets.pending());
                     }
 
                     (topics, ErrorCode::NONE)
@@ -344,6 +350,7 @@ impl Groups {
 
         let groups = groups.collect();
         let answer = m::offset_fetch::OffsetFetchResponse { groups, ..Default::default() };
+        let after = after.into_iter().collect();
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 
@@ -407,9 +414,12 @@ impl Groups {
         if self.shards.any_loading() {
             answer.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
         } else {
-            let groups = self.shards.states().flat_map(|s| s.groups.values());
-            answer.groups = groups.filter_map(|g| describe_list_delete::list(g, request)).collect();
-            after = self.shards.led().collect();
+            for shard in self.shards.led() {
+                let (groups, is_committed) = self.shards.state(shard).list();
+                answer.groups.extend(groups);
+                after.extend((!is_committed).then_some(shard));
+            }
+            answer.groups.retain(|group| describe_list_delete::is_listed(group, request));
         }
 
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });

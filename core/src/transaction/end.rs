@@ -16,6 +16,8 @@ enum EndAction {
     End(EndedBy, Option<ProducerId>),
     /// Returns the result again, since the request is a retry.
     Repeat,
+    /// Gives this producer id to a producer whose transaction has timed out in its last epoch.
+    Rotate(ProducerId),
     /// Waits for a new producer id.
     NeedsProducerId,
 }
@@ -40,6 +42,12 @@ impl ShardContext<'_> {
         let owner = match decide(known, sender, verdict, version_flags.txn_bumps_epoch, given) {
             Ok(EndAction::End(by, next_id)) => self.end(&id, verdict, by, next_id).owner(),
             Ok(EndAction::Repeat) => known.owner(),
+            Ok(EndAction::Rotate(next_id)) => {
+                let producer = Producer { id: next_id, epoch: 0 };
+                let previous_id = Some(known.producer.id);
+                self.store(&id, &Transaction { producer, previous_id, ..known.clone() });
+                producer
+            }
             Ok(EndAction::NeedsProducerId) => return None,
             Err(error) => return Some(end_failed(version_flags.txn_error(error))),
         };
@@ -81,6 +89,9 @@ fn decide(
             Err(ErrorCode::INVALID_TXN_STATE)
         }
         Status::Prepared(_) => Err(ErrorCode::CONCURRENT_TRANSACTIONS),
+        Status::Complete(_) if retries && known.lacks_owner() => {
+            Ok(given.map_or(EndAction::NeedsProducerId, EndAction::Rotate))
+        }
         Status::Complete(_) if retries => Ok(EndAction::Repeat),
         // A producer may abort a transaction to which it has added nothing yet, and gets its new
         // epoch.

@@ -110,7 +110,7 @@ fn decide(
             Ok(InitAction::Abort(EndedBy::ProducerWithBump, given.filter(|_| exhausted)))
         }
         Status::Empty | Status::Complete(_) => {
-            let next = if retries {
+            let next = if retries && !known.lacks_owner() {
                 Some(known.producer)
             } else if exhausted {
                 rotated

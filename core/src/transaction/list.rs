@@ -1,7 +1,12 @@
-//! DescribeTransactions and ListTransactions (KIP-664).
+//! DescribeTransactions and ListTransactions (KIP-664). Both read the committed state of a shard if
+//! that is known. Otherwise they read the newest state, and their answer waits for its commit.
 
+use std::collections::BTreeMap;
+
+use super::records::Id;
 use super::shard::Shard;
 use super::state::{Partitions, Status, Transaction};
+use crate::pattern::Pattern;
 use crate::time::Timestamp;
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_transactions::{TopicData, TransactionState};
@@ -10,14 +15,34 @@ use crate::wire::messages::list_transactions::{self as lt, ListTransactionsReque
 /// The states that Kafka knows besides those that are stored.
 const UNSTORED: [&str; 2] = ["PrepareEpochFence", "Dead"];
 
+/// The most comparisons for the pattern of one request, beyond those that any pattern may have.
+const MAX_STEPS: usize = 1 << 28;
+/// The comparisons for each byte of an id that any pattern may have.
+const FREE_STEPS_PER_BYTE: usize = 64;
+
 /// Describes a transactional id. While the transaction ends, only the partitions without a marker
-/// are included.
-pub(crate) fn describe(shard: &Shard, transactional_id: String) -> TransactionState {
-    let Some((id, known)) = shard.transactions.get_key_value(transactional_id.as_str()) else {
-        return refused(transactional_id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND);
+/// are included. Also returns whether the description is committed.
+pub(crate) fn describe(shard: &Shard, transactional_id: String) -> (TransactionState, bool) {
+    let id = Id::from(transactional_id.as_str());
+    let committed = shard.uncommitted.committed_values(&id, |changed| *changed == id);
+
+    let (known, ending) = match committed.as_ref().and_then(|values| values.get(&id)) {
+        Some(before) => (before.as_ref(), None),
+        None => (shard.transactions.get(&id), shard.endings.get(&id)),
+    };
+    let description = match known {
+        Some(known) => description(transactional_id, known, ending.map(|it| &it.unwritten)),
+        None => refused(transactional_id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND),
     };
 
-    let ending = shard.endings.get(id).map(|ending| &ending.unwritten);
+    (description, committed.is_some())
+}
+
+fn description(
+    transactional_id: String,
+    known: &Transaction,
+    ending: Option<&Partitions>,
+) -> TransactionState {
     TransactionState {
         error_code: ErrorCode::NONE,
         transactional_id,
@@ -49,6 +74,47 @@ pub(crate) fn unknown_states(request: &ListTransactionsRequest) -> Vec<String> {
         UNSTORED.contains(&name.as_str()) || Status::ALL.iter().any(|status| status.name() == name)
     };
     request.state_filters.iter().filter(|name| !is_known(name)).cloned().collect()
+}
+
+/// Returns the ids of a shard with their states, and whether those are committed.
+pub(crate) fn all(shard: &Shard) -> (BTreeMap<&Id, &Transaction>, bool) {
+    let mut all: BTreeMap<&Id, &Transaction> = shard.transactions.iter().collect();
+    let Some(committed) = shard.uncommitted.committed_values(&Id::default(), |_| true) else {
+        return (all, false);
+    };
+
+    for (id, before) in committed {
+        match before {
+            Some(before) => all.insert(id, before),
+            None => all.remove(id),
+        };
+    }
+
+    (all, true)
+}
+
+/// Keeps the entries whose ids match the pattern of a request. An empty pattern is no filter.
+pub(crate) fn filter_ids(
+    request: &ListTransactionsRequest,
+    mut entries: Vec<lt::TransactionState>,
+) -> Result<Vec<lt::TransactionState>, ErrorCode> {
+    let Some(text) = request.transactional_id_pattern.as_ref().filter(|text| !text.is_empty())
+    else {
+        return Ok(entries);
+    };
+
+    // An id may contain line breaks, and `.*` must list it too.
+    let pattern = Pattern::new(&format!("(?s){text}"));
+    let pattern = pattern.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+
+    let bytes: usize = entries.iter().map(|entry| entry.transactional_id.len()).sum();
+    let steps_per_byte = pattern.steps_per_byte().saturating_sub(FREE_STEPS_PER_BYTE);
+    if bytes.saturating_mul(steps_per_byte) > MAX_STEPS {
+        return Err(ErrorCode::INVALID_REGULAR_EXPRESSION);
+    }
+
+    entries.retain(|entry| pattern.matches(&entry.transactional_id));
+    Ok(entries)
 }
 
 /// Returns whether all filters of a request match a transaction, apart from the pattern.

@@ -30,7 +30,6 @@ mod context;
 mod coordinator;
 mod end;
 mod error_responses;
-mod id_pattern;
 mod init;
 mod list;
 mod producer_id_waits;

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::add_or_verify_partitions::{self, Addition};
 use super::context::Outcome;
 use super::coordinator::Transactions;
-use super::id_pattern::IdPattern;
 use super::init;
 use super::list;
 use super::producer_id_waits::{Request, WaitingRequest};
@@ -207,8 +206,9 @@ impl Transactions {
         let mut after = BTreeSet::new();
         let states = request.transactional_ids.into_iter().map(|id| match self.check(&id) {
             Ok(shard) => {
-                after.insert(shard);
-                list::describe(self.shards.state(shard), id)
+                let (description, is_committed) = list::describe(self.shards.state(shard), id);
+                after.extend((!is_committed).then_some(shard));
+                description
             }
             Err(error) => list::refused(id, error),
         });
@@ -232,23 +232,31 @@ impl Transactions {
     ) -> Outcome {
         let to = to.into();
         let mut response = ListTransactionsResponse::default();
-        let pattern = IdPattern::parse(request.transactional_id_pattern.as_deref().unwrap_or(".*"));
+        let mut out = Outcome::default();
         if self.shards.any_loading() {
             response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
-        } else if let Some(pattern) = pattern {
-            response.unknown_state_filters = list::unknown_states(request);
-            let all = self.shards.states().flat_map(|shard| &shard.transactions);
-            let selected = all.filter(|(id, known)| {
-                list::matches(request, known, now.wall) && pattern.matches(id)
-            });
-            response.transaction_states =
-                selected.map(|(id, known)| list::entry(id, known)).collect();
-        } else {
-            response.error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
+            out.answer(to, response, []);
+            return out;
         }
 
-        let mut out = Outcome::default();
-        out.answer(to, response, self.shards.led());
+        let mut entries = Vec::new();
+        let mut after = Vec::new();
+        for shard in self.shards.led() {
+            let (mut all, is_committed) = list::all(self.shards.state(shard));
+            all.retain(|_, known| list::matches(request, known, now.wall));
+            entries.extend(all.into_iter().map(|(id, known)| list::entry(id, known)));
+            after.extend((!is_committed).then_some(shard));
+        }
+
+        match list::filter_ids(request, entries) {
+            Ok(entries) => {
+                response.unknown_state_filters = list::unknown_states(request);
+                response.transaction_states = entries;
+            }
+            Err(error) => response.error_code = error,
+        }
+
+        out.answer(to, response, after);
         out
     }
 

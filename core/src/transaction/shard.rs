@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use super::records::{self, Id};
 use super::state::{Partitions, Producer, Transaction, Verdict};
 use crate::coordinator::timers::Alarms;
+use crate::coordinator::uncommitted::Uncommitted;
 use crate::coordinator::{CoordinatorRecord, Replicated, Unreadable};
-use crate::ids::ProducerId;
+use crate::ids::{Offset, ProducerId};
 
 /// A timer of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +58,8 @@ pub(crate) struct Ending {
 #[derive(Debug, Default)]
 pub(crate) struct Shard {
     pub transactions: BTreeMap<Id, Transaction>,
+    /// The committed states of the ids whose newest state is not committed yet.
+    pub uncommitted: Uncommitted<Id, Option<Transaction>>,
     pub alarms: Alarms<Alarm>,
     /// The markers of the transactions that are ending.
     pub endings: BTreeMap<Id, Ending>,
@@ -71,19 +74,23 @@ impl Replicated for Shard {
         _transaction: Option<ProducerId>,
     ) -> Result<(), Unreadable> {
         let id = Id::from(records::read_key(&record.key)?);
-        match &record.value {
-            Some(value) => {
-                let next = records::read(value)?;
-                self.transactions.insert(id, next);
-            }
-            None => {
-                self.transactions.remove(&id);
-            }
-        }
+        let before = match &record.value {
+            Some(value) => self.transactions.insert(id.clone(), records::read(value)?),
+            None => self.transactions.remove(&id),
+        };
 
+        self.uncommitted.change(id, || before);
         Ok(())
     }
 
     /// Does nothing: no transaction writes to `__transaction_state`.
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool) {}
+
+    fn appended(&mut self, end: Offset) {
+        self.uncommitted.appended(end);
+    }
+
+    fn committed(&mut self, high_watermark: Offset) {
+        self.uncommitted.committed(high_watermark);
+    }
 }

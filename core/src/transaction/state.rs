@@ -89,9 +89,9 @@ impl Status {
 pub(crate) enum EndedBy {
     /// Its producer, without a new epoch (versions 0 and 1).
     Producer,
-    /// Its producer, which continues in a new epoch (version 2, KIP-890).
+    /// Its producer or its timeout. The producer continues in a new epoch (version 2, KIP-890).
     ProducerWithBump,
-    /// The coordinator, to fence the producer.
+    /// The coordinator, to fence the producer for its successor.
     Coordinator,
 }
 
@@ -165,8 +165,14 @@ impl Transaction {
         }
     }
 
-    /// Returns the producer that asked for the last change of the epoch. A request of this producer
-    /// is a retry: it has not received the response with its new epoch.
+    /// Returns whether a transaction in the last epoch has been aborted by the coordinator. Nobody
+    /// can continue without a new producer id.
+    pub(crate) fn lacks_owner(&self) -> bool {
+        self.owner().epoch > LAST_EPOCH
+    }
+
+    /// Returns the producer that asked for the last change of the epoch, or whose transaction has
+    /// timed out. A request of this producer is a retry: it does not know its new epoch yet.
     pub(crate) fn predecessor(&self) -> Option<Producer> {
         let renewed = match self.status {
             Status::Empty => self.next_id == Some(self.producer.id),

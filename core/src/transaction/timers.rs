@@ -37,9 +37,9 @@ impl ShardContext<'_> {
         let Some(known) = self.transactions.get(id) else { return };
         match known.status {
             Status::Ongoing => {
-                // The new epoch fences the producer, which may be alive and would otherwise
-                // continue.
-                self.end(id, Verdict::Abort, EndedBy::Coordinator, None);
+                // The new epoch fences the writes of this transaction. As in Kafka, its producer
+                // learns that epoch when it aborts or initializes again, and continues.
+                self.end(id, Verdict::Abort, EndedBy::ProducerWithBump, None);
             }
             Status::Prepared(_) => self.retry_markers(id),
             Status::Empty | Status::Complete(_) => self.expire(id, known),

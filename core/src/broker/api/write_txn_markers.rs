@@ -7,6 +7,7 @@ use crate::broker::peers::pending_requests::PATIENCE_MS;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
+use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::producer_state::transactions::MarkerCheck;
 use crate::record::control::{Marker, Outcome};
@@ -95,10 +96,18 @@ fn write_marker(
         }
     }
 
-    let batch = partition.log.marker(marker, step.now.wall);
+    // Only the index of aborted transactions is built from the headers of markers.
+    let is_plain =
+        marker.outcome == Outcome::Commit && metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
+    let batch = if is_plain {
+        marker.build(step.now.wall)
+    } else {
+        partition.log.marker(marker, step.now.wall)
+    };
+
     let end = logs.append(metadata, step, log, batch).end;
     if let Some(topic) = shards {
-        coordinators.transaction_ended(topic, index, &marker);
+        coordinators.transaction_ended(topic, index, &marker, end);
     }
 
     Ok((log, end))

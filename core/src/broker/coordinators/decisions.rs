@@ -68,9 +68,10 @@ fn append_records(
     records
         .iter()
         .for_each(|record| batch.push(step.now.wall, Some(&record.key), record.value.as_deref()));
-    parts.logs.append(&parts.metadata, step, log, batch.build());
+    let end = parts.logs.append(&parts.metadata, step, log, batch.build()).end;
     let shards = parts.coordinators.of(topic).shard_logs();
 
+    shards.appended(shard, end);
     records.iter().for_each(|record| shards.apply(shard, record, transaction.map(|(id, _)| id)));
 }
 

@@ -1,5 +1,6 @@
 //! The topics, as the group coordinator sees them on behalf of one client.
 
+use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::metadata::state::Metadata;
 use crate::caller::Client;
 use crate::coordinator::{GroupTopics, TopicView};
@@ -41,6 +42,16 @@ impl GroupTopics for TopicsFor<'_> {
 
     fn is_visible(&self, name: &str) -> bool {
         self.metadata.access(self.client).allows(Operation::Describe, ResourceType::Topic, name)
+    }
+
+    fn can_commit(&self, shard: i32) -> bool {
+        let Some(log) = self.metadata.shard_log(StateTopic::GroupOffsets, shard) else {
+            return false;
+        };
+
+        self.metadata.image().partition(log).is_some_and(|state| {
+            self.metadata.min_isr(log).check(state.isr.len(), state.replicas.len()).is_ok()
+        })
     }
 
     fn is_in_rack(&self, partition: (TopicId, i32), rack: &str) -> bool {

@@ -46,10 +46,25 @@ impl Coordinators {
         self.of(topic).shard_logs().check_shard(shard)
     }
 
-    /// Applies a marker that was appended to the log of a shard.
-    pub(crate) fn transaction_ended(&mut self, topic: StateTopic, shard: i32, marker: &Marker) {
-        let is_committed = marker.outcome == Outcome::Commit;
-        self.of(topic).shard_logs().end_transaction(shard, marker.producer_id, is_committed);
+    /// Applies a marker that was appended to the log of a shard, which now ends at `end`.
+    pub(crate) fn transaction_ended(
+        &mut self,
+        topic: StateTopic,
+        shard: i32,
+        marker: &Marker,
+        end: Offset,
+    ) {
+        let shards = self.of(topic).shard_logs();
+
+        shards.appended(shard, end);
+        shards.end_transaction(shard, marker.producer_id, marker.outcome == Outcome::Commit);
+    }
+
+    /// Passes a new high watermark to the shard in a log, if the log has one.
+    pub(crate) fn shard_committed(&mut self, logs: &Logs, log: LogId, high_watermark: Offset) {
+        if let Some(topic) = state_topic(logs, log) {
+            self.of(topic).shard_logs().committed(log.partition, high_watermark);
+        }
     }
 
     /// Resigns as the coordinator of the shard in a log, and answers the requests that wait for it.
@@ -188,8 +203,12 @@ pub(crate) fn shard_loaded(parts: &mut Parts, step: &mut StepContext, log: LogId
 
     let coordinator = coordinators.of(topic);
     let decision = coordinator.loaded(step.now, log.partition, &Topics(metadata.image()));
-    let skipped = coordinator.shard_logs().skipped(log.partition);
+    let shards = coordinator.shard_logs();
+    let loaded = &logs.partitions[&log].log;
+    shards.appended(log.partition, loaded.end());
+    shards.committed(log.partition, loaded.high_watermark());
 
+    let skipped = shards.skipped(log.partition);
     if skipped > 0 {
         step.warn(Subject::partition(topic.name(), log.partition).line(format!(
             "{}-{}: {skipped} records were skipped, because they are damaged or of a type that \

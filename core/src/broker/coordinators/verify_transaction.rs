@@ -344,9 +344,10 @@ fn refusal_of(answer: Option<ErrorCode>, is_stale: bool) -> Option<ApiError> {
             ErrorCode::TRANSACTION_ABORTABLE,
             "the transaction of this batch has ended, or has another producer",
         ),
-        Some(ErrorCode::PRODUCER_FENCED) => {
-            (ErrorCode::INVALID_PRODUCER_EPOCH, "a newer producer has the transactional id")
-        }
+        Some(ErrorCode::PRODUCER_FENCED) => (
+            ErrorCode::INVALID_PRODUCER_EPOCH,
+            "the transaction has timed out, or a newer producer has the transactional id",
+        ),
         Some(ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::INVALID_TXN_STATE) => (
             ErrorCode::TRANSACTION_ABORTABLE,
             "the partition does not belong to the producer's open transaction",

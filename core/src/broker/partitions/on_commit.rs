@@ -19,6 +19,7 @@ pub(crate) fn committed(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         apply_metadata::metadata_committed(parts, step, high);
     }
 
+    parts.coordinators.shard_committed(&parts.logs, log, high);
     while let Some(part) = parts.logs.partitions.get_mut(&log).and_then(|p| p.waiters.pop(high)) {
         completion::part_is_done(&parts.metadata, &mut parts.waiting, step, part);
     }

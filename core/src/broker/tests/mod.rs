@@ -37,6 +37,7 @@ mod replicas;
 mod security;
 mod shares;
 mod snapshots;
+mod stalled_coordinators;
 mod start;
 mod state_topics;
 mod throttle;

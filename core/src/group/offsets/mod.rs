@@ -15,10 +15,12 @@ mod txn_commit;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::records::Id;
 use crate::coordinator::TopicView;
+use crate::coordinator::uncommitted::Uncommitted;
 use crate::ids::ProducerId;
 
 pub(crate) use commit::commit;
@@ -38,12 +40,44 @@ pub(crate) struct Offsets {
     committed: BTreeMap<Id, ByTopic>,
     /// The offsets that were committed in transactions that have not ended.
     pending: PendingOffsets,
+    /// The offsets before the records that the log has not committed yet, by group, topic and
+    /// partition.
+    pub(crate) uncommitted: Uncommitted<(Id, String, i32), Option<Committed>>,
 }
 
 impl Offsets {
     /// Returns the committed offsets of a group, or `None` if it has none.
     pub(crate) fn of(&self, group: &str) -> Option<&ByTopic> {
         self.committed.get(group)
+    }
+
+    /// Returns the offsets of a group as of the log's high watermark, or `None` if they are not
+    /// known.
+    pub(crate) fn at_high_watermark(&self, group: &str) -> Option<Cow<'_, ByTopic>> {
+        let first = (Id::from(group), String::new(), i32::MIN);
+        let changed = self.uncommitted.committed_values(&first, |(of, ..)| **of == *group)?;
+        let mut offsets = self.of(group).map_or_else(Cow::default, Cow::Borrowed);
+
+        for ((_, topic, partition), before) in changed {
+            let by_topic = offsets.to_mut();
+            let partitions = by_topic.entry(topic.clone()).or_default();
+            match before {
+                Some(before) => partitions.insert(*partition, before.clone()),
+                None => partitions.remove(partition),
+            };
+
+            if partitions.is_empty() {
+                by_topic.remove(topic);
+            }
+        }
+
+        Some(offsets)
+    }
+
+    /// Returns whether every record that has changed an offset of a group is committed in the log.
+    pub(crate) fn is_settled(&self, group: &str) -> bool {
+        let first = (Id::from(group), String::new(), i32::MIN);
+        self.uncommitted.has_none(&first, |(of, ..)| **of == *group)
     }
 
     /// Returns the groups that have committed or pending offsets in a topic.
@@ -80,8 +114,14 @@ impl Offsets {
         committed: Committed,
     ) {
         self.pending.forget(group, &topic, partition);
+        self.replace(group, topic, partition, committed);
+    }
+
+    fn replace(&mut self, group: &Id, topic: String, partition: i32, committed: Committed) {
         let offsets = self.committed.entry(group.clone()).or_default();
-        offsets.entry(topic).or_default().insert(partition, committed);
+        let before = offsets.entry(topic.clone()).or_default().insert(partition, committed);
+
+        self.uncommitted.change((group.clone(), topic, partition), || before);
     }
 
     /// Stores an offset that takes effect when the producer's transaction is committed.
@@ -103,8 +143,7 @@ impl Offsets {
         for (group, offsets) in self.pending.take(producer) {
             for ((topic, partition), newest) in offsets.into_iter().filter(|_| is_committed) {
                 self.pending.forget_before(&group, &topic, partition, newest.number);
-                let by_topic = self.committed.entry(group.clone()).or_default();
-                by_topic.entry(topic).or_default().insert(partition, newest.value);
+                self.replace(&group, topic, partition, newest.value);
             }
             groups.push(group);
         }
@@ -118,7 +157,8 @@ impl Offsets {
         self.pending.forget(group, topic, partition);
         let Some(offsets) = self.committed.get_mut(group) else { return };
         if let Some(partitions) = offsets.get_mut(topic) {
-            partitions.remove(&partition);
+            let before = partitions.remove(&partition);
+            self.uncommitted.change((group.into(), topic.into(), partition), || before);
             if partitions.is_empty() {
                 offsets.remove(topic);
             }

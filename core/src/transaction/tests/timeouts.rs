@@ -1,11 +1,13 @@
 //! Transactions that time out, and transactional ids that expire.
 
 use super::*;
+use crate::transaction::records::stored;
+use crate::transaction::state::{LAST_EPOCH, Transaction};
 
 const DAY: u64 = 24 * 3_600_000;
 
 #[test]
-fn a_transaction_that_times_out_is_aborted_and_its_producer_is_fenced() {
+fn a_transaction_that_times_out_is_aborted() {
     let mut w = World::new();
     let a = w.producer("x");
     w.add("x", a, &[0]);
@@ -14,13 +16,68 @@ fn a_transaction_that_times_out_is_aborted_and_its_producer_is_fenced() {
     assert_eq!(w.state("x"), "Ongoing");
     w.pass(12_000);
     assert_eq!(w.state("x"), "PrepareAbort", "more partitions do not extend the time");
-    for version in [V1, V2] {
-        assert_eq!(w.end(version, "x", a, true).error_code, ErrorCode::PRODUCER_FENCED);
-        assert_eq!(w.end(version, "x", a, false).error_code, ErrorCode::PRODUCER_FENCED);
+    assert_eq!(w.end(V2, "x", a, false).error_code, ErrorCode::CONCURRENT_TRANSACTIONS);
+
+    for _ in 0..2 {
+        assert_eq!(w.add("x", a, &[2]), ErrorCode::PRODUCER_FENCED);
+        assert_eq!(w.end(V2, "x", a, true).error_code, ErrorCode::INVALID_TXN_STATE);
+        assert_eq!(w.end(V1, "x", a, true).error_code, ErrorCode::PRODUCER_FENCED);
+        assert_eq!(w.end(V1, "x", a, false).error_code, ErrorCode::PRODUCER_FENCED);
+        w.write_markers();
     }
+}
+
+/// Returns a new coordinator, after the transaction of a producer in this epoch has timed out.
+fn timed_out(epoch: i16) -> (World, Producer) {
+    let mut w = World::new();
+    let producer = Producer { id: ProducerId(1), epoch };
+    let initialized = Transaction::initialized(producer, None, false, 60_000, START);
+    w.log.push((stored("x", &initialized), START));
+    w.fail_over();
+
+    w.add("x", producer, &[0]);
+    w.pass(80_000);
     w.write_markers();
-    assert_eq!(w.end(V2, "x", a, false).error_code, ErrorCode::PRODUCER_FENCED);
-    assert_eq!(w.init("x", Some(a)).error_code, ErrorCode::PRODUCER_FENCED);
+    w.fail_over();
+    (w, producer)
+}
+
+#[test]
+fn a_producer_goes_on_once_it_aborts_what_has_timed_out() {
+    for epoch in [0, LAST_EPOCH] {
+        let (mut w, before) = timed_out(epoch);
+        let after = next(&w.end(V2, "x", before, false));
+        assert_eq!(next(&w.end(V2, "x", before, false)), after, "a retry gets the same");
+
+        assert_eq!(w.add("x", after, &[0]), ErrorCode::NONE);
+        assert_ne!(w.end(V2, "x", before, false).error_code, ErrorCode::NONE);
+        next(&w.end(V2, "x", after, true));
+    }
+}
+
+#[test]
+fn a_producer_goes_on_once_it_initializes_after_a_timeout() {
+    for epoch in [0, LAST_EPOCH] {
+        let (mut w, before) = timed_out(epoch);
+        let response = w.init("x", Some(before));
+        assert_eq!(w.init("x", Some(before)), response, "a retry gets the same");
+
+        let id = ProducerId(response.producer_id);
+        let after = Producer { id, epoch: response.producer_epoch };
+        assert_eq!(w.add("x", after, &[0]), ErrorCode::NONE);
+        assert_eq!(w.end(V1, "x", after, true).error_code, ErrorCode::NONE);
+    }
+}
+
+#[test]
+fn a_successor_fences_a_producer_that_has_timed_out() {
+    for epoch in [0, LAST_EPOCH - 1, LAST_EPOCH] {
+        let (mut w, before) = timed_out(epoch);
+        w.producer("x");
+
+        assert_ne!(w.end(V2, "x", before, false).error_code, ErrorCode::NONE);
+        assert_eq!(w.init("x", Some(before)).error_code, ErrorCode::PRODUCER_FENCED);
+    }
 }
 
 #[test]
