@@ -213,6 +213,8 @@ fn small_appends_to_one_log_overwrite_a_short_journal() {
 
     for at in 0..50 {
         run(&mut store, vec![append(at, 100)]);
+        let is_synced = disk.bytes_after(Loss::Power, FIRST, at as u64 * size as u64, size);
+        assert_eq!(is_synced.is_some(), at == 0, "only a new segment is synced itself");
         assert_eq!(length(FIRST), (at as usize + 1) * size, "nothing follows the last batch");
 
         if let Some(early) = store.early_sync() {
@@ -221,8 +223,6 @@ fn small_appends_to_one_log_overwrite_a_short_journal() {
     }
 
     assert!(JOURNAL.iter().all(|file| (1..=1000).contains(&length(file))));
-    let last = disk.bytes_after(Loss::Power, FIRST, 49 * size as u64, size);
-    assert!(last.is_none(), "only the journal has it");
     assert_eq!(ends_after_power_loss(&disk, store).1, [50]);
 }
 
