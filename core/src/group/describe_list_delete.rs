@@ -71,7 +71,8 @@ pub(crate) fn with_operations(group: DescribedGroup, asked: bool) -> DescribedGr
     }
 }
 
-/// Returns whether a group passes the filters of a request.
+/// Returns whether a group passes the filters of a request. Filters ignore case, and unknown values
+/// match nothing.
 pub(crate) fn is_listed(group: &ListedGroup, request: &ListGroupsRequest) -> bool {
     let passes = |filter: &[String], own: &str| {
         filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(own))

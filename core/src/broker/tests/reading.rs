@@ -122,7 +122,7 @@ fn older_records_are_read_from_disk() {
     let got = partition(rig.ask(request));
     let Some(Records::OnDisk(range)) = got.records else { panic!("{:?}", got.records) };
     assert_eq!((range.from, range.log), (Offset(0), rig.log("t", 0)));
-    assert!(range.below > Offset(10) && range.below < Offset(20) && range.at_least_one);
+    assert!(range.below == Offset(20) && range.at_least_one, "the read may go on into the tail");
 }
 
 fn list(rig: &mut Rig, timestamp: i64) -> (ErrorCode, i64, i32) {

@@ -5,6 +5,7 @@ use super::replicas::{create, leader_of};
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::txn_requests::{find, identity, init};
+use crate::ids::LogId;
 use crate::wire::messages::describe_groups::DescribeGroupsRequest;
 use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
@@ -17,6 +18,7 @@ use crate::wire::{ErrorCode, Request, Response};
 /// A cluster whose coordinators need all three replicas.
 struct World {
     trio: Trio,
+    shard: LogId,
     coordinator: usize,
 }
 
@@ -35,7 +37,7 @@ impl World {
 
         let shard = trio.rigs[0].log(topic, 0);
         let coordinator = leader_of(&trio, 0, shard).expect("somebody leads it");
-        World { trio, coordinator }
+        World { trio, shard, coordinator }
     }
 
     /// Sends a request to the coordinator, and lets so much time pass for its answer.
@@ -45,18 +47,22 @@ impl World {
         self.trio.rigs[self.coordinator].answer(to)
     }
 
-    /// Stops a follower, and returns it.
-    fn stall(&mut self) -> usize {
+    /// Cuts a follower off.
+    fn stall(&mut self) {
         let others = self.trio.others();
         let follower = others.into_iter().find(|at| *at != self.coordinator).expect("one of two");
 
-        self.trio.crash(follower);
-        follower
+        self.trio.cut_off.insert(follower);
     }
 
-    fn resume(&mut self, follower: usize) {
-        self.trio.restart(follower);
+    /// Lets that follower catch up.
+    fn resume(&mut self) {
+        self.trio.cut_off.clear();
+        greet(&mut self.trio, 0..3);
         self.trio.run(20_000);
+
+        let log = self.trio.rigs[self.coordinator].broker.log(self.shard).expect("it leads it");
+        assert_eq!(log.high_watermark(), log.end(), "everything is committed");
     }
 
     /// Returns the listed transactional ids, and the epoch of the id x.
@@ -85,14 +91,14 @@ fn transactions_are_listed_and_described_as_they_are_committed() {
     let mut world = World::new(find("x"), "__transaction_state");
     identity(world.ask(init("x"), 500)).expect("all replicas are in sync");
 
-    let follower = world.stall();
+    world.stall();
     for id in ["x", "y", "x"] {
         let refused = identity(world.ask(init(id), 6_000));
         assert_eq!(refused, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     }
     assert_eq!(world.transactions(), (vec!["x".into()], 0));
 
-    world.resume(follower);
+    world.resume();
     assert_eq!(world.transactions(), (vec!["x".into(), "y".into()], 2));
 }
 
@@ -102,7 +108,7 @@ fn groups_and_offsets_are_read_as_they_are_committed() {
     let mut world = World::new(find, "__consumer_offsets");
     assert_eq!(committed(world.ask(commit(3), 500)), ErrorCode::NONE);
 
-    let follower = world.stall();
+    world.stall();
     for request in [commit(7), OffsetCommitRequest { group_id: "h".into(), ..commit(1) }, commit(8)]
     {
         assert_eq!(committed(world.ask(request, 6_000)), ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -118,6 +124,6 @@ fn groups_and_offsets_are_read_as_they_are_committed() {
     let Response::OffsetFetch(fetched) = world.ask(stable, 6_000) else { panic!("another") };
     assert_eq!(fetched.groups[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
 
-    world.resume(follower);
+    world.resume();
     assert_eq!(world.groups(), (vec!["g".into(), "h".into()], Some(8)));
 }
