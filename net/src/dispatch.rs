@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quipu_core::broker::interface::{Caller, Effect, Input, Note};
 use quipu_core::ids::{ConnId, LoadId, LogRange, LookupId};
+use quipu_core::share::dead_letters::DeadLetterOrder;
 use quipu_core::storage::compaction::progress::CleanerOrder;
 use quipu_core::wire::Response;
 
@@ -47,6 +48,7 @@ impl Driver {
                 Effect::Close { conn, reason } => self.close(conn, reason),
                 Effect::Load { load, range } => self.load(load, range),
                 Effect::Read { load, range } => self.read_for_shares(load, range),
+                Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, *order),
                 Effect::Look { lookup, log, what, below } => {
                     self.look(lookup, TimestampLookup { log, what, below })
                 }
@@ -116,6 +118,15 @@ impl Driver {
         self.shell.spawner.spawn_blocking(move || {
             let result = driver.shell.reader.stretch(range).map(|stretch| stretch.chunks);
             driver.drive([Input::Read { load, result }]);
+        });
+    }
+
+    fn build_dead_letters(self: &Arc<Driver>, load: LoadId, order: DeadLetterOrder) {
+        let driver = Arc::clone(self);
+        self.shell.spawner.spawn_blocking(move || {
+            let read = |range| driver.shell.reader.stretch(range).map(|stretch| stretch.chunks);
+            let result = order.build(read);
+            driver.drive([Input::DeadLettersBuilt { load, result }]);
         });
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quipu_core::broker::metrics::{PartitionMetrics, Summary};
 use quipu_core::group::{GroupCursor, GroupOffsets};
+use quipu_core::share::coordinator::ShareProgress;
 
 use crate::driver::Driver;
 use crate::peer::{PeerCounts, Peers};
@@ -61,6 +62,25 @@ impl Monitor {
             all.extend(page);
             rt::pause(PAUSE);
         }
+    }
+
+    /// Reads how far the share groups are whose state this node stores, until about `limit`
+    /// partitions are read.
+    pub fn share_groups(&self, limit: usize) -> Vec<ShareProgress> {
+        let mut all = Vec::<ShareProgress>::new();
+
+        while all.len() < limit {
+            let after = all.last().map(|last| &last.of);
+            let page = self.0.read(|broker| broker.share_progress(after, PAGE));
+            if page.is_empty() {
+                break;
+            }
+
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
+
+        all
     }
 
     /// Reads the groups that this node coordinates, until about `limit` groups and offsets are

@@ -115,7 +115,7 @@ impl BrokerCoverage {
             Input::Request { to, request, .. } => now.request(*to, request),
             Input::Stored { lane, result } => now.stored(*lane, result),
             Input::Loaded { .. } => now.replays = now.replays.saturating_sub(1),
-            Input::Read { .. } => {}
+            Input::Read { .. } | Input::DeadLettersBuilt { .. } => {}
             Input::Looked { lookup, .. } => drop(now.lookups.remove(lookup)),
             Input::Gone { conn } => {
                 let open = now.requests.len();
@@ -223,7 +223,7 @@ impl UnderWay {
                 self.orders.push_back((*lane, *mark, kind));
             }
             Effect::Load { .. } => self.replays += 1,
-            Effect::Read { .. } => {}
+            Effect::Read { .. } | Effect::BuildDeadLetters { .. } => {}
             Effect::Look { lookup, .. } => drop(self.lookups.insert(*lookup)),
             Effect::Note(Note::Ready) => self.ready = true,
             Effect::Identity { .. } => {

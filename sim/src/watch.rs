@@ -132,6 +132,11 @@ impl Watch {
         self.claims.push(claim);
     }
 
+    /// Returns the claims about state that say of themselves that they have applied.
+    pub(crate) fn judged(&self) -> impl Iterator<Item = &'static str> {
+        self.claims.iter().filter(|claim| claim.has_applied()).map(|claim| claim.id())
+    }
+
     /// Records that a fault strikes.
     pub fn struck(&mut self, fault: &'static str) {
         self.broker_coverage.struck(fault);

@@ -15,6 +15,7 @@ use crate::quorum::conflict::Conflict;
 use crate::record::Batch;
 use crate::record::check::{Refused, Rules};
 use crate::security::quotas::Quotas;
+use crate::share::dead_letters::{DeadLetterOrder, DeadLetters};
 use crate::storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
 use crate::storage::error::LogDirFailure;
 use crate::storage::error::ReadError;
@@ -74,6 +75,13 @@ pub enum Input {
         load: LoadId,
         /// The batches and the aborted transactions among them, or why they cannot be read.
         result: Result<Chunks, ReadError>,
+    },
+    /// A batch for the dead-letter topic of a share group.
+    DeadLettersBuilt {
+        /// The order that [`Effect::BuildDeadLetters`] named.
+        load: LoadId,
+        /// The batch, or why its records cannot be read.
+        result: Result<DeadLetters, ReadError>,
     },
     /// The result of an index lookup.
     Looked {
@@ -174,6 +182,13 @@ pub enum Effect {
         load: LoadId,
         /// The range of offsets to read.
         range: LogRange,
+    },
+    /// Run [`DeadLetterOrder::build`], which reads from disk.
+    BuildDeadLetters {
+        /// The id of the order.
+        load: LoadId,
+        /// The order.
+        order: Box<DeadLetterOrder>,
     },
     /// Look up an offset in the time index of a log, for records below `below`.
     Look {

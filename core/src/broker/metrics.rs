@@ -9,6 +9,7 @@ use crate::cluster::partition::PartitionState;
 use crate::group::{GroupCursor, GroupOffsets};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::quorum::Quorum;
+use crate::share::coordinator::{SharePartitionId, ShareProgress};
 
 pub use crate::broker::counters::{Produced, ReplicaChanges};
 
@@ -42,6 +43,10 @@ pub struct Summary {
     pub is_disk_stalled: bool,
     /// The number of logs that could not be read or written for that long.
     pub failing_logs: usize,
+    /// The dead letters that this broker has written for share groups.
+    pub dead_letters: u64,
+    /// Its tries to write some that have failed.
+    pub dead_letter_failures: u64,
 }
 
 /// A topic of the cluster.
@@ -119,7 +124,11 @@ impl Broker {
     /// Returns the figures of the broker as a whole.
     pub fn summary(&self) -> Summary {
         let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
+        let (dead_letters, dead_letter_failures) = self.parts.shares.dead_letter_counts();
+
         Summary {
+            dead_letters,
+            dead_letter_failures,
             id: self.parts.metadata.me(),
             // A voter without a majority goes on naming the leader that it has given up.
             quorum: self.quorum().map(|view| QuorumView {
@@ -190,6 +199,16 @@ impl Broker {
     /// [`crate::group::Groups::offsets_page`].
     pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
         self.parts.coordinators.groups.offsets_page(cursor, most)
+    }
+
+    /// Returns up to `most` pairs of a share group and a partition that follow `after`, of those
+    /// whose state this broker stores. The pairs of a group and a topic follow each other.
+    pub fn share_progress(
+        &self,
+        after: Option<&SharePartitionId>,
+        most: usize,
+    ) -> Vec<ShareProgress> {
+        self.parts.coordinators.shares.progress_page(after, most)
     }
 
     fn of_partition(

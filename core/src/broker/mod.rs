@@ -47,7 +47,7 @@ use crate::broker::lifecycle::{handshakes, shutdown};
 use crate::broker::partitions::lanes::Lanes;
 use crate::broker::partitions::{compaction, write_completions};
 use crate::broker::parts::Parts;
-use crate::broker::shares::reads;
+use crate::broker::shares::{dead_letter_writes, reads};
 use crate::broker::startup_checks::StartOptions;
 use crate::broker::step_context::{Outbox, StepContext};
 use crate::broker::waiting::held_request::HeldRequest;
@@ -129,6 +129,9 @@ impl Broker {
             Input::Read { load, result } => {
                 let Parts { metadata, lifecycle, logs, shares, .. } = parts;
                 reads::share_read(metadata, lifecycle, logs, shares, step, load, result);
+            }
+            Input::DeadLettersBuilt { load, result } => {
+                dead_letter_writes::dead_letters_built(parts, step, load, result)
             }
             Input::Looked { lookup, result } => {
                 read_completions::looked(parts, step, lookup, result)

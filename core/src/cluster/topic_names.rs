@@ -1,5 +1,7 @@
 //! Rules for topic names: which are valid, and which would collide in metrics (Kafka: `Topic`).
 
+use std::collections::BTreeMap;
+
 use crate::quoted::quoted;
 
 /// The longest topic name.
@@ -13,7 +15,24 @@ pub const SHARE_STATE: &str = "__share_group_state";
 /// The name of the metadata log.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// Returns whether a topic is internal.
+/// The configs with which brokers create [`SHARE_STATE`].
+pub const SHARE_STATE_CONFIGS: [(&str, &str); 2] =
+    [("cleanup.policy", "compact"), ("compression.type", "producer")];
+
+/// Returns whether a topic with these configs of its own stores the state of a coordinator.
+///
+/// Before share groups, [`SHARE_STATE`] was a name like any other. Such a topic stays its user's.
+/// It is told apart by its configs: it is not compacted, or does not set `compression.type`.
+pub fn stores_state(name: &str, configs: &BTreeMap<String, String>) -> bool {
+    let has_configs = || {
+        configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+            && configs.contains_key("compression.type")
+    };
+
+    is_internal(name) && (name != SHARE_STATE || has_configs())
+}
+
+/// Returns whether a name is that of an internal topic. See also [`stores_state`].
 pub fn is_internal(name: &str) -> bool {
     matches!(name, GROUP_OFFSETS | TRANSACTION_STATE | SHARE_STATE)
 }

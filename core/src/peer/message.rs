@@ -105,6 +105,24 @@ pub enum PeerMessage {
         /// The name that earlier releases gave the client's certificate.
         former_user: FormerUser,
     },
+    /// A batch for a dead-letter topic, to the leader of its partition. The frame of its `Response`
+    /// is that of Produce. Since version 12.
+    DeadLetters {
+        /// The id of the request.
+        id: RequestId,
+        /// The partition of the dead-letter topic.
+        log: LogId,
+        /// The batch.
+        records: Carried,
+    },
+    /// The share coordinator's reminder to the leader of a partition: records wait for a group's
+    /// dead-letter topic. Since version 12.
+    DeadLettersWait {
+        /// The share group.
+        group: String,
+        /// The partition.
+        log: LogId,
+    },
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -194,6 +212,8 @@ pub enum ToController {
     /// The broker finds no room to append to these logs, which it follows, and asks to leave their
     /// ISRs. Since version 8.
     NoRoom(Incarnation, Vec<LogId>),
+    /// A share group needs this dead-letter topic, which does not exist. Since version 12.
+    DeadLetterTopic(String, TopicShape),
 }
 
 /// Why a broker asks that other replicas lead.
@@ -277,6 +297,10 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
+            PeerMessage::DeadLetters { .. }
+            | PeerMessage::DeadLettersWait { .. }
+            | PeerMessage::ShareState { question: ShareStateRequest::WriteArchiving(..), .. }
+            | PeerMessage::ToController(ToController::DeadLetterTopic(..)) => 12,
             PeerMessage::OlderCopy { .. }
             | PeerMessage::ForwardFor { .. }
             | PeerMessage::ShareState { .. }
@@ -329,8 +353,10 @@ impl PeerMessage {
 
                 lists.collect()
             }
+            PeerMessage::DeadLetters { records, .. } => vec![&records.batches],
             PeerMessage::ToController(_)
             | PeerMessage::FromController(_)
+            | PeerMessage::DeadLettersWait { .. }
             | PeerMessage::ReplicaFetch(_)
             | PeerMessage::ReplicaFlushed(_)
             | PeerMessage::Forward { .. }
@@ -373,8 +399,10 @@ impl PeerMessage {
 
                 lists.collect()
             }
+            PeerMessage::DeadLetters { records, .. } => vec![&mut records.batches],
             PeerMessage::ToController(_)
             | PeerMessage::FromController(_)
+            | PeerMessage::DeadLettersWait { .. }
             | PeerMessage::ReplicaFetch(_)
             | PeerMessage::ReplicaFlushed(_)
             | PeerMessage::Forward { .. }

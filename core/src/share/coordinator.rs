@@ -3,11 +3,12 @@
 //!
 //! One shard has all partitions of a group, so that a reset or a deletion is one decision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use serde::{Deserialize, Serialize};
 
-use super::snapshot::{self, Progress, Snapshot};
+use super::snapshot::{self, ArchivingSnapshot, Progress, Snapshot};
 use crate::coordinator::{
     Answer, Coordinator, CoordinatorRecord, Decision, Replicated, ShardLogs, Shards, TopicView,
     Unreadable,
@@ -31,6 +32,19 @@ pub enum ShareStateRequest {
     Reset(Vec<(LogId, i64)>),
     /// An operator deletes the state of these topics, or of all.
     Delete(Option<Vec<TopicId>>),
+    /// `Write` with records that wait for a dead-letter topic. Since version 12.
+    WriteArchiving(LogId, ArchivingSnapshot),
+}
+
+impl ShareStateRequest {
+    /// Returns the request that stores a snapshot, in the oldest form that can express it.
+    pub(crate) fn write(log: LogId, snapshot: Snapshot) -> ShareStateRequest {
+        if snapshot.progress.archiving() > 0 {
+            ShareStateRequest::WriteArchiving(log, snapshot.into())
+        } else {
+            ShareStateRequest::Write(log, snapshot)
+        }
+    }
 }
 
 /// The answer. It is sent once the shard's log is committed.
@@ -46,6 +60,8 @@ pub enum Verdict {
     Fenced,
     /// The question may be asked again later.
     Unavailable,
+    /// `Claimed` with records that wait for a dead-letter topic. Since version 12.
+    ClaimedArchiving(ArchivingSnapshot),
 }
 
 /// What operators see of a snapshot.
@@ -59,6 +75,24 @@ pub struct Summary {
     pub start: i64,
     /// See [`Progress::finished`].
     pub finished: i64,
+}
+
+/// A group in a partition.
+pub type SharePartitionId = (String, LogId);
+
+/// How far a group is in a partition, for metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareProgress {
+    /// The group and the partition.
+    pub of: SharePartitionId,
+    /// See [`Progress::start`].
+    pub start: i64,
+    /// See [`Progress::finished`].
+    pub finished: i64,
+    /// See [`Progress::end`].
+    pub end: i64,
+    /// See [`Progress::archiving`].
+    pub archiving: i64,
 }
 
 /// What a decision needs to know besides the state.
@@ -78,6 +112,8 @@ type Changes = BTreeMap<LogId, Option<Snapshot>>;
 struct Shard {
     groups: BTreeMap<String, Snapshots>,
     snapshots: usize,
+    /// The snapshots with records that wait for a dead-letter topic.
+    archiving: BTreeSet<SharePartitionId>,
 }
 
 impl Replicated for Shard {
@@ -87,6 +123,12 @@ impl Replicated for Shard {
         _: Option<ProducerId>,
     ) -> Result<(), Unreadable> {
         let (group, log, snapshot) = snapshot::read(record)?;
+        if snapshot.as_ref().is_some_and(|snapshot| snapshot.progress.archiving() > 0) {
+            self.archiving.insert((group.clone(), log));
+        } else if !self.archiving.is_empty() {
+            self.archiving.remove(&(group.clone(), log));
+        }
+
         let mut own = self.groups.remove(&group).unwrap_or_default();
         self.snapshots -= usize::from(own.remove(&log).is_some());
         self.snapshots += usize::from(snapshot.is_some());
@@ -149,6 +191,47 @@ impl ShareCoordinator {
         (self.0.decided(out), verdict)
     }
 
+    /// Returns the groups and partitions of a shard in which records wait for a dead-letter topic,
+    /// after `after`.
+    pub(crate) fn archiving(
+        &self,
+        shard: i32,
+        after: Option<&SharePartitionId>,
+    ) -> impl Iterator<Item = &SharePartitionId> {
+        let range = (after.map_or(Unbounded, Excluded), Unbounded);
+        let own = (shard < self.0.count()).then(|| self.0.state(shard).archiving.range(range));
+
+        own.into_iter().flatten()
+    }
+
+    /// Returns the progress of at most `most` groups and partitions, after `after`.
+    pub(crate) fn progress_page(
+        &self,
+        after: Option<&SharePartitionId>,
+        most: usize,
+    ) -> Vec<ShareProgress> {
+        let first_shard = after.map_or(0, |(group, _)| self.shard_of(group));
+        let groups = self.0.led().filter(|shard| *shard >= first_shard).flat_map(|shard| {
+            let first = after.filter(|_| shard == first_shard).map_or("", |(group, _)| group);
+            self.0.state(shard).groups.range::<str, _>((Included(first), Unbounded))
+        });
+
+        let all = groups.flat_map(|(group, snapshots)| {
+            let last = after.filter(|(last, _)| last == group).map(|(_, log)| log);
+            let rest = snapshots.range((last.map_or(Unbounded, Excluded), Unbounded));
+
+            rest.map(|(log, Snapshot { progress, .. })| ShareProgress {
+                of: (group.clone(), *log),
+                start: progress.start(),
+                finished: progress.finished(),
+                end: progress.end,
+                archiving: progress.archiving(),
+            })
+        });
+
+        all.take(most).collect()
+    }
+
     /// Deletes the state of deleted topics, in one shard or in all.
     pub(crate) fn prune(
         &mut self,
@@ -184,7 +267,15 @@ impl Context<'_> {
                 let claimed =
                     Snapshot { leader_epoch, progress: known.progress, ..self.unclaimed(-1) };
                 changes.insert(log, Some(claimed.clone()));
-                Verdict::Claimed(claimed)
+
+                if claimed.progress.archiving() > 0 {
+                    Verdict::ClaimedArchiving(claimed.into())
+                } else {
+                    Verdict::Claimed(claimed)
+                }
+            }
+            ShareStateRequest::WriteArchiving(log, new) => {
+                self.decide(own, ShareStateRequest::Write(log, new.into()), changes)?
             }
             ShareStateRequest::Write(log, new) => {
                 match own.get(&log).filter(|old| old.state_epoch == new.state_epoch) {

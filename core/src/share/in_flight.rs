@@ -2,24 +2,26 @@
 //! `SharePartition`).
 //!
 //! ```text
-//! free ──fetch──► reserved ──state stored──► held ──accept, reject──► finished
-//!   ▲                                          │
-//!   └──── release, timeout, end of session ────┘      (finished at the delivery limit)
+//! free ──fetch──► reserved ──state stored──► held ──accept──► finished ◄──dead letter──┐
+//!   ▲                                        │  │                                      │
+//!   └──── release, timeout, end of session ──┘  └──reject, delivery limit──► archiving ┘
 //! ```
+//!
+//! Without a dead-letter topic, a record that is given up is finished at once.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::sessions::SessionId;
-use super::snapshot::{Progress, Span};
+use super::snapshot::{Progress, Reason, Span};
 use crate::config::group_protocols::ShareRules;
 use crate::time::Instant;
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch::AcknowledgementBatch;
 
-/// The types of acknowledgements that do not finish a record. The others are gap (0), accept (1)
-/// and reject (3).
+/// The types of acknowledgements besides gap (0) and accept (1), which finish a record.
 const RELEASE: i8 = 2;
+const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +31,8 @@ enum Lock {
     Reserved(u64),
     /// By a session, until then.
     Held(SessionId, Instant),
+    /// Until their dead letters are written. They are given up since this version.
+    Archiving(Reason, u64),
 }
 
 /// Consecutive records in the same state.
@@ -37,6 +41,17 @@ struct Run {
     below: i64,
     deliveries: i16,
     lock: Lock,
+}
+
+impl Run {
+    fn span(&self, from: i64) -> Span {
+        let archiving = match self.lock {
+            Lock::Archiving(reason, _) => Some(reason),
+            Lock::Free | Lock::Reserved(_) | Lock::Held(..) => None,
+        };
+
+        Span { from, below: self.below, deliveries: self.deliveries, archiving }
+    }
 }
 
 /// The records in flight.
@@ -58,9 +73,12 @@ impl InFlight {
     /// Continues from stored progress, without locks. A log that has lost records uses their
     /// offsets again from `log_end` on.
     pub(crate) fn new(progress: &Progress, log_end: i64) -> InFlight {
-        let free =
-            |s: &Span| (s.from, Run { below: s.below, deliveries: s.deliveries, lock: Lock::Free });
-        let runs = progress.open.iter().map(free).collect();
+        let run_of = |span: &Span| {
+            let lock = span.archiving.map_or(Lock::Free, |reason| Lock::Archiving(reason, 0));
+            (span.from, Run { below: span.below, deliveries: span.deliveries, lock })
+        };
+
+        let runs = progress.open.iter().map(run_of).collect();
         let open = progress.end - progress.finished();
         let mut all = InFlight {
             runs,
@@ -100,6 +118,27 @@ impl InFlight {
             run.lock == Lock::Free && run.deliveries >= (rules.delivery_limit - 1).max(2)
         };
         self.runs.iter().find(|(_, run)| is_due(run)).map(|(from, _)| *from)
+    }
+
+    /// Returns whether records wait for their dead letters.
+    pub(crate) fn is_archiving(&self) -> bool {
+        self.runs.values().any(|run| matches!(run.lock, Lock::Archiving(..)))
+    }
+
+    /// Returns the records that the version `stored` has given up, in order. A record that is given
+    /// up only here may still be delivered by the next leader, so it must not get a dead letter yet.
+    pub(crate) fn due_dead_letters(&self, stored: u64) -> impl Iterator<Item = Span> {
+        self.runs
+            .iter()
+            .filter(
+                move |(_, run)| matches!(run.lock, Lock::Archiving(_, since) if since <= stored),
+            )
+            .map(|(from, run)| run.span(*from))
+    }
+
+    /// Finishes the records at these offsets that have waited for their dead letters.
+    pub(crate) fn archived(&mut self, offsets: Range<i64>) {
+        self.change(offsets, |_, run| !matches!(run.lock, Lock::Archiving(..)));
     }
 
     /// Returns when the first lock ends.
@@ -196,21 +235,27 @@ impl InFlight {
         has_ended: impl Fn(SessionId, Instant) -> bool,
     ) {
         let mut given_up = self.given_up;
+        let next_version = self.version + 1;
+
         self.change(offsets, |from, run| {
             if !matches!(run.lock, Lock::Held(by, until) if has_ended(by, until)) {
                 return true;
             }
 
             run.lock = Lock::Free;
-            let is_spent = run.deliveries >= rules.delivery_limit;
-            if is_spent {
-                given_up.get_or_insert((0, from)).0 += run.below - from;
+            if run.deliveries < rules.delivery_limit {
+                return true;
             }
 
-            !is_spent
+            given_up.get_or_insert((0, from)).0 += run.below - from;
+            run.lock = Lock::Archiving(Reason::DeliveryLimit, next_version);
+            rules.has_dead_letters
         });
 
-        self.given_up = given_up;
+        if given_up != self.given_up {
+            self.given_up = given_up;
+            self.version = self.version.max(next_version);
+        }
     }
 
     /// Applies all acknowledgements of a session, or none.
@@ -233,6 +278,13 @@ impl InFlight {
                     if types.len() == 1 { last_offset + 1 } else { from + same.len() as i64 };
                 match same[0] {
                     RELEASE => self.release(from..below, rules, |_, _| true),
+                    REJECT => {
+                        let next_version = self.version + 1;
+                        self.change(from..below, |_, run| {
+                            run.lock = Lock::Archiving(Reason::Rejected, next_version);
+                            rules.has_dead_letters
+                        });
+                    }
                     RENEW => self.change(from..below, |_, run| {
                         run.lock = Lock::Held(by, now.after_ms(rules.lock_ms.into()));
                         true
@@ -307,9 +359,14 @@ pub(crate) fn are_valid(batches: &[AcknowledgementBatch], may_renew: bool) -> bo
         && batches.windows(2).all(|two| two[0].last_offset < two[1].first_offset)
 }
 
-fn push_joined(spans: &mut Vec<Span>, from: i64, &Run { below, deliveries, .. }: &Run) {
+fn push_joined(spans: &mut Vec<Span>, from: i64, run: &Run) {
+    let span = run.span(from);
+    let continues = |last: &Span| {
+        last.below == from && last.deliveries == span.deliveries && last.archiving == span.archiving
+    };
+
     match spans.last_mut() {
-        Some(last) if (last.below, last.deliveries) == (from, deliveries) => last.below = below,
-        _ => spans.push(Span { from, below, deliveries }),
+        Some(last) if continues(last) => last.below = span.below,
+        _ => spans.push(span),
     }
 }

@@ -11,6 +11,7 @@
 //! group are in `group/`.
 
 pub mod coordinator;
+pub mod dead_letters;
 pub(crate) mod in_flight;
 pub(crate) mod sessions;
 pub mod snapshot;

@@ -11,7 +11,21 @@ use crate::time::Timestamp;
 /// Kafka's states of records. Accepted records are stored as archived ones: neither is delivered
 /// again.
 const AVAILABLE: i8 = 0;
+const ARCHIVING: i8 = 3;
 const ARCHIVED: i8 = 4;
+
+/// Quipu's own tag of a state batch: its archiving records were rejected. Kafka guesses the reason
+/// from the delivery count, which is wrong for a record that its last delivery rejects.
+const REJECTED_TAG: u32 = 10_000;
+
+/// Why a group has given up records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reason {
+    /// A member has rejected them.
+    Rejected,
+    /// They were delivered `share.delivery.count.limit` times.
+    DeliveryLimit,
+}
 
 /// Records with consecutive offsets that were delivered equally often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +36,10 @@ pub struct Span {
     pub below: i64,
     /// The delivery count.
     pub deliveries: i16,
+    /// Set if the records are given up, and wait for the group's dead-letter topic. Messages
+    /// between brokers carry it apart, in an [`ArchivingSnapshot`].
+    #[serde(skip)]
+    pub archiving: Option<Reason>,
 }
 
 /// How far a group is in a partition.
@@ -45,6 +63,12 @@ impl Progress {
         self.open.first().map_or(self.end, |span| span.from)
     }
 
+    /// Returns how many records wait for the group's dead-letter topic.
+    pub fn archiving(&self) -> i64 {
+        let waiting = self.open.iter().filter(|span| span.archiving.is_some());
+        waiting.map(|span| span.below - span.from).sum()
+    }
+
     /// Returns how many offsets are finished, counted from 0.
     pub fn finished(&self) -> i64 {
         self.end - self.open.iter().map(|span| span.below - span.from).sum::<i64>()
@@ -62,6 +86,35 @@ pub struct Snapshot {
     pub leader_epoch: i32,
     /// The progress.
     pub progress: Progress,
+}
+
+/// A snapshot with records that wait for a dead-letter topic, as brokers send it since version 12
+/// of their protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchivingSnapshot {
+    snapshot: Snapshot,
+    /// [`Span::archiving`] of each open span.
+    archiving: Vec<Option<Reason>>,
+}
+
+impl From<Snapshot> for ArchivingSnapshot {
+    fn from(mut snapshot: Snapshot) -> ArchivingSnapshot {
+        let spans = snapshot.progress.open.iter_mut();
+        let archiving = spans.map(|span| span.archiving.take()).collect();
+
+        ArchivingSnapshot { snapshot, archiving }
+    }
+}
+
+impl From<ArchivingSnapshot> for Snapshot {
+    fn from(sent: ArchivingSnapshot) -> Snapshot {
+        let mut snapshot = sent.snapshot;
+        for (span, archiving) in snapshot.progress.open.iter_mut().zip(sent.archiving) {
+            span.archiving = archiving;
+        }
+
+        snapshot
+    }
 }
 
 /// Returns the record that stores a snapshot, or the tombstone.
@@ -90,7 +143,10 @@ fn write(
 
     let nexts = progress.open.iter().skip(1).map(|span| span.from).chain([progress.end]);
     let pairs = progress.open.iter().zip(nexts).flat_map(|(span, next)| {
-        [(*span, AVAILABLE), (Span { from: span.below, below: next, deliveries: 0 }, ARCHIVED)]
+        let state = if span.archiving.is_some() { ARCHIVING } else { AVAILABLE };
+        let finished = Span { from: span.below, below: next, deliveries: 0, archiving: None };
+
+        [(*span, state), (finished, ARCHIVED)]
     });
     let batches: Vec<_> = pairs.filter(|(span, _)| span.from < span.below).collect();
 
@@ -100,7 +156,12 @@ fn write(
         w.i64(span.below - 1);
         w.i8(state);
         w.i16(span.deliveries);
-        w.varint(0);
+
+        let is_rejected = span.archiving == Some(Reason::Rejected);
+        w.varint(is_rejected.into());
+        if is_rejected {
+            w.tagged(REJECTED_TAG, &[]);
+        }
     }
 
     w.varint(0);
@@ -133,9 +194,19 @@ pub(super) fn read(
             return Err(Unreadable::Malformed);
         }
 
-        progress.open.extend((state == AVAILABLE).then_some(Span { from, below, deliveries }));
+        let mut reason = Reason::DeliveryLimit;
+        r.tags(|tag, _| {
+            if tag == REJECTED_TAG {
+                reason = Reason::Rejected;
+            }
+            Ok(())
+        })?;
+
+        if matches!(state, AVAILABLE | ARCHIVING) {
+            let archiving = (state == ARCHIVING).then_some(reason);
+            progress.open.push(Span { from, below, deliveries, archiving });
+        }
         progress.end = below;
-        r.end_of_struct()?;
     }
 
     Ok((group, log, Some(Snapshot { version, state_epoch, leader_epoch, progress })))

@@ -4,13 +4,18 @@
 use proptest::prelude::*;
 
 use super::coordinator::{Context, ShareCoordinator, ShareStateRequest, Verdict};
+use super::dead_letters::{Contents, DeadLetterOrder, DeadLetters, NOT_COPIED};
 use super::in_flight::{InFlight, are_valid};
 use super::sessions::{SessionId, Sessions};
-use super::snapshot::{self, Progress, Snapshot};
+use super::snapshot::{self, Progress, Reason, Snapshot, Span};
 use crate::config::Settings;
 use crate::config::group_protocols::{ConsumerConfig, ShareRules};
 use crate::coordinator::{Coordinator, TopicView};
 use crate::ids::{ConnId, LogId, TopicId};
+use crate::ids::{LogRange, Offset};
+use crate::record::check::CompressionType;
+use crate::record::iter::Records;
+use crate::record::{BatchBuilder, Codec};
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_fetch::AcknowledgementBatch;
@@ -218,4 +223,95 @@ fn claims_resets_and_deletions_fence_earlier_writers() {
         [false, true].map(|is_deleted| desk.0.prune(None, |_| is_deleted).records.len()),
         [0, 3]
     );
+}
+
+fn given_up(from: i64, below: i64, reason: Reason) -> Span {
+    Span { from, below, deliveries: 1, archiving: Some(reason) }
+}
+
+#[test]
+fn given_up_records_wait_until_they_are_stored_and_archived() {
+    let usual = ConsumerConfig::new(&Settings::new()).share_rules(None);
+    let rules = ShareRules { delivery_limit: 1, has_dead_letters: true, ..usual };
+    let mut all = InFlight::new(&Progress::at(0), 3);
+    all.reserve(1, 0..3, 3, &rules);
+    all.deliver(1, SessionId(1), Instant(9));
+
+    let before = all.version;
+    all.acknowledge(SessionId(1), &[batch(0, 1, &[3, 1])], Instant(0), &rules).unwrap();
+    let rejected = all.version;
+    all.unlock(&rules, |_, _| true);
+
+    let waiting = [given_up(0, 1, Reason::Rejected), given_up(2, 3, Reason::DeliveryLimit)];
+    let due = |all: &InFlight, stored| all.due_dead_letters(stored).collect::<Vec<_>>();
+    assert_eq!(due(&all, before), []);
+    assert_eq!(due(&all, rejected), waiting[..1]);
+    assert_eq!(due(&all, all.version), waiting);
+    assert_eq!(all.next_offset(&rules), Some(3), "they are not delivered again");
+
+    // The next leader finds them with their reasons.
+    let stored = Snapshot { version: 1, state_epoch: 2, leader_epoch: 3, progress: all.progress() };
+    let record = snapshot::record("g", LOG, Some((&stored, Timestamp(5))));
+    let (.., read) = snapshot::read(&record).unwrap();
+    let mut next = InFlight::new(&read.unwrap().progress, 3);
+    assert_eq!(due(&next, 0), waiting);
+
+    next.archived(0..3);
+    assert_eq!(next.progress(), Progress::at(3));
+}
+
+/// Builds the dead letters for offsets 0 to 3 of a log that has these values, compressed.
+fn letters_for(values: &[&[u8]], max_message_bytes: usize) -> DeadLetters {
+    let mut source = BatchBuilder::new().compression(Codec::Zstd, None);
+    values.iter().for_each(|value| source.push(Timestamp(1), Some(b"key"), Some(value)));
+
+    let range =
+        LogRange { log: LOG, from: Offset(0), below: Offset(4), max_bytes: 1, at_least_one: true };
+    let order = DeadLetterOrder {
+        group: "g".into(),
+        topic: "t".into(),
+        log: LOG,
+        spans: vec![given_up(0, 1, Reason::Rejected), given_up(2, 4, Reason::Rejected)],
+        contents: Contents::Copies(range),
+        max_message_bytes,
+        compression: CompressionType::Producer,
+        now: Timestamp(2),
+    };
+
+    let batches = (!source.is_empty()).then(|| source.build().to_bytes());
+    order.build(|_| Ok(Vec::from_iter(batches).into())).unwrap()
+}
+
+/// Returns the length of each letter's value, or the beginning of why it has none.
+fn copies(letters: &DeadLetters) -> Vec<String> {
+    let records = Records::read_all(&letters.batch, 1 << 20).unwrap();
+    let each = records.into_iter().map(|letter| match letter.value {
+        Some(value) => value.len().to_string(),
+        None => {
+            let last = letter.headers.last().unwrap();
+            assert_eq!(last.key, NOT_COPIED);
+            String::from_utf8_lossy(&last.value.as_ref().unwrap()[..18]).into_owned()
+        }
+    });
+
+    each.collect()
+}
+
+#[test]
+fn letters_end_where_the_read_or_the_batch_does() {
+    let short_read = letters_for(&[b"a", b"bb", b"ccc"], 10_000);
+    assert_eq!(copies(&short_read), ["1", "3"]);
+    assert_eq!(short_read.offsets, [0..1, 2..3]);
+
+    let full_batch = letters_for(&[&[0; 600], b"", &[0; 600], b""], 1_000);
+    assert_eq!(copies(&full_batch), ["600"]);
+    assert!(full_batch.batch.size() <= 1_000);
+}
+
+#[test]
+fn letter_says_why_it_has_no_copy() {
+    let too_large = letters_for(&[&[0; 5_000], b"", b"ccc"], 2_000);
+    assert_eq!(copies(&too_large), ["the record exceeds", "3"]);
+
+    assert_eq!(copies(&letters_for(&[], 2_000)), ["the record was del"; 3]);
 }

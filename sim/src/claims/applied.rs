@@ -27,6 +27,7 @@ pub fn applied(world: &World) -> BTreeSet<&'static str> {
         .chain(&world.progress.applied)
         .chain(&world.watch.applied)
         .copied()
+        .chain(world.watch.judged())
         .collect()
 }
 

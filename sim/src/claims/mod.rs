@@ -43,6 +43,10 @@ pub trait Claim {
     fn id(&self) -> &'static str;
     /// Returns the claim in one sentence.
     fn says(&self) -> &'static str;
+    /// Returns whether the run has given it something to judge, if only the claim can tell.
+    fn has_applied(&self) -> bool {
+        false
+    }
     /// Called when a process is about to open its log directory.
     fn starting(&mut self, _server: usize, _disk: &SimDisk) -> Verdict {
         Ok(())
@@ -167,6 +171,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::acls_decide::AclsDecide::default()),
         Box::new(state::partitions_are_released::PartitionsAreReleased::default()),
         Box::new(state::share_deliveries::ShareDeliveries::default()),
+        Box::new(state::dead_letters_arrive::DeadLettersArrive::default()),
     ];
     if servers > 1 {
         all.extend(cluster_claims(servers));

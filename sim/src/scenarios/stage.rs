@@ -205,6 +205,10 @@ impl Process {
             Effect::Read { load, range } => {
                 self.inputs.push_back(Input::Read { load, result: reader.read(range) })
             }
+            Effect::BuildDeadLetters { load, order } => {
+                let result = order.build(|range| reader.read(range));
+                self.inputs.push_back(Input::DeadLettersBuilt { load, result });
+            }
             Effect::Look { lookup, log, what, below } => {
                 let result = reader.look(log, what, below);
                 self.inputs.push_back(Input::Looked { lookup, result });

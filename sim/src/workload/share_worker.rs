@@ -4,8 +4,12 @@
 use quipu_client::share::{Acknowledgement, Delivery, ShareConsumer, has_finished, offsets_of};
 use quipu_client::{Command, Event, Target};
 use quipu_core::time::Instant;
+use quipu_core::wire::ErrorCode;
 use quipu_core::wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, RequestedPartition, RequestedTopic,
+};
+use quipu_core::wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use quipu_core::wire::messages::delete_groups::DeleteGroupsRequest;
 use quipu_core::wire::messages::incremental_alter_configs::{
@@ -14,10 +18,13 @@ use quipu_core::wire::messages::incremental_alter_configs::{
 use quipu_core::wire::{Request, Response, resource_type};
 use serde::{Deserialize, Serialize};
 
+use super::topic_plan::TopicPlan;
 use super::{Env, Workload};
 
 /// The share group.
 pub const GROUP: &str = "workers";
+/// Its dead-letter topic, if it has one.
+pub const DEAD_LETTER_TOPIC: &str = "dlq.workers";
 /// How often a record is delivered: Kafka's default.
 pub const DELIVERY_LIMIT: i16 = 5;
 
@@ -34,6 +41,10 @@ pub struct ShareWorkerPlan {
     pub fails_percent: u64,
     /// Whether it tries to reset or delete the group after it has left.
     pub resets: bool,
+    /// The dead-letter topic that it creates, at some time after it has joined. It gets fewer
+    /// replicas if there are fewer brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letter_topic: Option<TopicPlan>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +92,22 @@ pub(crate) fn reset(group: &str, topic: &str, start_offset: i64) -> Request {
     AlterShareGroupOffsetsRequest { group_id: group.into(), topics }.into()
 }
 
+fn create(topic: &TopicPlan) -> Request {
+    let config = |(name, value): &(String, String)| CreatableTopicConfig {
+        name: name.clone(),
+        value: Some(value.clone()),
+    };
+    let topic = CreatableTopic {
+        name: topic.name.clone(),
+        num_partitions: topic.partitions,
+        replication_factor: topic.replicas.unwrap_or(-1),
+        configs: topic.configs.iter().map(config).collect(),
+        ..Default::default()
+    };
+
+    CreateTopicsRequest { topics: vec![topic], timeout_ms: 5_000, ..Default::default() }.into()
+}
+
 impl ShareWorker {
     /// Creates a worker that follows the plan.
     pub fn new(plan: ShareWorkerPlan) -> ShareWorker {
@@ -114,6 +141,18 @@ impl ShareWorker {
         }
     }
 
+    /// Handles the answer to the creation of the dead-letter topic. A topic that exists already may
+    /// not be committed, so the worker goes on asking.
+    fn topic_answered(&mut self, error: ErrorCode) {
+        match (error, &mut self.plan.dead_letter_topic) {
+            (ErrorCode::NONE, topic) => *topic = None,
+            (ErrorCode::INVALID_REPLICATION_FACTOR, Some(topic)) => {
+                topic.replicas = topic.replicas.map(|count| (count - 1).max(1));
+            }
+            _ => {}
+        }
+    }
+
     fn next_request(&mut self, env: &mut Env<'_>) -> Option<(Target, Request)> {
         let coordinator = Target::Group(GROUP.into());
         match (self.stage, env.rng.below(100)) {
@@ -135,6 +174,9 @@ impl ShareWorker {
             }
             (Stage::Works, 0..2) if env.loading => self.stage = Stage::Leaves,
             (Stage::Works, 2) if env.loading && !self.plan.resets => self.join(env),
+            (Stage::Works, 80..90) if let Some(topic) = &self.plan.dead_letter_topic => {
+                return Some((Target::Any, create(topic)));
+            }
             (Stage::Works, 90..) => return Some((coordinator, offsets_of(GROUP).into())),
             (Stage::Works, _) => self.process(env),
         }
@@ -184,6 +226,7 @@ impl Workload for ShareWorker {
             Ok(Response::IncrementalAlterConfigs(r)) if r.responses[0].error_code.is_none() => {
                 self.join(env)
             }
+            Ok(Response::CreateTopics(r)) => self.topic_answered(r.topics[0].error_code),
             Ok(Response::DescribeShareGroupOffsets(r)) => {
                 let topics = &r.groups[0].topics;
                 let lags = topics.iter().flat_map(|t| {

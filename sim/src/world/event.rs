@@ -4,6 +4,7 @@ use bytes::Bytes;
 use quipu_core::ids::LogRange;
 use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
 use quipu_core::peer::message::Channel;
+use quipu_core::share::dead_letters::DeadLetterOrder;
 use quipu_core::storage::ops::Lookup;
 
 use super::address::{LinkId, Place, Way};
@@ -117,12 +118,14 @@ pub enum ServerEvent {
 }
 
 /// A read from disk.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Read {
     /// Batches that the state machine needs itself.
     Load(LoadId, LogRange),
     /// Batches for a share group.
     Share(LoadId, LogRange),
+    /// The records that a batch of dead letters copies.
+    DeadLetters(LoadId, Box<DeadLetterOrder>),
     /// A lookup in an index.
     Look(LookupId, LogId, Lookup, Offset),
     /// The records of the next response on a connection.

@@ -324,6 +324,9 @@ impl Server {
         let input = match read {
             Read::Load(load, range) => Input::Loaded { load, result: reader.batches(range) },
             Read::Share(load, range) => Input::Read { load, result: reader.read(range) },
+            Read::DeadLetters(load, order) => {
+                Input::DeadLettersBuilt { load, result: order.build(|range| reader.read(range)) }
+            }
             Read::Look(lookup, log, what, below) => {
                 Input::Looked { lookup, result: reader.look(log, what, below) }
             }
@@ -400,6 +403,9 @@ impl Server {
                 self.plan_read(around.queue, Read::Load(load, range));
             }
             Effect::Read { load, range } => self.plan_read(around.queue, Read::Share(load, range)),
+            Effect::BuildDeadLetters { load, order } => {
+                self.plan_read(around.queue, Read::DeadLetters(load, order))
+            }
             Effect::Look { lookup, log, what, below } => {
                 self.plan_read(around.queue, Read::Look(lookup, log, what, below));
             }

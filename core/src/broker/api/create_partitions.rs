@@ -64,7 +64,7 @@ fn decide_growth(
     };
 
     let topic = metadata.draft().topic(&asked.name).ok_or_else(unknown)?;
-    if topic_names::is_internal(&asked.name) {
+    if topic_names::stores_state(&topic.name, &topic.configs) {
         // The partition of a group depends on the number of partitions.
         let why = format!(
             "The number of partitions of {} cannot change while it stores groups.",

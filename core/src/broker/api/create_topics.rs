@@ -11,6 +11,7 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::image::Configs;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use crate::cluster::topics::NewTopic;
 use crate::config::{describe_topic, validate_overrides};
 use crate::ids::TopicId;
@@ -61,6 +62,13 @@ fn decide_topic<'a>(
             ));
         };
         configs.insert(config.name.clone(), value.clone());
+    }
+
+    // An operator may create the topic ahead of the brokers, to choose its size.
+    if asked.name == SHARE_STATE {
+        for (name, value) in SHARE_STATE_CONFIGS {
+            configs.entry(name.into()).or_insert(value.into());
+        }
     }
 
     validate_overrides(metadata.config(), &configs)

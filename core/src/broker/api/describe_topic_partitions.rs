@@ -90,7 +90,7 @@ fn page(
     let entry = DescribeTopicPartitionsResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,
-        is_internal: topic_names::is_internal(&topic.name),
+        is_internal: topic_names::stores_state(&topic.name, &topic.configs),
         partitions: (skip..until).map(|index| page_entry(metadata, logs, topic, index)).collect(),
         topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()

@@ -143,7 +143,7 @@ fn topic_entry(
     MetadataResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,
-        is_internal: topic_names::is_internal(&topic.name),
+        is_internal: topic_names::stores_state(&topic.name, &topic.configs),
         partitions: (0..topic.partitions.len())
             .map(|index| partition_entry(metadata, logs, topic, index))
             .collect(),

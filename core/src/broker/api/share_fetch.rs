@@ -3,22 +3,25 @@
 
 use crate::broker::authorization::refusals::refusal;
 use crate::broker::parts::Parts;
+use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
-use crate::broker::shares;
+use crate::broker::shares::requests::share_request;
 use crate::broker::shares::state::ShareApi;
-use crate::wire::Request;
 use crate::wire::messages::share_fetch::ShareFetchRequest;
+use crate::wire::{ErrorCode, Request};
 
 /// Handles ShareFetch.
 pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: ShareFetchRequest) {
-    if let Err((code, why)) = shares::requests::share_request(
-        parts,
-        context.step,
-        context.to,
-        context.client,
-        &request,
-        ShareApi::Fetch,
-    ) {
-        context.reply(&parts.metadata, refusal(&Request::ShareFetch(request), code, &why));
+    let RequestContext { step, to, client, .. } = context;
+    let result = share_request(parts, step, to, client, &request, ShareApi::Fetch);
+    let Err((code, why)) = result else { return };
+
+    let wait_ms = request.max_wait_ms;
+    let refused = refusal(&Request::ShareFetch(request), code, &why);
+
+    if code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
+        parts.shares.refuse_later(step.now.mono, to, wait_ms, refused);
+    } else {
+        reply(&parts.metadata, step, to, refused);
     }
 }

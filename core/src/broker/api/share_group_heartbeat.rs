@@ -5,6 +5,7 @@ use crate::broker::coordinators::{groups, share_state};
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
+use crate::cluster::topic_names::{SHARE_STATE, stores_state};
 use crate::wire::ErrorCode;
 use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
@@ -29,6 +30,14 @@ fn check(parts: &Parts, request: &ShareGroupHeartbeatRequest) -> Result<(), ApiE
     if parts.shares.is_changing(&request.group_id) {
         let why = "An operator is changing the group's offsets; try again.";
         return Err((ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, why.into()));
+    }
+
+    let topic = parts.metadata.image().topic(SHARE_STATE);
+    if topic.is_some_and(|topic| !stores_state(&topic.name, &topic.configs)) {
+        let why = "Share groups need the topic __share_group_state, and a user's own topic has that \
+                   name. Delete it; or, if it does hold the state of share groups, set its configs \
+                   cleanup.policy=compact and compression.type=producer.";
+        return Err((ErrorCode::INVALID_REQUEST, why.into()));
     }
 
     parts.metadata.check_consumer_groups()

@@ -80,7 +80,7 @@ fn write_marker(
         leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
     }
 
-    let shards = StateTopic::named(topic);
+    let shards = StateTopic::named(topic).filter(|of| metadata.shard_log(*of, index).is_some());
     if let Some(topic) = shards {
         coordinators.check_shard(topic, index)?;
     }

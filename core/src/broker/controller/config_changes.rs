@@ -11,6 +11,7 @@ use crate::cluster::elect_leaders::{elect_leaderless, settle_eligible};
 use crate::cluster::image::Configs;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
+use crate::config::group_table::DEAD_LETTER_TOPIC;
 use crate::config::{AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides};
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
@@ -234,6 +235,9 @@ fn alter_group_configs(
                     .consumer
                     .check(&name, &value)
                     .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
+                if name == DEAD_LETTER_TOPIC && !value.is_empty() {
+                    metadata.check_dead_letter_topic(&value)?;
+                }
                 configs.insert(name, value)
             }
             _ => {

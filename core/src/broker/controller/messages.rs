@@ -56,6 +56,9 @@ pub(crate) fn handle(
         ToController::ShapedTopics(names, shape) => {
             topic_creation::make_topics(parts, step, &names, shape)
         }
+        ToController::DeadLetterTopic(name, shape) => {
+            topic_creation::make_dead_letter_topic(parts, step, name, shape)
+        }
         ToController::Lease(run, since) => grant_lease(metadata, logs, step, from, run, since),
         ToController::Logs(run, reports) => {
             log_comparisons::compare_logs(metadata, controller, logs, step, from, run, reports)

@@ -66,25 +66,8 @@ pub(crate) fn auto_create(
         return ErrorCode::LEADER_NOT_AVAILABLE;
     }
 
-    let factor = replication_factor::factor_on_first_use(
-        metadata,
-        metadata_log,
-        controller,
-        DEFAULT_FACTOR,
-        shape.factor,
-    );
-
-    let decided = factor.and_then(|replication_factor| {
-        let topic = NewTopic {
-            name: name.to_string(),
-            partitions: shape.partitions,
-            replication_factor,
-            assignments: Vec::new(),
-            configs: Configs::new(),
-        };
-
-        decide_new(metadata, step, topic, additions)
-    });
+    let decided = first_used(parts, name.to_string(), shape)
+        .and_then(|topic| decide_new(&parts.metadata, step, topic, additions));
 
     match decided {
         // A topic that exceeds the limit of one request is created by the next one: clients
@@ -92,6 +75,48 @@ pub(crate) fn auto_create(
         Ok(_) | Err((ErrorCode::POLICY_VIOLATION, _)) => ErrorCode::LEADER_NOT_AVAILABLE,
         Err((code, _)) => code,
     }
+}
+
+/// Returns a topic that is created on first use, without configs.
+fn first_used(parts: &Parts, name: String, shape: TopicShape) -> Result<NewTopic, ApiError> {
+    let replication_factor = replication_factor::factor_on_first_use(
+        &parts.metadata,
+        &parts.metadata_log,
+        &parts.controller,
+        DEFAULT_FACTOR,
+        shape.factor,
+    )?;
+
+    Ok(NewTopic {
+        name,
+        partitions: shape.partitions,
+        replication_factor,
+        assignments: Vec::new(),
+        configs: Configs::new(),
+    })
+}
+
+/// Creates the dead-letter topic that a share group needs, unless it exists.
+pub(crate) fn make_dead_letter_topic(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    name: String,
+    shape: TopicShape,
+) {
+    if parts.metadata.draft().topic(&name).is_some() {
+        return;
+    }
+
+    let mut additions = additions(&parts.metadata, &parts.logs);
+    let decided = first_used(parts, name.clone(), shape).and_then(|mut topic| {
+        topic.configs.insert("errors.deadletterqueue.group.enable".into(), "true".into());
+        decide_new(&parts.metadata, step, topic, &mut additions)
+    });
+
+    if let Err((_, why)) = decided {
+        step.warn(format!("the dead-letter topic {name} cannot be created: {why}"));
+    }
+    decide::decide_some(&mut parts.metadata, &mut parts.logs, step, additions.into_records());
 }
 
 /// Returns no additions yet, to which a request of a client may add what fits into the memory.

@@ -13,10 +13,12 @@ use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::reply::reply;
+use crate::broker::shares::dead_letter_reminders;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::coordinator::{Coordinator, CoordinatorRecord};
 use crate::group::Groups;
+use crate::ids::TopicId;
 use crate::ids::{LogId, Offset};
 use crate::record::Batch;
 use crate::record::control::{Marker, Outcome};
@@ -112,11 +114,30 @@ pub(crate) fn count_replaced_shards(
     }
 }
 
+/// Starts the share coordinator anew, after its topic has become a user's or ceased to be one, or a
+/// user has added partitions to it.
+pub(crate) fn share_state_topic_changed(parts: &mut Parts, step: &mut StepContext, id: TopicId) {
+    let Parts { metadata, logs, loads, coordinators, .. } = parts;
+    let topic = StateTopic::ShareState;
+    let own = logs.logs_of(id);
+
+    for log in &own {
+        coordinators.resign_shard(metadata, loads, step, topic, *log);
+    }
+
+    count_shards(metadata, coordinators, topic);
+    own.into_iter().for_each(|log| lead_shard(parts, step, log));
+}
+
 /// Becomes the coordinator of the shard in a log, if the log has one. The shard answers
 /// requests once its log is replayed.
 pub(crate) fn lead_shard(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let Some(topic) = state_topic(&parts.logs, log) else { return };
     let Ok(partition) = parts.logs.usable(&parts.metadata, log) else { return };
+    if parts.metadata.shard_log(topic, log.partition).is_none() {
+        return;
+    }
+
     let start = partition.log.start();
     let end = partition.log.end();
     let flushed = partition.log.flushed();
@@ -202,6 +223,12 @@ pub(crate) fn shard_loaded(parts: &mut Parts, step: &mut StepContext, log: LogId
     decisions::carry_out(parts, step, topic, decision);
     if topic == StateTopic::ShareState {
         share_state::prune_share_state(parts, step, Some(log.partition));
+        dead_letter_reminders::watch(
+            &parts.coordinators,
+            &mut parts.shares,
+            step.now.mono,
+            log.partition,
+        );
     }
 }
 

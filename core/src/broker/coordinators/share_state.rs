@@ -13,6 +13,7 @@ use crate::broker::parts::Parts;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::peers::pending_requests::{ReceivedRequest, RequestPurpose, ShareRequester};
 use crate::broker::peers::{broker_requests, forwarding};
+use crate::broker::shares::dead_letter_reminders;
 use crate::broker::step_context::StepContext;
 use crate::cluster::creation_limits::Additions;
 use crate::ids::{LogId, Offset};
@@ -135,6 +136,13 @@ pub(crate) fn serve_share_state(
     );
 
     decisions::carry_out(parts, step, StateTopic::ShareState, decision);
+    dead_letter_reminders::watch(
+        &parts.coordinators,
+        &mut parts.shares,
+        step.now.mono,
+        log.partition,
+    );
+
     let shard = &parts.logs.partitions[&log].log;
     if shard.high_watermark() < shard.end() && verdict != Verdict::Unavailable {
         parts.coordinators.share_verdicts.entry(log).or_default().push_back((

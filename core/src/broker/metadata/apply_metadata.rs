@@ -17,6 +17,7 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::producer_ids;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::cluster::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::security::state::SecurityRecord;
 
@@ -65,7 +66,15 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
 
     active_brokers::brokers_changed(metadata, logs, waiting, step);
     shard_loading::count_replaced_shards(metadata, coordinators, before);
-    let all = metadata.image().partitions();
+    if let Some((old, new)) = before.topic(SHARE_STATE).zip(metadata.image().topic(SHARE_STATE))
+        && old.id == new.id
+        && (old.configs != new.configs || old.partitions.len() != new.partitions.len())
+    {
+        let id = new.id;
+        shard_loading::share_state_topic_changed(parts, step, id);
+    }
+
+    let all = parts.metadata.image().partitions();
     let all: Vec<LogId> =
         all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
 
@@ -171,6 +180,9 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
             begin_topic(parts, step, *id, name, r.len())
         }
         MetadataRecord::PartitionsAdded { id, .. } => {
+            if is_share_state(&parts.metadata, *id) {
+                shard_loading::share_state_topic_changed(parts, step, *id);
+            }
             settle_partitions(parts, step, *id, 0..partition_count(&parts.metadata, *id));
         }
         MetadataRecord::PartitionChanged { topic, partition, .. } => {
@@ -179,12 +191,9 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         MetadataRecord::TopicDeleted { id } => {
             remove_topic(parts, step, *id, parts.metadata.images.deleted_name(*id))
         }
-        MetadataRecord::ConfigSet { of: ConfigOwner::Topic(id), .. } => configs::reconfigure_topic(
-            &mut parts.metadata,
-            &mut parts.logs,
-            &mut parts.replication,
-            *id,
-        ),
+        MetadataRecord::ConfigSet { of: ConfigOwner::Topic(id), name, .. } => {
+            topic_configured(parts, step, *id, name)
+        }
         MetadataRecord::ConfigSet { .. } => configs::reconfigure(
             &mut parts.metadata,
             &mut parts.controller,
@@ -204,6 +213,19 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
             step,
         ),
     }
+}
+
+fn topic_configured(parts: &mut Parts, step: &mut StepContext, id: TopicId, config: &str) {
+    configs::reconfigure_topic(&mut parts.metadata, &mut parts.logs, &mut parts.replication, id);
+
+    let marks_state = SHARE_STATE_CONFIGS.iter().any(|(name, _)| *name == config);
+    if marks_state && is_share_state(&parts.metadata, id) {
+        shard_loading::share_state_topic_changed(parts, step, id);
+    }
+}
+
+fn is_share_state(metadata: &Metadata, id: TopicId) -> bool {
+    metadata.image().topic(SHARE_STATE).is_some_and(|topic| topic.id == id)
 }
 
 fn producer_ids_allocated(parts: &mut Parts, step: &mut StepContext, next: i64) {

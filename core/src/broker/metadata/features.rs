@@ -9,6 +9,7 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::topic_names;
 use crate::record::check::Itself;
 use crate::wire::ErrorCode;
 
@@ -38,6 +39,17 @@ impl Metadata {
                 "Not all brokers support this yet; finish the upgrade first.".into(),
             )),
         }
+    }
+
+    /// Checks that a share group may get a dead-letter topic with this name.
+    pub(crate) fn check_dead_letter_topic(&self, name: &str) -> Result<(), ApiError> {
+        let why = if self.has_feature(FeatureLevel::DEAD_LETTERS) {
+            topic_names::refuse(name)
+        } else {
+            Some("Not all brokers support dead-letter topics yet; finish the upgrade first.".into())
+        };
+
+        why.map_or(Ok(()), |why| Err((ErrorCode::INVALID_CONFIG, why)))
     }
 
     /// Checks that this release supports the feature level that a record raises the metadata to.

@@ -12,6 +12,7 @@ use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::log_comparison::MetadataPosition;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress, Registration};
+use crate::cluster::topic_names;
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
@@ -265,7 +266,9 @@ impl Metadata {
     /// Returns the log of a shard, if its topic exists.
     pub(crate) fn shard_log(&self, topic: StateTopic, shard: i32) -> Option<LogId> {
         let topic = self.image().topic(topic.name())?;
-        Some(LogId { topic: topic.id, partition: shard })
+        let log = LogId { topic: topic.id, partition: shard };
+
+        topic_names::stores_state(&topic.name, &topic.configs).then_some(log)
     }
 
     /// Returns whether a node is registered as a dedicated controller.

@@ -332,7 +332,7 @@ fn writable(
     let state = metadata.image().topic(topic).ok_or_else(unknown)?;
 
     usize::try_from(index).ok().and_then(|i| state.partitions.get(i)).ok_or_else(unknown)?;
-    if topic_names::is_internal(topic) && from.client_id != ADMIN_CLIENT {
+    if topic_names::stores_state(topic, &state.configs) && from.client_id != ADMIN_CLIENT {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, format!("only brokers write to {topic}")));
     }
 

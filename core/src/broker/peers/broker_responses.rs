@@ -7,7 +7,7 @@ use crate::broker::parts::Parts;
 use crate::broker::peers::frames;
 use crate::broker::peers::pending_requests::{RequestPurpose, SentRequest, ShareRequester};
 use crate::broker::shares;
-use crate::broker::shares::admin_offsets;
+use crate::broker::shares::{admin_offsets, dead_letter_writes};
 use crate::broker::step_context::StepContext;
 use crate::ids::BrokerId;
 use crate::replica::messages::Incarnation;
@@ -100,6 +100,12 @@ fn continue_after_response(
             transactions::markers_answered(parts, step, &sent, response(ApiKey::WriteTxnMarkers))
         }
         RequestPurpose::ShareState(asker) => share_state_answered(parts, step, asker, &frame),
+        RequestPurpose::DeadLetters(number) => dead_letter_writes::dead_letters_answered(
+            parts,
+            step,
+            number,
+            response(ApiKey::Produce),
+        ),
         RequestPurpose::ShareLag(number) => {
             admin_offsets::ends_listed(parts, step, number, response(ApiKey::ListOffsets))
         }

@@ -5,9 +5,13 @@ use crate::wire::{ApiKey, Out, Request as Api};
 use crate::wire::{Response, WireError, encode_response};
 
 /// The versions of the requests. They belong to version 3 of the brokers' protocol, whatever
-/// clients use by now.
-const VERSIONS: [(ApiKey, i16); 3] =
-    [(ApiKey::ListOffsets, 7), (ApiKey::AddPartitionsToTxn, 5), (ApiKey::WriteTxnMarkers, 2)];
+/// clients use by now. Dead letters are answered like Produce, since version 12.
+const VERSIONS: [(ApiKey, i16); 4] = [
+    (ApiKey::Produce, 9),
+    (ApiKey::ListOffsets, 7),
+    (ApiKey::AddPartitionsToTxn, 5),
+    (ApiKey::WriteTxnMarkers, 2),
+];
 
 /// The size in bytes of a frame's length field.
 const LENGTH_BYTES: usize = 4;

@@ -10,6 +10,7 @@ use crate::broker::parts::Parts;
 use crate::broker::peers::pending_requests::ReceivedRequest;
 use crate::broker::peers::{broker_responses, forwarding, received_requests};
 use crate::broker::replication::leader_updates;
+use crate::broker::shares::{dead_letter_reminders, dead_letter_topic};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::leader_doubts;
 use crate::broker::{controller, replication};
@@ -78,6 +79,13 @@ pub(crate) fn dispatch(
             &group,
             question,
         ),
+        PeerMessage::DeadLetters { id, log, records } => {
+            let asker = ReceivedRequest { to: from, id };
+            dead_letter_topic::append(parts, step, asker, log, &records.batches)
+        }
+        PeerMessage::DeadLettersWait { group, log } => {
+            dead_letter_reminders::reminded(parts, step, &group, log)
+        }
         PeerMessage::Request { id, frame } => {
             received_requests::serve_broker(parts, step, from, id, frame)
         }

@@ -25,6 +25,8 @@ pub(crate) enum RequestPurpose {
     ShareState(ShareRequester),
     /// It adds high watermarks to the operator's request with this number.
     ShareLag(u64),
+    /// It finishes the records of the batch of dead letters with this number.
+    DeadLetters(u64),
 }
 
 /// Who has asked the share coordinator.

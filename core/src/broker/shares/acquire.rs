@@ -108,14 +108,13 @@ impl Taking<'_> {
 }
 
 impl Shares {
-    /// Lets a fetch wait at a share partition, which is opened if need be.
-    fn wait_at(
+    /// Returns a share partition, which is opened if need be.
+    pub(super) fn open(
         &mut self,
         step: &mut StepContext,
         key: &Key,
         epoch: LeaderEpoch,
-        number: u64,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<&mut SharePartition, ErrorCode> {
         if self.partitions.len() >= MAX_PARTITIONS && !self.partitions.contains_key(key) {
             step.warn(format!(
                 "share groups read {MAX_PARTITIONS} partitions here, and further ones must wait; \
@@ -129,6 +128,19 @@ impl Shares {
             .entry(key.clone())
             .or_insert_with(|| SharePartition::new(epoch, step.now.mono));
         partition.used = step.now.mono;
+
+        Ok(partition)
+    }
+
+    /// Lets a fetch wait at a share partition.
+    fn wait_at(
+        &mut self,
+        step: &mut StepContext,
+        key: &Key,
+        epoch: LeaderEpoch,
+        number: u64,
+    ) -> Result<(), ErrorCode> {
+        let partition = self.open(step, key, epoch)?;
 
         if partition.hungry.insert(number)
             && !partition.records.as_ref().is_some_and(InFlight::has_begun)

@@ -4,6 +4,9 @@
 pub(super) mod acquire;
 pub(super) mod admin_offsets;
 pub(crate) mod auto_offset_reset;
+pub(super) mod dead_letter_reminders;
+pub(super) mod dead_letter_topic;
+pub(super) mod dead_letter_writes;
 pub(super) mod offset_requests;
 pub(super) mod partitions;
 pub(super) mod reads;

@@ -9,10 +9,13 @@ use crate::broker::peers::pending_requests::ShareRequester;
 use crate::broker::shares::acquire::acquire;
 use crate::broker::shares::auto_offset_reset;
 use crate::broker::shares::state::{Alarm, Key, Shares};
+use crate::broker::shares::state::{Archiver, SharePartition};
 use crate::broker::shares::{acquire, admin_offsets};
+use crate::broker::shares::{dead_letter_reminders, dead_letter_writes};
 use crate::broker::step_context::StepContext;
 use crate::config::group_protocols::ShareRules;
 use crate::ids::LogId;
+use crate::ids::Offset;
 use crate::quoted::quoted;
 use crate::share::coordinator::{ShareStateRequest, Verdict};
 use crate::share::in_flight::InFlight;
@@ -59,7 +62,9 @@ pub(crate) fn settle_share(parts: &mut Parts, step: &mut StepContext, key: &Key)
         }
     }
 
+    dead_letter_writes::queue_dead_letters(shares, now, key, &rules);
     feed_fetches(metadata, logs, shares, step, key, &rules);
+    dead_letter_writes::order_dead_letters(parts, step);
     store_share(parts, step, key);
 
     // If a fetch has only skipped batches so far, it goes on once that is stored.
@@ -87,10 +92,8 @@ pub(crate) fn share_stored(
 
     shares.touched.insert(key.clone());
     match verdict {
-        Verdict::Claimed(Snapshot { state_epoch, progress, .. }) => {
-            (partition.state_epoch, partition.pause.0) = (state_epoch, 0);
-            partition.records = Some(InFlight::new(&progress, replica.log.end().0));
-        }
+        Verdict::Claimed(snapshot) => claimed(partition, &snapshot, replica.log.end()),
+        Verdict::ClaimedArchiving(sent) => claimed(partition, &sent.into(), replica.log.end()),
         Verdict::Stored => {
             (partition.stored, partition.pause.0) = (version, 0);
             let done: Vec<_> =
@@ -107,6 +110,12 @@ pub(crate) fn share_stored(
     }
 }
 
+fn claimed(partition: &mut SharePartition, snapshot: &Snapshot, log_end: Offset) {
+    partition.state_epoch = snapshot.state_epoch;
+    partition.pause.0 = 0;
+    partition.records = Some(InFlight::new(&snapshot.progress, log_end.0));
+}
+
 /// Returns the state epoch in which this broker serves a share group from a partition. Locks
 /// last as long. For checkers.
 pub(crate) fn share_epoch(shares: &Shares, group: &str, log: LogId) -> Option<i32> {
@@ -121,6 +130,11 @@ pub(crate) fn wake_shares(parts: &mut Parts, step: &mut StepContext) {
             Alarm::Partition(key) => parts.shares.touched.extend([key]),
             Alarm::Request(number) => parts.shares.time_out(&parts.metadata, step, number),
             Alarm::Offsets(number) => admin_offsets::continue_offsets(parts, step, number),
+            Alarm::Reminders(shard) => dead_letter_reminders::remind(parts, step, shard, None),
+            Alarm::MoreReminders(shard, after) => {
+                dead_letter_reminders::remind(parts, step, shard, Some(&after))
+            }
+            Alarm::Refusal(number) => parts.shares.send_refusal(&parts.metadata, step, number),
         }
     }
 }
@@ -165,17 +179,20 @@ fn store_share(parts: &mut Parts, step: &mut StepContext, key: &Key) {
         && timeout.is_none()
         && partition.hungry.is_empty()
         && partition.unstored.is_empty()
+        && !partition.records.as_ref().is_some_and(InFlight::is_archiving)
     {
         return drop_share(metadata, logs, shares, step, key);
     }
 
-    let next = [partition.pause.1, idle].into_iter().filter(|at| now < *at).chain(timeout).min();
+    let retry = if let Archiver::Paused(until) = partition.archiver { until } else { now };
+    let pauses = [partition.pause.1, retry, idle].into_iter().filter(|at| now < *at);
+    let next = pauses.chain(timeout).min();
     shares.alarms.set(Alarm::Partition(key.clone()), next.unwrap_or(now.after_ms(IDLE_MS)));
     let question = match &partition.records {
         _ if partition.asked.is_some() || now < partition.pause.1 => return,
         None => ShareStateRequest::Claim(key.0, leader_epoch),
         Some(_) if version == partition.stored => return,
-        Some(records) => ShareStateRequest::Write(
+        Some(records) => ShareStateRequest::write(
             key.0,
             Snapshot {
                 version: version as i32,
@@ -220,6 +237,9 @@ fn drop_share(
     shares.pieces.retain(|(of, _)| of != key);
     shares.reads.retain(|_, (of, _)| of != key);
     shares.lookups.retain(|_, (of, _)| of != key);
+    if partition.archiver == Archiver::Queued {
+        shares.dead_letters.queue.retain(|of| of != key);
+    }
 
     for number in partition.unstored.into_keys() {
         shares.storage_ended(metadata, step, number, key.0, ErrorCode::NOT_LEADER_OR_FOLLOWER);

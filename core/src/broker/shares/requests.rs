@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
+use crate::broker::reply::reply;
 use crate::broker::shares::acquire;
 use crate::broker::shares::acquire::acquire;
 use crate::broker::shares::state::{Alarm, Change, Key, ShareApi, ShareRequest, Shares, Wants};
@@ -14,7 +15,9 @@ use crate::group::{MAX_ID_BYTES, MAX_SHARE_ID_BYTES};
 use crate::ids::{ConnId, LogId};
 use crate::share::in_flight::are_valid;
 use crate::share::sessions::{CLOSES, OPENS, SessionId};
+use crate::time::Instant;
 use crate::wire::ErrorCode;
+use crate::wire::Response;
 use crate::wire::messages::share_fetch::{AcknowledgementBatch, ShareFetchRequest};
 
 /// The longest that a fetch waits for records.
@@ -34,10 +37,41 @@ impl Shares {
             self.requests.extract_if(.., |_, request| request.to.is_on(conn)).collect();
         own.iter().for_each(|(number, request)| self.forget(*number, request));
 
+        for (number, _) in self.refusals.extract_if(.., |_, (to, _)| to.is_on(conn)) {
+            self.alarms.cancel(&Alarm::Refusal(number));
+        }
+
         // A change that is under way is completed, so that members stay out until then.
         self.offset_requests
             .values_mut()
             .for_each(|request| request.to = request.to.filter(|to| !to.is_on(conn)));
+    }
+
+    /// Refuses a fetch once its wait is over. A client without a session asks again at once, and
+    /// would keep a processor busy. Its connection bounds the requests that wait.
+    pub(crate) fn refuse_later(
+        &mut self,
+        now: Instant,
+        to: ReplyTo,
+        wait_ms: i32,
+        refusal: Response,
+    ) {
+        let number = self.next_number();
+
+        self.refusals.insert(number, (to, refusal));
+        self.alarms.set(Alarm::Refusal(number), now.after_ms(wait_ms.clamp(0, MAX_WAIT_MS).into()));
+    }
+
+    /// Sends a refusal whose wait is over.
+    pub(super) fn send_refusal(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        number: u64,
+    ) {
+        if let Some((to, refusal)) = self.refusals.remove(&number) {
+            reply(metadata, step, to, refusal);
+        }
     }
 
     /// Validates a request, and brings its session up to date.

@@ -155,7 +155,7 @@ fn share_response(
     }
 }
 
-fn acquired(Span { from, below, deliveries }: Span) -> AcquiredRecords {
+fn acquired(Span { from, below, deliveries, .. }: Span) -> AcquiredRecords {
     AcquiredRecords { first_offset: from, last_offset: below - 1, delivery_count: deliveries }
 }
 

@@ -1,6 +1,7 @@
 //! What a leader keeps for share groups: sessions, records in flight, and requests that wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::broker::shares::offset_requests::OffsetRequest;
@@ -9,9 +10,11 @@ use crate::coordinator::timers::Alarms;
 use crate::ids::{LeaderEpoch, LoadId, LogId, LookupId, Offset};
 use crate::record::Batch;
 use crate::record::control::AbortedTransaction;
+use crate::share::coordinator::SharePartitionId;
 use crate::share::in_flight::InFlight;
 use crate::share::sessions::{SessionId, Sessions};
 use crate::time::Instant;
+use crate::wire::Response;
 use crate::wire::messages::share_fetch::{LeaderIdAndEpoch, PartitionData};
 
 /// A partition and a share group.
@@ -25,7 +28,9 @@ pub(crate) struct Shares {
     pub(super) partitions: BTreeMap<Key, SharePartition>,
     /// The requests of members that are not answered yet, by number.
     pub(super) requests: BTreeMap<u64, ShareRequest>,
-    /// Those of operators.
+    /// The fetches that found no room for a session, until their wait is over.
+    pub(super) refusals: BTreeMap<u64, (ReplyTo, Response)>,
+    /// The requests of operators.
     pub(super) offset_requests: BTreeMap<u64, OffsetRequest>,
     /// The reads from disk that are under way, each with the piece that it fills.
     pub(super) reads: BTreeMap<LoadId, (Key, Piece)>,
@@ -37,6 +42,44 @@ pub(crate) struct Shares {
     /// The share partitions to look at before the step ends.
     pub(crate) touched: BTreeSet<Key>,
     pub(crate) alarms: Alarms<Alarm>,
+    pub(super) dead_letters: DeadLetterWrites,
+}
+
+/// The batches of dead letters that the partitions led here have under way.
+#[derive(Debug, Default)]
+pub(crate) struct DeadLetterWrites {
+    /// The share partitions that wait for their turn, oldest first.
+    pub queue: VecDeque<Key>,
+    /// The batch that the shell builds. One at a time bounds the memory for decompression.
+    pub building: Option<u64>,
+    /// The batches that are built or sent, by number.
+    pub writes: BTreeMap<u64, DeadLetterWrite>,
+    /// The letters that were written since the start.
+    pub written: u64,
+    /// The tries that have failed since the start.
+    pub failures: u64,
+}
+
+/// One batch of dead letters.
+#[derive(Debug)]
+pub(crate) struct DeadLetterWrite {
+    pub key: Key,
+    /// The partition of the dead-letter topic.
+    pub target: LogId,
+    /// The offsets of the records that it has letters for, once it is built.
+    pub offsets: Vec<Range<i64>>,
+}
+
+/// What a share partition does about its dead letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Archiver {
+    Idle,
+    /// It waits in [`DeadLetterWrites::queue`].
+    Queued,
+    /// The batch with this number is under way.
+    Writing(u64),
+    /// A try has failed, and the next one is due then.
+    Paused(Instant),
 }
 
 /// A timer.
@@ -48,6 +91,12 @@ pub(crate) enum Alarm {
     Request(u64),
     /// An operator's request continues.
     Offsets(u64),
+    /// The share coordinator reminds leaders of the dead letters in a shard.
+    Reminders(i32),
+    /// It goes on with that, after this group and partition.
+    MoreReminders(i32, SharePartitionId),
+    /// A fetch that found no room for its session is refused.
+    Refusal(u64),
 }
 
 /// One share group in one partition.
@@ -68,6 +117,9 @@ pub(crate) struct SharePartition {
     pub hungry: BTreeSet<u64>,
     /// The requests that wait until a version is stored.
     pub unstored: BTreeMap<u64, u64>,
+    pub archiver: Archiver,
+    /// The tries in a row that have failed to write dead letters.
+    pub archiver_failures: u32,
 }
 
 /// Consecutive batches of a log.
@@ -130,6 +182,8 @@ impl SharePartition {
             used,
             hungry,
             unstored,
+            archiver: Archiver::Idle,
+            archiver_failures: 0,
         }
     }
 
@@ -156,6 +210,11 @@ impl Shares {
     pub(crate) fn next_number(&mut self) -> u64 {
         self.last += 1;
         self.last
+    }
+
+    /// Returns the dead letters written since the start, and the tries that have failed.
+    pub(crate) fn dead_letter_counts(&self) -> (u64, u64) {
+        (self.dead_letters.written, self.dead_letters.failures)
     }
 
     /// Notes that a log has new records, or that this broker no longer leads it.

@@ -5,7 +5,9 @@ use crate::broker::interface::Input;
 use crate::disk::{DiskError, DiskErrorKind};
 use crate::ids::{LoadId, LogRange};
 use crate::record::Batch;
+use crate::share::dead_letters::DeadLetterOrder;
 use crate::storage::error::ReadError;
+use crate::storage::reader::Chunks;
 
 impl Rig {
     fn stored_batches(&mut self, range: LogRange) -> Result<Vec<Batch>, ReadError> {
@@ -38,10 +40,19 @@ impl Rig {
 
     /// Completes a read for a share group.
     pub(super) fn read(&mut self, load: LoadId, range: LogRange) {
-        let result = self
-            .stored_batches(range)
-            .map(|all| all.iter().map(Batch::to_bytes).collect::<Vec<_>>().into());
+        let result = self.stored_chunks(range);
         self.step(Input::Read { load, result });
+    }
+
+    /// Builds a batch of dead letters.
+    pub(super) fn build_dead_letters(&mut self, load: LoadId, order: &DeadLetterOrder) {
+        let result = order.build(|range| self.stored_chunks(range));
+        self.step(Input::DeadLettersBuilt { load, result });
+    }
+
+    fn stored_chunks(&mut self, range: LogRange) -> Result<Chunks, ReadError> {
+        let batches = self.stored_batches(range)?;
+        Ok(batches.iter().map(Batch::to_bytes).collect::<Vec<_>>().into())
     }
 
     /// Completes the reads that were held back.

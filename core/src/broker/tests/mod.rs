@@ -7,6 +7,7 @@ mod catch_up;
 mod checkpoints;
 mod cluster_id;
 mod compaction;
+mod dead_letters;
 mod delayed_metadata;
 mod deleting;
 mod delivery;
@@ -237,6 +238,7 @@ impl Rig {
             Effect::Load { load, range } if self.hold_loads => self.loads.push((load, range)),
             Effect::Load { load, range } => self.load(load, range),
             Effect::Read { load, range } => self.read(load, range),
+            Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, &order),
             Effect::Look { lookup, what, .. } => self.looks.push((lookup, what)),
             Effect::Clean(order) => self.cleans.push(order),
             Effect::Send { to, message } => self.sent.push((to, message)),

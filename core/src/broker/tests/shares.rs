@@ -1,12 +1,12 @@
 //! Share groups whose partition and share coordinator are on different brokers.
 
-use super::batch;
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::wire::Response;
+use super::{Rig, batch};
 use crate::wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
+use crate::wire::{ErrorCode, Response};
 
 /// Returns a cluster in which broker 1 leads two records, and has a session that has fetched none
 /// yet.
@@ -92,4 +92,24 @@ fn failed_reads_are_repeated_with_pauses() {
     assert_eq!(fetch(&mut trio, 0, 1, None), "NONE []");
     assert!(matches!(trio.rigs[0].unreadable.take(), Some((_, 2..10))));
     assert_eq!(fetch(&mut trio, 0, 2, None), "NONE [(0, 1)]");
+}
+
+#[test]
+fn fetch_beyond_the_session_limit_is_refused_after_its_wait() {
+    let mut rig = Rig::new(&[("group.share.max.share.sessions", "1")]);
+    let open = |member: &str| ShareFetchRequest {
+        group_id: Some("g".into()),
+        member_id: Some(member.into()),
+        max_wait_ms: 500,
+        ..Default::default()
+    };
+    rig.ask(open("first"));
+
+    let to = rig.send(ShareFetchRequest { max_records: 1, ..open("second") });
+    rig.pass_ms(499);
+    assert!(!rig.replies.contains_key(&to));
+
+    rig.pass_ms(1);
+    let Response::ShareFetch(refused) = rig.answer(to) else { panic!("another answer") };
+    assert_eq!(refused.error_code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
 }

@@ -7,11 +7,14 @@ use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
+use crate::peer::message::{Carried, RequestId, TopicShape};
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
 };
+use crate::share::coordinator::{ShareStateRequest, Verdict};
+use crate::share::snapshot::{Progress, Reason, Snapshot, Span};
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -174,4 +177,50 @@ fn forwarded_users_have_the_bytes_of_versions_3_and_9() {
         let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!((bytes.as_str(), message.protocol()), (pinned, protocol));
     }
+}
+
+#[test]
+fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let id = RequestId { run: Incarnation(5), number: 7, settled: 6 };
+    let snapshot = |archiving| {
+        let open = vec![Span { from: 1, below: 2, deliveries: 3, archiving }];
+        Snapshot {
+            version: 1,
+            state_epoch: 2,
+            leader_epoch: 3,
+            progress: Progress { open, end: 4 },
+        }
+    };
+    let write = |archiving| {
+        let question = ShareStateRequest::write(log, snapshot(archiving));
+        PeerMessage::ShareState { id, group: "g".into(), question }
+    };
+    let create = ToController::DeadLetterTopic("d".into(), TopicShape { partitions: 1, factor: 3 });
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+
+    let messages = [
+        write(None),
+        write(Some(Reason::DeliveryLimit)),
+        PeerMessage::DeadLetters { id, log, records: Carried::default() },
+        PeerMessage::DeadLettersWait { group: "g".into(), log },
+        PeerMessage::ToController(create),
+    ];
+    let pinned = [
+        ("0000002500000021000c05070601670107070707070707070707070707070707020204060102040608", 3),
+        (
+            "0000002800000024000c05070601670507070707070707070707070707070707020204060102040608010101",
+            12,
+        ),
+        ("0000001b0000001701000e0507060707070707070707070707070707070702", 12),
+        ("0000001900000015000f01670707070707070707070707070707070702", 12),
+        ("0000000b0000000700010d01640206", 12),
+    ];
+
+    for (message, pinned) in messages.iter().zip(pinned) {
+        assert_eq!((hex(&joined(message)).as_str(), message.protocol()), pinned);
+    }
+
+    let claimed = Verdict::ClaimedArchiving(snapshot(Some(Reason::Rejected)).into());
+    assert_eq!(hex(&postcard::to_stdvec(&claimed).unwrap()), "050204060102040608010100");
 }

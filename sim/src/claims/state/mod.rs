@@ -7,6 +7,7 @@ pub mod committed_metadata_matches;
 pub mod committed_records_stay;
 pub mod compaction_needs_two_segments;
 pub mod controller_needs_majority;
+pub mod dead_letters_arrive;
 pub mod failed_disk_acknowledges_nothing;
 pub mod fetch_max_wait;
 pub mod high_watermark_never_falls;

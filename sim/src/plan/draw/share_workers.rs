@@ -4,7 +4,8 @@
 use super::pair;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
-use crate::workload::share_worker::ShareWorkerPlan;
+use crate::workload::share_worker::{DEAD_LETTER_TOPIC, ShareWorkerPlan};
+use crate::workload::topic_plan::TopicPlan;
 
 /// Draws the workers. In a long plan their sessions would end between any two requests.
 pub(super) fn draw_share_workers(
@@ -25,7 +26,7 @@ pub(super) fn draw_share_workers(
     {
         return;
     }
-    let configs = vec![
+    let mut configs = vec![
         pair(
             "share.auto.offset.reset",
             ["earliest", "earliest", "latest", "by_duration:PT1S"][rng.below(4) as usize],
@@ -35,6 +36,8 @@ pub(super) fn draw_share_workers(
             if rng.percent(60) { "read_committed" } else { "read_uncommitted" },
         ),
     ];
+    let mut dead_letter_topic = draw_dead_letters(seed, servers, &mut configs);
+
     let resets = rng.percent(15);
     for _ in 0..1 + rng.below(if resets { 2 } else { 4 }) {
         let (every_ms, fails_percent) = (10 + rng.below(200), rng.below(70));
@@ -44,10 +47,46 @@ pub(super) fn draw_share_workers(
             every_ms,
             fails_percent,
             resets,
+            dead_letter_topic: dead_letter_topic.take(),
         };
         users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Share(plan), login: None });
     }
     draw_limits(&mut rng, servers);
+}
+
+/// Gives most groups a dead-letter topic. Returns it, unless the brokers create it.
+fn draw_dead_letters(
+    seed: u64,
+    servers: &mut [ServerPlan],
+    group_configs: &mut Vec<(String, String)>,
+) -> Option<TopicPlan> {
+    let mut rng = Rng::new(seed ^ 0x006b_6970_3131_3931);
+    if rng.percent(30) {
+        return None;
+    }
+
+    group_configs.push(pair("errors.deadletterqueue.topic.name", DEAD_LETTER_TOPIC));
+    group_configs.push(pair("errors.deadletterqueue.copy.record.enable", rng.percent(60)));
+
+    if rng.percent(30) {
+        for server in servers {
+            server.configs.extend([
+                pair("errors.deadletterqueue.auto.create.topics.enable", true),
+                pair("errors.deadletterqueue.topic.name.prefix", ""),
+            ]);
+        }
+        return None;
+    }
+
+    let configs = vec![
+        pair("errors.deadletterqueue.group.enable", true),
+        pair("max.message.bytes", 2_000 + rng.below(100_000)),
+        pair("compression.type", ["producer", "lz4"][rng.below(2) as usize]),
+    ];
+    let partitions = 1 + rng.below(3) as i32;
+    let replicas = Some(2 + rng.below(2) as i16);
+
+    Some(TopicPlan { name: DEAD_LETTER_TOPIC.into(), partitions, configs, replicas })
 }
 
 fn draw_limits(rng: &mut Rng, servers: &mut [ServerPlan]) {

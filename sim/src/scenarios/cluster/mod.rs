@@ -228,6 +228,10 @@ impl Cluster {
             Effect::Read { load, range } => {
                 return Some(Input::Read { load, result: reader.read(range) });
             }
+            Effect::BuildDeadLetters { load, order } => {
+                let result = order.build(|range| reader.read(range));
+                return Some(Input::DeadLettersBuilt { load, result });
+            }
             Effect::Look { lookup, log, what, below } => {
                 return Some(Input::Looked { lookup, result: reader.look(log, what, below) });
             }

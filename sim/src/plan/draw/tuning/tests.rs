@@ -8,7 +8,7 @@ use quipu_core::config::topic_table::TOPIC_CONFIGS;
 use quipu_core::config::{BrokerConfig, ConfigDef, ConfigEffect, validate_topic};
 
 use crate::plan::brokers::Brokers;
-use crate::plan::{Plan, ServerPlan, UserPlan, settings};
+use crate::plan::{Deeds, Plan, ServerPlan, UserPlan, settings};
 
 /// The configs that no plan varies, by the reason.
 const NOT_DRAWN: &[(&str, &[&str])] = &[
@@ -96,6 +96,7 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "group.streams.min.session.timeout.ms",
         ],
     ),
+    ("no simulated client expects a refusal by it", &["max.decompressed.message.bytes"]),
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
     (
         "the claims assume its default",
@@ -117,6 +118,12 @@ fn all_configs(server: &ServerPlan) -> Vec<(String, String)> {
 fn drawn() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for mut plan in plans() {
+        for user in &plan.users {
+            let Deeds::Share(worker) = &user.does else { continue };
+            let configs = worker.dead_letter_topic.iter().flat_map(|topic| &topic.configs);
+            names.extend(configs.map(|(name, _)| name.clone()));
+        }
+
         let of_brokers = plan.servers.iter().flat_map(all_configs);
         let of_topics =
             plan.users.iter_mut().flat_map(UserPlan::topics_mut).flat_map(|topic| &topic.configs);
