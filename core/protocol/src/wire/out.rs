@@ -133,6 +133,7 @@ impl Out {
 
     /// Writes the length of a bytes or records field, or the count of an array. `None` stands for
     /// null.
+    #[inline]
     pub(crate) fn length(&mut self, flexible: bool, length: Option<usize>) -> Result<(), Fault> {
         if let Some(length) = length.filter(|l| *l > i32::MAX as usize) {
             return Err(Fault::TooLong(length));

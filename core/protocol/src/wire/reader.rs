@@ -1,12 +1,17 @@
 //! Reads Kafka's primitive types from a frame. It never panics, checks all lengths, and does not
 //! copy byte fields.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 
 use crate::wire::fault::{Fault, WireError};
 
 /// The longest string in Kafka's protocol, in bytes.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
+
+/// Reads the field with a tag if the version has it, and returns whether it has.
+type KnownTags<'a, 'f> = dyn FnMut(u32, &mut Reader<'a>) -> Result<bool, WireError> + 'f;
 
 /// The unread rest of a frame. Byte fields are returned as slices that share the frame's memory.
 pub(crate) struct Reader<'a> {
@@ -102,16 +107,29 @@ impl<'a> Reader<'a> {
     /// Reads a string. Invalid UTF-8 is replaced with U+FFFD, as in Kafka. Fails if the result is
     /// too long to be sent back.
     pub(crate) fn string(&mut self, length: usize) -> Result<String, Fault> {
-        let text = String::from_utf8_lossy(self.take(length)?);
+        let bytes = self.take(length)?;
+
+        // Valid text, which nearly all is, passes the strict check faster.
+        let text =
+            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
         if text.len() > MAX_STRING { Err(Fault::NotUtf8) } else { Ok(text.into_owned()) }
     }
 
     /// Reads the tagged fields at the end of a structure. `known` reads the fields of this version
     /// and returns true for them. Fields with other tags are skipped.
-    pub(crate) fn tags(
-        &mut self,
-        known: &mut dyn FnMut(u32, &mut Reader<'a>) -> Result<bool, WireError>,
-    ) -> Result<(), WireError> {
+    #[inline]
+    pub(crate) fn tags(&mut self, known: &mut KnownTags<'a, '_>) -> Result<(), WireError> {
+        // Most structures have none.
+        if let [0, rest @ ..] = self.rest {
+            self.rest = rest;
+            return Ok(());
+        }
+
+        self.some_tags(known)
+    }
+
+    #[inline(never)]
+    fn some_tags(&mut self, known: &mut KnownTags<'a, '_>) -> Result<(), WireError> {
         let count = self.uvarint()?;
         for _ in 0..count {
             let tag = self.uvarint()?;

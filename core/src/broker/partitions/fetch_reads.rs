@@ -97,6 +97,18 @@ impl Read {
 }
 
 impl Plan {
+    /// Returns an empty plan with memory for the partitions that a request names.
+    fn with_room_for(request: &FetchRequest) -> Plan {
+        let partitions = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+        let responses = Vec::with_capacity(request.topics.len());
+
+        Plan {
+            response: FetchResponse { responses, ..Default::default() },
+            logs: Vec::with_capacity(partitions),
+            ..Plan::default()
+        }
+    }
+
     pub(crate) fn is_enough(&self, request: &FetchRequest) -> bool {
         self.urgent || self.bytes >= request.min_bytes.max(0) as usize
     }
@@ -194,7 +206,7 @@ pub(crate) fn plan(
 ) -> Plan {
     let version_flags = topics.version_flags;
     let most = request.max_bytes.min(metadata.config().fetch_max_bytes).max(0) as usize;
-    let mut plan = Plan::default();
+    let mut plan = Plan::with_room_for(request);
     let reader = Reader::of(request, version_flags);
     let mut topic = None;
 

@@ -140,13 +140,12 @@ fn known_already(
     };
 
     let first = batch.base_sequence;
-    let who =
-        format_args!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch).to_string();
+    let who = || format!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch);
 
     match partition.log.producers().check(batch) {
         Admission::Next => Ok(None),
         Admission::Midway => match logs.gaps.before(now, sequence, first) {
-            Some(missing) => Err(behind_refused(&who, first, missing)),
+            Some(missing) => Err(behind_refused(&who(), first, missing)),
             None => Ok(None),
         },
         Admission::Duplicate(past) => {
@@ -156,18 +155,21 @@ fn known_already(
         Admission::OutOfOrder { expected }
             if logs.gaps.has_made(now, sequence, expected, first) =>
         {
-            Err(behind_refused(&who, first, expected))
+            Err(behind_refused(&who(), first, expected))
         }
         Admission::OutOfOrder { expected } => Err((
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             format!(
-                "{who} sent sequence {} to {}-{}; {expected} is next",
-                first, partition.topic, log.partition
+                "{} sent sequence {} to {}-{}; {expected} is next",
+                who(),
+                first,
+                partition.topic,
+                log.partition
             ),
         )),
         Admission::Fenced { current } => Err((
             ErrorCode::INVALID_PRODUCER_EPOCH,
-            format!("{who} is fenced: a producer with epoch {current} has written since"),
+            format!("{} is fenced: a producer with epoch {current} has written since", who()),
         )),
     }
 }
