@@ -89,8 +89,6 @@ pub struct ShareProgress {
     pub start: i64,
     /// See [`Progress::finished`].
     pub finished: i64,
-    /// See [`Progress::end`].
-    pub end: i64,
     /// See [`Progress::archiving`].
     pub archiving: i64,
 }
@@ -224,7 +222,6 @@ impl ShareCoordinator {
                 of: (group.clone(), *log),
                 start: progress.start(),
                 finished: progress.finished(),
-                end: progress.end,
                 archiving: progress.archiving(),
             })
         });

@@ -46,6 +46,20 @@ fn metrics_and_health_follow_a_cluster_through_failures() {
 }
 
 #[test]
+fn share_group_has_lag() {
+    let mut nodes = cluster::<1>();
+    start_all(&mut nodes);
+    nodes[0].run("produce t", &"x\n".repeat(2));
+    nodes[0].run("consume t --share workers --count 2", "");
+    nodes[0].run("produce t", &"x\n".repeat(3));
+
+    let labels = r#"{group="workers",topic="t""#;
+    wait_for_sum(&nodes, &format!("quipu_share_group_start_offset{labels}"), 2);
+    wait_for_sum(&nodes, &format!("quipu_share_group_lag{labels}"), 3);
+    wait_for_sum(&nodes, &format!("quipu_share_group_lag_sum{labels}"), 3);
+}
+
+#[test]
 fn each_query_of_the_dashboard_has_series() {
     let mut nodes = cluster::<1>();
     start_all(&mut nodes);

@@ -26,7 +26,7 @@ final class Shares {
         check("a worker that closes releases the records it has not acknowledged", Shares::closes);
         check("an expired lock frees the record, and a late answer is refused", Shares::expires, "share.record.lock.duration.ms=1000");
         check("a renewed lock outlasts a younger one", Shares::renews, "share.record.lock.duration.ms=4000");
-        check("a record is dropped at the delivery limit", Shares::limit, "share.delivery.count.limit=3");
+        check("a record is given up at the delivery limit", Shares::limit, "share.delivery.count.limit=3");
         check("a worker gets a whole batch by default", Shares::wholeBatch);
         check("record_limit splits batches of every codec among workers", Shares::splits);
         check("latest skips the existing records", Shares::latest, "share.auto.offset.reset=latest");
@@ -50,6 +50,7 @@ final class Shares {
         check("Admin describes a group, and deletes it with its state once it is empty", Shares::admin);
         check("Admin lists offsets with lag, and alters and deletes them once the group is empty", Shares::offsets);
         if (Brokers.canKill()) check("acknowledgements survive kill -9 of the leader", group -> survives(group, true));
+        DeadLetters.run();
     }
 
     static void check(String sentence, Story story, String... configs) {
