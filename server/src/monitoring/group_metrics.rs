@@ -2,10 +2,11 @@
 //! kafka_exporter.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use quipu_admin::connection::Connection;
-use quipu_admin::offsets::{END, OffsetQuery, list_offsets};
+use quipu_admin::offsets::{END, OffsetQuery, START, list_offsets};
 use quipu_client::{Address, ClientSettings, TopicPartition};
 use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::group::GroupOffsets;
@@ -20,8 +21,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A topic, a partition and the offset that a group has committed there.
 type Committed = (String, i32, Offset);
-/// The high watermarks by topic and partition.
-type Ends<'a> = BTreeMap<(&'a str, i32), Option<i64>>;
+/// The offsets from the log start offset to the high watermark, by topic and partition.
+type Ranges<'a> = BTreeMap<(&'a str, i32), Option<Range<i64>>>;
 
 /// Writes the metrics. A lag that is not known is left out, and so is a sum that would lack it.
 pub(super) async fn write(
@@ -30,18 +31,20 @@ pub(super) async fn write(
     partitions: &[PartitionMetrics],
     own: Option<&Address>,
 ) {
-    let ends = ends(groups, partitions, own).await;
+    let ranges = ranges(groups, partitions, own).await;
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
 
+    // Deleted records are no lag: the group will never read them.
     let lag = |(topic, index, offset): &Committed| {
-        Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0))
+        let range = ranges[&(topic.as_str(), *index)].as_ref()?;
+        Some((range.end - offset.0.max(range.start)).max(0))
     };
     write_offsets(
         page,
         groups,
         "kafka_consumergroup_lag",
-        "Records after the committed offset.",
+        "Records after the committed offset that are not deleted.",
         lag,
     );
 
@@ -88,51 +91,54 @@ fn write_offsets(
     }
 }
 
-/// Returns the high watermark of each partition with a committed offset: that of an in-sync replica
+/// Returns the offsets that each partition with a committed offset has: those of an in-sync replica
 /// here, or the leader's.
-async fn ends<'a>(
+async fn ranges<'a>(
     groups: &'a [GroupOffsets],
     partitions: &'a [PartitionMetrics],
     own: Option<&Address>,
-) -> Ends<'a> {
-    let mut ends: Ends = groups
+) -> Ranges<'a> {
+    let mut ranges: Ranges = groups
         .iter()
         .flat_map(|group| &group.offsets)
         .map(|(topic, index, _)| ((topic.as_str(), *index), None))
         .collect();
 
-    let mut elsewhere: BTreeMap<BrokerId, Vec<OffsetQuery>> = BTreeMap::new();
+    let mut elsewhere: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
     for partition in partitions {
         let topic = partition.topic.name.as_str();
         let index = partition.index;
-        let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
+        let Some((range, leader)) = ranges.get_mut(&(topic, index)).zip(partition.leader) else {
             continue;
         };
 
         match partition.local.filter(|own| own.is_in_sync) {
-            Some(own) => *end = Some(own.high.0),
-            None => elsewhere.entry(leader).or_default().push((
-                TopicPartition::new(topic, index),
-                leader,
-                END,
-            )),
+            Some(own) => *range = Some(own.start.0..own.high.0),
+            None => elsewhere.entry(leader).or_default().push(TopicPartition::new(topic, index)),
         }
     }
 
     if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
-        let found = ask_leaders(own, elsewhere).await;
-        for ((topic, index), end) in ends.iter_mut().filter(|(_, end)| end.is_none()) {
-            *end = found.get(&TopicPartition::new(*topic, *index)).copied();
+        let starts = ask_leaders(own, &elsewhere, START);
+        let ends = ask_leaders(own, &elsewhere, END);
+        let (starts, ends) = tokio::join!(starts, ends);
+
+        for ((topic, index), range) in ranges.iter_mut().filter(|(_, range)| range.is_none()) {
+            let partition = TopicPartition::new(*topic, *index);
+            let found = starts.get(&partition).zip(ends.get(&partition));
+            *range = found.map(|(start, end)| *start..*end);
         }
     }
 
-    ends
+    ranges
 }
 
-/// Asks all leaders at once, so that one that is down hides only its own partitions.
+/// Asks all leaders at once for the offsets at a timestamp, so that a leader that is down hides
+/// only its own partitions.
 async fn ask_leaders(
     own: &Address,
-    queries: BTreeMap<BrokerId, Vec<OffsetQuery>>,
+    led: &BTreeMap<BrokerId, Vec<TopicPartition>>,
+    timestamp: i64,
 ) -> BTreeMap<TopicPartition, i64> {
     let usual = ClientSettings::new(vec![own.clone()]);
     let settings =
@@ -140,13 +146,15 @@ async fn ask_leaders(
     let (cluster, _events) = Connection::open(settings, Security::default(), PATIENCE);
     let mut requests = JoinSet::new();
 
-    for of_leader in queries.into_values() {
+    for (leader, partitions) in led {
         let cluster = cluster.clone();
-        requests.spawn(async move { list_offsets(&cluster, &of_leader).await.unwrap_or_default() });
+        let queries: Vec<OffsetQuery> =
+            partitions.iter().map(|partition| (partition.clone(), *leader, timestamp)).collect();
+        requests.spawn(async move { list_offsets(&cluster, &queries).await.unwrap_or_default() });
     }
 
     let answers = requests.join_all().await.into_iter().flatten();
     answers
-        .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))
+        .filter_map(|(partition, found)| Some((partition, found.ok().filter(|at| *at >= 0)?)))
         .collect()
 }
