@@ -124,11 +124,16 @@ impl Link {
     }
 }
 
+/// The version of the first ApiVersions request. Later ones add only fields that this client does
+/// not set, and would cost a round trip with older brokers.
+pub(crate) const NEGOTIATION_VERSION: i16 = 4;
+
 /// Returns the ApiVersions request, the first on every connection.
 pub(crate) fn negotiation() -> Request {
     let request = ApiVersionsRequest {
         client_software_name: "quipu".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
     Request::ApiVersions(request)
 }

@@ -267,7 +267,7 @@ impl Net {
     /// Handles an open connection: versions are negotiated first.
     pub(crate) fn connected(&mut self, conn: ConnId) {
         if self.links.get(&conn).is_some_and(|l| matches!(l.state, State::Connecting(_))) {
-            self.negotiate(conn, *quipu_protocol::wire::ApiKey::ApiVersions.accepted().end());
+            self.negotiate(conn, crate::connection::NEGOTIATION_VERSION);
         }
     }
 

@@ -293,6 +293,7 @@ fn named(api: &Api) -> Option<Vec<String>> {
         Api::AlterPartitionReassignments(r) => r.topics.iter().map(|t| t.name.clone()).collect(),
         Api::DeleteGroups(r) => r.groups_names.clone(),
         Api::UnregisterBroker(r) => vec![r.broker_id.to_string()],
+        Api::UnregisterController(r) => vec![r.controller_id.to_string()],
         Api::AddRaftVoter(r) => vec![r.voter_id.to_string()],
         Api::RemoveRaftVoter(r) => vec![r.voter_id.to_string()],
         Api::ElectLeaders(_) | Api::WriteTxnMarkers(_) => Vec::new(),
@@ -445,6 +446,9 @@ fn done_by_operators(response: &Response, words: &BTreeMap<Thing, String>) -> Ve
             done.map(|t| format!("a transaction in {} ended", topic(&t.name))).collect()
         }
         Response::UnregisterBroker(r) if r.error_code.is_none() => node("unregistered"),
+        Response::UnregisterController(r) if r.error_code.is_none() => {
+            node("unregistered as a controller")
+        }
         Response::AddRaftVoter(r) if r.error_code.is_none() => node("added to the voters"),
         Response::RemoveRaftVoter(r) if r.error_code.is_none() => node("removed from the voters"),
         _ => Vec::new(),

@@ -124,6 +124,13 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
             &mut parts.logs,
             &request,
         ),
+        Api::UnregisterController(request) => api::unregister_controller::handle(
+            context,
+            &mut parts.metadata,
+            &parts.controller,
+            &mut parts.logs,
+            &request,
+        ),
         Api::UpdateFeatures(request) => api::update_features::handle(
             context,
             &mut parts.metadata,
@@ -251,6 +258,9 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         }
         Api::StreamsGroupDescribe(request) => {
             api::streams_group_describe::handle(context, parts, request)
+        }
+        Api::StreamsGroupTopologyDescriptionUpdate(request) => {
+            api::streams_group_topology_description_update::handle(context, parts, request)
         }
         Api::DescribeGroups(request) => api::describe_groups::handle(context, parts, request),
         Api::ListGroups(request) => api::list_groups::handle(context, parts, request),

@@ -53,12 +53,12 @@ fn settle_once(parts: &mut Parts, step: &mut StepContext) {
         }
     }
 
-    let Parts { metadata, metadata_log, logs, .. } = parts;
+    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
 
     logs.keep_starts(step);
     logs.forget_crash_when_verified(step);
     periodic_tasks::checkpoint_when_much(metadata, metadata_log, logs, step);
-    metadata.publish_rules(step);
+    metadata.publish_rules(lifecycle.cluster_id(), step);
 
     while let Some((log, base)) = logs.tails.overdue() {
         if let Some(partition) = logs.partitions.get_mut(&log) {

@@ -18,7 +18,7 @@
 //! | 7 | 8 | reports say how far a damaged tail went; followers without room ask to leave the ISR |
 //! | 8 | 9 | forwarded requests have both spellings of a certificate's user; dynamic keystores and truststores |
 //! | 9 | 10 | markers are stored without headers, and compaction leaves no empty batches |
-//! | 10 | 11 | subscriptions to client metrics |
+//! | 10 | 11 | subscriptions to client metrics, with snapshot format 7; UnregisterController is forwarded |
 //! | 11 | 12 | share groups write to dead-letter topics |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
@@ -70,6 +70,8 @@ impl FeatureLevel {
     pub const PLAIN_BATCHES: FeatureLevel = FeatureLevel(9);
     /// The level from which on the metadata may have subscriptions to client metrics.
     pub const CLIENT_METRICS: FeatureLevel = FeatureLevel(10);
+    /// The level from which on every controller can read the requests that Kafka 4.4 has added.
+    pub const KAFKA_4_4: FeatureLevel = FeatureLevel(10);
     /// The level from which on every leader and share coordinator knows records that wait for their
     /// dead-letter topic.
     pub const DEAD_LETTERS: FeatureLevel = FeatureLevel(11);

@@ -154,11 +154,12 @@ impl Decoded {
                 return Entry::Answer { ask, response, software: None };
             }
             RequestKind::Api(wire::Request::ApiVersions(request)) => {
-                let response = Response::ApiVersions(api_versions::answer(
-                    ask.version,
-                    &request,
-                    &rules.itself,
-                ));
+                let response = rules
+                    .identity
+                    .as_ref()
+                    .and_then(|own| api_versions::misrouted(&request, own))
+                    .unwrap_or_else(|| api_versions::answer(ask.version, &request, &rules.itself))
+                    .into();
 
                 let software =
                     format!("{} {}", request.client_software_name, request.client_software_version);

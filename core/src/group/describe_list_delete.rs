@@ -7,6 +7,7 @@ use super::offsets;
 use super::state::Group;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
+use crate::wire::messages::delete_groups::DeletableGroupResult;
 use crate::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
 use crate::wire::messages::list_groups::{ListGroupsRequest, ListedGroup};
 
@@ -113,4 +114,20 @@ pub(crate) fn delete(context: &mut ShardContext<'_>, group: Option<&Group>) -> E
     // out.
     group.delete(context);
     ErrorCode::NONE
+}
+
+/// Returns the result of deleting a group, with the reason if that has failed.
+pub(crate) fn deletion_result(group_id: String, error_code: ErrorCode) -> DeletableGroupResult {
+    let error_message = match error_code {
+        ErrorCode::NONE => None,
+        ErrorCode::GROUP_ID_NOT_FOUND => {
+            Some(format!("The group '{}' does not exist.", quoted(&group_id)))
+        }
+        ErrorCode::NON_EMPTY_GROUP => {
+            Some(format!("The group '{}' is not empty: stop its members first.", quoted(&group_id)))
+        }
+        other => Some(other.message().to_owned()),
+    };
+
+    DeletableGroupResult { group_id, error_code, error_message }
 }

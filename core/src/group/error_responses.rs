@@ -1,6 +1,7 @@
 //! Error responses for whole requests. Each API has its own place for an error of the coordinator.
 
 use super::classic::answers::{join_refused, sync_refused};
+use super::describe_list_delete::deletion_result;
 use crate::wire::messages as m;
 use crate::wire::{ApiKey, ErrorCode, Request, Response};
 
@@ -21,7 +22,8 @@ pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
         }
         Request::ConsumerGroupHeartbeat(_)
         | Request::ShareGroupHeartbeat(_)
-        | Request::StreamsGroupHeartbeat(_) => {
+        | Request::StreamsGroupHeartbeat(_)
+        | Request::StreamsGroupTopologyDescriptionUpdate(_) => {
             heartbeat_refused(request.key(), error, error.message())
         }
         Request::TxnOffsetCommit(r) => refused_offsets(r, error).into(),
@@ -29,7 +31,8 @@ pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
     }
 }
 
-/// Returns the error response to the heartbeat of a consumer, share or streams group.
+/// Returns the error response to the heartbeat of a consumer, share or streams group, or to the
+/// description of a topology.
 pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Response {
     let mut response = Response::empty(key);
     let error = (code, Some(why.to_owned()));
@@ -37,6 +40,9 @@ pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Resp
         Response::ConsumerGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         Response::ShareGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         Response::StreamsGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
+        Response::StreamsGroupTopologyDescriptionUpdate(r) => {
+            (r.error_code, r.error_message) = error
+        }
         _ => panic!("{key} is no heartbeat"),
     }
 
@@ -50,6 +56,7 @@ fn refused_offsets(
     let topics =
         request.topics.iter().map(|topic| m::txn_offset_commit::TxnOffsetCommitResponseTopic {
             name: topic.name.clone(),
+            topic_id: topic.topic_id,
             partitions: topic
                 .partitions
                 .iter()
@@ -84,7 +91,8 @@ pub fn taken_back(answer: Response, error: ErrorCode) -> Option<Response> {
         }
         Response::ConsumerGroupHeartbeat(_)
         | Response::ShareGroupHeartbeat(_)
-        | Response::StreamsGroupHeartbeat(_) => {
+        | Response::StreamsGroupHeartbeat(_)
+        | Response::StreamsGroupTopologyDescriptionUpdate(_) => {
             heartbeat_refused(answer.key(), error, error.message())
         }
         other => return taken_back_in_parts(other, error),
@@ -107,7 +115,9 @@ fn taken_back_in_parts(mut answer: Response, error: ErrorCode) -> Option<Respons
         Response::ShareGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::StreamsGroupDescribe(r) => r.groups.iter_mut().for_each(|g| g.error_code = error),
         Response::AlterShareGroupOffsets(r) => r.error_code = error,
-        Response::DeleteGroups(r) => r.results.iter_mut().for_each(|g| g.error_code = error),
+        Response::DeleteGroups(r) => r.results.iter_mut().for_each(|result| {
+            *result = deletion_result(std::mem::take(&mut result.group_id), error);
+        }),
         Response::DescribeGroups(r) => r.groups.iter_mut().for_each(|group| {
             let group_id = std::mem::take(&mut group.group_id);
             *group = m::describe_groups::DescribedGroup {

@@ -6,14 +6,14 @@ use super::consumer::state::ConsumerGroup;
 use super::describe_list_delete::ALL_OPERATIONS;
 use super::error_responses::heartbeat_refused;
 use super::groups::Groups;
+use super::origin::Origin;
 use super::records::Id;
 use super::share_heartbeat;
 use super::state::Group;
-use crate::caller::{Client, ReplyTo};
+use crate::caller::ReplyTo;
 use crate::config::group_protocols::Protocol;
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::quoted::quoted;
-use crate::time::Now;
 use crate::wire::{ErrorCode, Request, Response, messages as m};
 
 /// Describes each group of a request. The three responses have types of their own, with the same
@@ -45,16 +45,16 @@ macro_rules! each {
 }
 
 impl Groups {
-    /// Handles one of the three heartbeats in a shard that is led here.
+    /// Handles one of the three heartbeats, or the description of a topology, in a shard that is
+    /// led here.
     pub(super) fn heartbeat_by_kind(
         &mut self,
         shard: i32,
-        now: Now,
-        from: &Client,
+        origin: Origin<'_>,
         request: Request,
-        topics: &dyn GroupTopics,
         out: &mut Decision,
     ) -> Response {
+        let Origin { now, from, version_flags, topics, .. } = origin;
         let id = Id::from(group_of(&request));
         let key = request.key();
         let (groups, mut context) = self.context(shard, now, out);
@@ -78,8 +78,11 @@ impl Groups {
             Request::ShareGroupHeartbeat(r) => {
                 group.share_heartbeat(&mut context, from, r, topics).map(Response::from)
             }
-            Request::StreamsGroupHeartbeat(r) => {
-                group.streams_heartbeat(&mut context, from, r, topics).map(Response::from)
+            Request::StreamsGroupHeartbeat(r) => group
+                .streams_heartbeat(&mut context, from, version_flags, r, topics)
+                .map(Response::from),
+            Request::StreamsGroupTopologyDescriptionUpdate(r) => {
+                group.consumer.update_description(r).map(|()| Response::empty(key))
             }
             _ => panic!("{key} is no heartbeat"),
         };
@@ -118,7 +121,15 @@ impl Groups {
                 out.groups.extend(each!(r, Protocol::Share, share_group_describe, find, shared));
             }
             (Request::StreamsGroupDescribe(r), Response::StreamsGroupDescribe(out)) => {
-                let streams = |group: &ConsumerGroup| group.describe_streams(topics);
+                let wants_description = r.include_topology_description;
+                let streams = |group: &ConsumerGroup| {
+                    let described = group.describe_streams(topics)?;
+                    Ok(if wants_description {
+                        group.with_description(described)
+                    } else {
+                        described
+                    })
+                };
                 out.groups.extend(each!(
                     r,
                     Protocol::Streams,
@@ -143,6 +154,7 @@ pub(super) fn group_of(request: &Request) -> &str {
         Request::ConsumerGroupHeartbeat(r) => &r.group_id,
         Request::ShareGroupHeartbeat(r) => &r.group_id,
         Request::StreamsGroupHeartbeat(r) => &r.group_id,
+        Request::StreamsGroupTopologyDescriptionUpdate(r) => &r.group_id,
         Request::LeaveGroup(r) => &r.group_id,
         Request::OffsetDelete(r) => &r.group_id,
         other => panic!("{} is not for the group coordinator", other.key().name()),

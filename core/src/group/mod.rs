@@ -26,6 +26,7 @@ mod member_ids;
 mod metrics;
 mod offset_rules;
 mod offsets;
+mod origin;
 mod records;
 mod requests;
 mod share_heartbeat;

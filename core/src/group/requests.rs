@@ -9,6 +9,7 @@ use super::error_responses::refusal;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
 use super::offsets;
+use super::origin::Origin;
 use super::records::Id;
 use super::state::Group;
 use crate::caller::{Client, ReplyTo};
@@ -18,16 +19,6 @@ use crate::time::Now;
 use crate::wire::messages as m;
 use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request, Response};
-
-/// The sender of a request, its version, the time, and the topics that the sender sees.
-#[derive(Clone, Copy)]
-struct Origin<'a> {
-    now: Now,
-    to: ReplyTo,
-    from: &'a Client,
-    version_flags: VersionFlags,
-    topics: &'a dyn GroupTopics,
-}
 
 impl Groups {
     /// Handles a request: JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, ListGroups,
@@ -128,15 +119,7 @@ impl Groups {
                 context.answer(origin.to, answer);
             }
             other => {
-                let response = self.heartbeat_by_kind(
-                    shard,
-                    origin.now,
-                    origin.from,
-                    other,
-                    origin.topics,
-                    out,
-                );
-
+                let response = self.heartbeat_by_kind(shard, origin, other, out);
                 out.replies.push(Answer { to: origin.to, response, after: vec![shard] });
             }
         }
@@ -265,7 +248,11 @@ impl Groups {
         let full = groups.len() >= context.config.max_groups_per_shard;
         let verdict = standing.and_then(|_| match group {
             Some(group) if group.consumer.is_active() => {
-                group.consumer.check_commit(&request, in_transaction, origin.topics)
+                let checked = group.consumer.check_commit(&request, in_transaction, origin.topics);
+                checked.map_err(|code| match in_transaction {
+                    true => origin.version_flags.txn_error(code),
+                    false => code,
+                })
             }
             Some(group) if in_transaction => group.classic.check_txn_commit(&request),
             Some(group) => group.classic.check_commit(&request),
@@ -433,7 +420,7 @@ impl Groups {
                 Err(error) => error,
             };
 
-            results.push(m::delete_groups::DeletableGroupResult { group_id, error_code });
+            results.push(describe_list_delete::deletion_result(group_id, error_code));
         }
 
         after.sort_unstable();

@@ -62,6 +62,7 @@ pub async fn api_versions(
     let request = ApiVersionsRequest {
         client_software_name: software.into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
     cluster.send(target, request).await
 }

@@ -41,7 +41,7 @@ pub async fn describe(
             include_authorized_operations,
         }
         .into(),
-        streams::StreamsGroupDescribeRequest { group_ids, include_authorized_operations }.into(),
+        streams::StreamsGroupDescribeRequest { group_ids, ..Default::default() }.into(),
     ];
 
     for request in requests {

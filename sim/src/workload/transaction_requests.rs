@@ -109,6 +109,7 @@ pub(crate) fn commit_offset(
         topics: vec![TxnOffsetCommitRequestTopic {
             name: topic.into(),
             partitions: vec![partition],
+            ..Default::default()
         }],
         ..Default::default()
     }

@@ -93,6 +93,7 @@ impl View {
         let request = ApiVersionsRequest {
             client_software_name: "tests".into(),
             client_software_version: "1".into(),
+            ..Default::default()
         };
         let Ok(Response::ApiVersions(told)) = call(address, request.into(), API_VERSIONS) else {
             return None;

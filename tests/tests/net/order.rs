@@ -88,6 +88,7 @@ fn unsupported_apiversions_version_gets_a_response() {
     let request = ApiVersionsRequest {
         client_software_name: "a-test".to_owned(),
         client_software_version: "1.0".to_owned(),
+        ..Default::default()
     };
     let Response::ApiVersions(accepted) = client.call(Request::from(request), 3) else {
         panic!("another answer")

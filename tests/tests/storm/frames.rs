@@ -126,6 +126,7 @@ fn good_request(client: &mut Client, rng: &mut SplitMix64) -> Bytes {
         _ => ApiVersionsRequest {
             client_software_name: "storm".to_owned(),
             client_software_version: "1".to_owned(),
+            ..Default::default()
         }
         .into(),
     };

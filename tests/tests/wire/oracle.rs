@@ -19,8 +19,11 @@ pub(crate) fn versions(key: ApiKey) -> impl Iterator<Item = i16> {
         // For these, the newest version in `kafka-protocol` exists only for responses.
         ApiKey::OffsetCommit => OffsetCommitRequest::VERSIONS.max,
         ApiKey::OffsetFetch => OffsetFetchRequest::VERSIONS.max,
-        // It lacks these altogether. Kafka Streams checks them in the tests of clients.
-        ApiKey::StreamsGroupHeartbeat | ApiKey::StreamsGroupDescribe => -1,
+        // It lacks these altogether. Kafka's Java client checks them in the tests of clients.
+        ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::StreamsGroupTopologyDescriptionUpdate
+        | ApiKey::UnregisterController => -1,
         _ => their_key(key).valid_versions().max,
     };
     key.accepted().filter(move |version| *version <= newest)

@@ -203,7 +203,7 @@ apis! {
     SaslHandshake = 17: m::sasl_handshake::SaslHandshakeRequest, m::sasl_handshake::SaslHandshakeResponse,
         accepts 0..=1, advertises 0..=1, flexible None;
     ApiVersions = 18: m::api_versions::ApiVersionsRequest, m::api_versions::ApiVersionsResponse,
-        accepts 0..=4, advertises 0..=4, flexible Some(3);
+        accepts 0..=5, advertises 0..=5, flexible Some(3);
     CreateTopics = 19: m::create_topics::CreateTopicsRequest, m::create_topics::CreateTopicsResponse,
         accepts 2..=7, advertises 2..=7, flexible Some(5);
     DeleteTopics = 20: m::delete_topics::DeleteTopicsRequest, m::delete_topics::DeleteTopicsResponse,
@@ -223,7 +223,7 @@ apis! {
     WriteTxnMarkers = 27: m::write_txn_markers::WriteTxnMarkersRequest, m::write_txn_markers::WriteTxnMarkersResponse,
         accepts 1..=2, advertises 1..=2, flexible Some(1);
     TxnOffsetCommit = 28: m::txn_offset_commit::TxnOffsetCommitRequest, m::txn_offset_commit::TxnOffsetCommitResponse,
-        accepts 0..=5, advertises 0..=5, flexible Some(3);
+        accepts 0..=6, advertises 0..=6, flexible Some(3);
     DescribeAcls = 29: m::describe_acls::DescribeAclsRequest, m::describe_acls::DescribeAclsResponse,
         accepts 1..=3, advertises 1..=3, flexible Some(2);
     CreateAcls = 30: m::create_acls::CreateAclsRequest, m::create_acls::CreateAclsResponse,
@@ -251,7 +251,7 @@ apis! {
     DescribeDelegationToken = 41: m::describe_delegation_token::DescribeDelegationTokenRequest, m::describe_delegation_token::DescribeDelegationTokenResponse,
         accepts 1..=3, advertises 1..=3, flexible Some(2);
     DeleteGroups = 42: m::delete_groups::DeleteGroupsRequest, m::delete_groups::DeleteGroupsResponse,
-        accepts 0..=2, advertises 0..=2, flexible Some(2);
+        accepts 0..=3, advertises 0..=3, flexible Some(2);
     ElectLeaders = 43: m::elect_leaders::ElectLeadersRequest, m::elect_leaders::ElectLeadersResponse,
         accepts 0..=2, advertises 0..=2, flexible Some(2);
     IncrementalAlterConfigs = 44: m::incremental_alter_configs::IncrementalAlterConfigsRequest, m::incremental_alter_configs::IncrementalAlterConfigsResponse,
@@ -309,14 +309,18 @@ apis! {
     RemoveRaftVoter = 81: m::remove_raft_voter::RemoveRaftVoterRequest, m::remove_raft_voter::RemoveRaftVoterResponse,
         accepts 0..=0, advertises 0..=0, flexible Some(0);
     StreamsGroupHeartbeat = 88: m::streams_group_heartbeat::StreamsGroupHeartbeatRequest, m::streams_group_heartbeat::StreamsGroupHeartbeatResponse,
-        accepts 0..=0, advertises 0..=0, flexible Some(0);
+        accepts 0..=1, advertises 0..=1, flexible Some(0);
     StreamsGroupDescribe = 89: m::streams_group_describe::StreamsGroupDescribeRequest, m::streams_group_describe::StreamsGroupDescribeResponse,
-        accepts 0..=0, advertises 0..=0, flexible Some(0);
+        accepts 0..=1, advertises 0..=1, flexible Some(0);
     DescribeShareGroupOffsets = 90: m::describe_share_group_offsets::DescribeShareGroupOffsetsRequest, m::describe_share_group_offsets::DescribeShareGroupOffsetsResponse,
         accepts 0..=1, advertises 0..=1, flexible Some(0);
     AlterShareGroupOffsets = 91: m::alter_share_group_offsets::AlterShareGroupOffsetsRequest, m::alter_share_group_offsets::AlterShareGroupOffsetsResponse,
         accepts 0..=0, advertises 0..=0, flexible Some(0);
     DeleteShareGroupOffsets = 92: m::delete_share_group_offsets::DeleteShareGroupOffsetsRequest, m::delete_share_group_offsets::DeleteShareGroupOffsetsResponse,
+        accepts 0..=0, advertises 0..=0, flexible Some(0);
+    StreamsGroupTopologyDescriptionUpdate = 93: m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest, m::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateResponse,
+        accepts 0..=0, advertises 0..=0, flexible Some(0);
+    UnregisterController = 94: m::unregister_controller::UnregisterControllerRequest, m::unregister_controller::UnregisterControllerResponse,
         accepts 0..=0, advertises 0..=0, flexible Some(0);
 }
 

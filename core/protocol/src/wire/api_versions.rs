@@ -1,6 +1,6 @@
 //! Builds ApiVersions responses from the table of requests alone.
 
-use crate::record::check::Itself;
+use crate::record::check::{Itself, NodeIdentity};
 use crate::wire::api::ApiKey;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::api_versions::{
@@ -9,6 +9,8 @@ use crate::wire::messages::api_versions::{
 
 /// `metadata.version` of Kafka 4.3 (`MetadataVersion.IBP_4_3_IV0`).
 const KAFKA_4_3: i16 = 30;
+/// That of Kafka 4.4 (`IBP_4_4_IV2`).
+const KAFKA_4_4: i16 = 33;
 
 /// A feature of the cluster (KIP-584): the levels that this broker supports, and the level in
 /// force.
@@ -26,12 +28,14 @@ pub struct Feature {
 
 /// `transaction.version` with which a producer gets a new epoch for each transaction (KIP-890).
 const NEW_EPOCH_EACH: i16 = 2;
+/// `share.version` with dead-letter topics (KIP-1191).
+const WITH_DEAD_LETTERS: i16 = 2;
 
 /// Returns the features of a broker. Six are Kafka's: eligible leader replicas (KIP-966), three
 /// group protocols (KIP-848, KIP-932, KIP-1071), voters that can be added and removed (KIP-853),
 /// and a new producer epoch for each transaction, which also adds partitions by itself (KIP-890).
 /// Tools show `metadata.version` as the version of a cluster, so it names the Kafka release whose
-/// requests this broker supports. Quipu's own feature level says in which format the metadata is
+/// requests all brokers support. Quipu's own feature level says in which format the metadata is
 /// written.
 pub fn features(broker: &Itself) -> [Feature; 8] {
     let level = |level: u16| i16::try_from(level).unwrap_or(i16::MAX);
@@ -40,14 +44,24 @@ pub fn features(broker: &Itself) -> [Feature; 8] {
         // The group protocols come with the same feature level as transactions.
         Feature { name: "group.version", min: 0, max: 1, level: broker.transactions.into() },
         Feature { name: "kraft.version", min: 0, max: 1, level: 1 },
-        Feature { name: "metadata.version", min: KAFKA_4_3, max: KAFKA_4_3, level: KAFKA_4_3 },
+        Feature {
+            name: "metadata.version",
+            min: KAFKA_4_3,
+            max: KAFKA_4_4,
+            level: if broker.kafka_4_4 { KAFKA_4_4 } else { KAFKA_4_3 },
+        },
         Feature {
             name: "quipu.feature.level",
             min: 1,
             max: level(broker.supported_level),
             level: level(broker.feature_level),
         },
-        Feature { name: "share.version", min: 0, max: 1, level: broker.transactions.into() },
+        Feature {
+            name: "share.version",
+            min: 0,
+            max: WITH_DEAD_LETTERS,
+            level: if broker.dead_letters { WITH_DEAD_LETTERS } else { broker.transactions.into() },
+        },
         Feature { name: "streams.version", min: 0, max: 1, level: broker.transactions.into() },
         Feature {
             name: "transaction.version",
@@ -60,7 +74,8 @@ pub fn features(broker: &Itself) -> [Feature; 8] {
 
 /// Returns the response to an ApiVersions request of an accepted version.
 pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> ApiVersionsResponse {
-    if version >= 3 && !names_software(request) {
+    let names_half_a_node = request.cluster_id.is_some() != (request.node_id != -1);
+    if version >= 3 && !names_software(request) || names_half_a_node {
         return ApiVersionsResponse {
             error_code: ErrorCode::INVALID_REQUEST,
             ..Default::default()
@@ -96,6 +111,18 @@ pub fn answer(version: i16, request: &ApiVersionsRequest, broker: &Itself) -> Ap
         finalized_features_epoch: i64::from(broker.feature_level),
         ..response
     }
+}
+
+/// Returns the response for a client that meant to connect to another broker or cluster, as when an
+/// address was reused. It makes the client start again from its bootstrap servers (KIP-1242).
+pub fn misrouted(request: &ApiVersionsRequest, own: &NodeIdentity) -> Option<ApiVersionsResponse> {
+    let cluster_id = request.cluster_id.as_ref().filter(|_| request.node_id != -1)?;
+    let is_meant = *cluster_id == own.cluster_id && request.node_id == own.node_id.0;
+
+    (!is_meant).then(|| ApiVersionsResponse {
+        error_code: ErrorCode::REBOOTSTRAP_REQUIRED,
+        ..Default::default()
+    })
 }
 
 /// Returns the response to an ApiVersions request of an unsupported version. It must be written in
@@ -145,6 +172,7 @@ mod tests {
         ApiVersionsRequest {
             client_software_name: name.to_owned(),
             client_software_version: version.to_owned(),
+            ..Default::default()
         }
     }
 
@@ -209,7 +237,7 @@ mod tests {
     }
 
     fn broker() -> Itself {
-        Itself { feature_level: 1, supported_level: 2, transactions: false }
+        Itself { feature_level: 1, supported_level: 2, ..Itself::default() }
     }
 
     #[test]
@@ -238,9 +266,30 @@ mod tests {
     }
 
     #[test]
+    fn client_that_meant_another_node_must_bootstrap_again() {
+        let own = NodeIdentity { cluster_id: "ours".into(), node_id: crate::ids::BrokerId(1) };
+
+        for (cluster_id, node_id, expected) in [
+            (None, -1, ErrorCode::NONE),
+            (Some("ours"), 1, ErrorCode::NONE),
+            (Some("ours"), 2, ErrorCode::REBOOTSTRAP_REQUIRED),
+            (Some("theirs"), 1, ErrorCode::REBOOTSTRAP_REQUIRED),
+            (Some("ours"), -1, ErrorCode::INVALID_REQUEST),
+            (None, 1, ErrorCode::INVALID_REQUEST),
+        ] {
+            let cluster_id = cluster_id.map(str::to_owned);
+            let request = ApiVersionsRequest { cluster_id, node_id, ..software("a", "1") };
+            let response =
+                misrouted(&request, &own).unwrap_or_else(|| answer(5, &request, &broker()));
+
+            assert_eq!(response.error_code, expected, "{request:?}");
+        }
+    }
+
+    #[test]
     fn an_unsupported_version_is_answered_with_all_keys() {
         let answer = unsupported();
         assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_VERSION);
-        assert!(answer.api_keys.iter().any(|a| a.api_key == 18 && a.max_version == 4));
+        assert!(answer.api_keys.iter().any(|a| a.api_key == 18 && a.max_version == 5));
     }
 }

@@ -11,6 +11,7 @@ pub fn newest_version(request: &Request) -> i16 {
         Request::Produce(r) => (12, r.topic_data.iter().all(|t| !t.topic_id.is_zero())),
         Request::Fetch(r) => (12, r.topics.iter().all(|t| !t.topic_id.is_zero())),
         Request::OffsetCommit(r) => (9, r.topics.iter().all(|t| !t.topic_id.is_zero())),
+        Request::TxnOffsetCommit(r) => (5, r.topics.iter().all(|t| !t.topic_id.is_zero())),
         // A request for all topics gets a response that names topics like the request does, so it
         // is sent in a version with names.
         Request::OffsetFetch(r) => (9, {

@@ -178,6 +178,9 @@ codes! {
     131 STREAMS_INVALID_TOPOLOGY_EPOCH: "The topology epoch is invalid.";
     132 STREAMS_TOPOLOGY_FENCED: "The topology epoch is out of date.";
     133 SHARE_SESSION_LIMIT_REACHED retriable: "The broker has no room for another share session.";
+    134 GROUP_DELETION_FAILED: "The group could not be deleted.";
+    135 STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: "The description of the topology could not be stored.";
+    136 CONTROLLER_ID_NOT_REGISTERED: "No controller is registered with this id.";
 }
 
 impl ErrorCode {

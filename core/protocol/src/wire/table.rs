@@ -3,7 +3,7 @@
 //!
 //! A line is `name: type, versions, null versions, tag number, default value => ignorable;`.
 //! Everything after the versions is optional. Lines with a tag come after those without, in the
-//! order of their tags.
+//! order of their tags. `named "new_name"`, before the `=>`, is for a field that Kafka has renamed.
 //!
 //! If a version lacks a field that is set, encoding fails, as in Kafka. A field at its default or
 //! marked `ignorable` is dropped instead. `=> dropped` has the same effect as `ignorable`. It marks
@@ -18,7 +18,8 @@ macro_rules! messages {
         struct $name:ident {
             $(
                 $field:ident: $ty:ty $(as $kind:ident)?, $versions:expr
-                $(, null $null:expr)? $(, tag $tag:literal)? $(, default $default:expr)? $(=> $ignorable:ident)?;
+                $(, null $null:expr)? $(, tag $tag:literal)? $(, default $default:expr)?
+                $(, named $kafka_name:literal)? $(=> $ignorable:ident)?;
             )*
         }
     )*) => {$(
@@ -119,7 +120,7 @@ macro_rules! messages {
                 $(
                     if ($versions).contains(&at.version) {
                         let row = $crate::wire::schema_rows::Row {
-                            name: stringify!($field),
+                            name: messages!(@name $field $(, $kafka_name)?),
                             kind: messages!(@kind $ty $(, $kind)?),
                             array: <$ty as $crate::wire::field::Field>::ARRAY,
                             nullable: false $(|| ($null).contains(&at.version))?,
@@ -150,6 +151,8 @@ macro_rules! messages {
             }
         }
     )*};
+    (@name $field:ident) => { stringify!($field) };
+    (@name $field:ident, $kafka_name:literal) => { $kafka_name };
     (@default) => { Default::default() };
     (@default $default:expr) => { $default };
     (@is_default $value:expr, $ty:ty) => { $value == <$ty>::default() };

@@ -31,7 +31,8 @@ impl Response {
             GetTelemetrySubscriptions PushTelemetry AlterClientQuotas AlterUserScramCredentials
             ConsumerGroupHeartbeat ConsumerGroupDescribe ShareGroupHeartbeat ShareGroupDescribe ShareFetch
             ShareAcknowledge StreamsGroupHeartbeat StreamsGroupDescribe DescribeShareGroupOffsets
-            AlterShareGroupOffsets DeleteShareGroupOffsets
+            AlterShareGroupOffsets DeleteShareGroupOffsets StreamsGroupTopologyDescriptionUpdate
+            UnregisterController
         };
 
         *time = ms.max(*time);

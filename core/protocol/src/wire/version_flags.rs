@@ -62,15 +62,15 @@ pub struct VersionFlags {
     /// SyncGroup 5: the request names protocol type and protocol name. Without them it gets
     /// INCONSISTENT_GROUP_PROTOCOL (KIP-559).
     pub sync_names_protocol: bool,
-    /// OffsetCommit 9: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it gets
-    /// ILLEGAL_GENERATION.
+    /// OffsetCommit 9 and TxnOffsetCommit 6: an unknown group gets GROUP_ID_NOT_FOUND. In older
+    /// versions it gets ILLEGAL_GENERATION.
     pub commit_tells_missing_group: bool,
     /// OffsetFetch 2: the response has a field for an error of the group. Version 1 has none: the
     /// client sees the error only on partitions, so the response must list every requested
     /// partition (KAFKA-19439).
     pub fetch_offsets_tells_group_error: bool,
-    /// OffsetCommit 10 and OffsetFetch 10: topics are named by id, and an unknown id gets
-    /// UNKNOWN_TOPIC_ID (KIP-848).
+    /// OffsetCommit 10, OffsetFetch 10 and TxnOffsetCommit 6: topics are named by id, and an
+    /// unknown id gets UNKNOWN_TOPIC_ID (KIP-848, KIP-1319).
     pub offsets_topic_ids: bool,
     /// ListConfigResources 1: lists all types of resources. Version 0 lists only client metrics
     /// (KIP-1142).
@@ -78,6 +78,9 @@ pub struct VersionFlags {
     /// DescribeGroups 6: an unknown group gets GROUP_ID_NOT_FOUND. In older versions it has the
     /// state "Dead" and no error (KIP-1043).
     pub describe_tells_missing_group: bool,
+    /// StreamsGroupHeartbeat 1: the response can ask for a description of the topology (KIP-1331),
+    /// and have the status MISSING_CLIENT_TAGS.
+    pub streams_descriptions_and_tags: bool,
 
     /// InitProducerId 4, and AddPartitionsToTxn, AddOffsetsToTxn and EndTxn 2: a fenced producer
     /// gets PRODUCER_FENCED. In older versions it gets INVALID_PRODUCER_EPOCH.
@@ -91,6 +94,9 @@ pub struct VersionFlags {
     /// Produce 12 and TxnOffsetCommit 5: the first write to a partition adds it to the transaction.
     /// In older versions, the producer has added it before (KIP-890).
     pub txn_adds_partitions: bool,
+    /// TxnOffsetCommit 6: an old member epoch gets STALE_MEMBER_EPOCH. In older versions it gets
+    /// ILLEGAL_GENERATION (KIP-1319).
+    pub txn_tells_stale_member: bool,
     /// EndTxn 5: the producer continues in a new epoch after each transaction (KIP-890).
     pub txn_bumps_epoch: bool,
     /// CreateTopics 6, DeleteTopics 5 and CreatePartitions 3: a topic beyond the quota gets
@@ -119,11 +125,15 @@ impl VersionFlags {
             join_needs_member_id: from(ApiKey::JoinGroup, 4),
             join_skips_assignment: from(ApiKey::JoinGroup, 9),
             sync_names_protocol: from(ApiKey::SyncGroup, 5),
-            commit_tells_missing_group: from(ApiKey::OffsetCommit, 9),
+            commit_tells_missing_group: from(ApiKey::OffsetCommit, 9)
+                || from(ApiKey::TxnOffsetCommit, 6),
             fetch_offsets_tells_group_error: from(ApiKey::OffsetFetch, 2),
-            offsets_topic_ids: from(ApiKey::OffsetCommit, 10) || from(ApiKey::OffsetFetch, 10),
+            offsets_topic_ids: from(ApiKey::OffsetCommit, 10)
+                || from(ApiKey::OffsetFetch, 10)
+                || from(ApiKey::TxnOffsetCommit, 6),
             list_all_resources: from(ApiKey::ListConfigResources, 1),
             describe_tells_missing_group: from(ApiKey::DescribeGroups, 6),
+            streams_descriptions_and_tags: from(ApiKey::StreamsGroupHeartbeat, 1),
             txn_fencing: from(ApiKey::InitProducerId, 4)
                 || from(ApiKey::AddPartitionsToTxn, 2)
                 || from(ApiKey::AddOffsetsToTxn, 2)
@@ -133,6 +143,7 @@ impl VersionFlags {
                 || from(ApiKey::Produce, 11)
                 || from(ApiKey::TxnOffsetCommit, 4),
             txn_adds_partitions: from(ApiKey::Produce, 12) || from(ApiKey::TxnOffsetCommit, 5),
+            txn_tells_stale_member: from(ApiKey::TxnOffsetCommit, 6),
             txn_bumps_epoch: from(ApiKey::EndTxn, 5),
             refuses_mutations: from(ApiKey::CreateTopics, 6)
                 || from(ApiKey::DeleteTopics, 5)
@@ -140,11 +151,14 @@ impl VersionFlags {
         }
     }
 
-    /// Returns an error of the transaction coordinator as this version knows it.
+    /// Returns an error in a transaction as this version knows it.
     pub fn txn_error(self, error: ErrorCode) -> ErrorCode {
         match error {
             ErrorCode::PRODUCER_FENCED if !self.txn_fencing => ErrorCode::INVALID_PRODUCER_EPOCH,
             ErrorCode::TRANSACTION_ABORTABLE if !self.txn_abortable => ErrorCode::INVALID_TXN_STATE,
+            ErrorCode::STALE_MEMBER_EPOCH if !self.txn_tells_stale_member => {
+                ErrorCode::ILLEGAL_GENERATION
+            }
             other => other,
         }
     }

@@ -4,14 +4,26 @@ use std::sync::Arc;
 
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::verify_transaction;
+use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::waiting::unverified_writes::TxnWrite;
-use crate::wire::Request as Api;
-use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use crate::wire::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use crate::wire::{ErrorCode, Request as Api};
 
 /// Handles TxnOffsetCommit.
-pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: TxnOffsetCommitRequest) {
+pub(crate) fn handle(
+    mut context: RequestContext,
+    parts: &mut Parts,
+    mut request: TxnOffsetCommitRequest,
+) {
+    if context.version_flags.offsets_topic_ids {
+        refuse_unknown_ids(&mut context, &parts.metadata, &mut request);
+        if request.topics.is_empty() {
+            return context.reply(&parts.metadata, TxnOffsetCommitResponse::default().into());
+        }
+    }
+
     let shard = parts.coordinators.groups.shard_of(&request.group_id);
     if let Err(error) = parts.coordinators.check_shard(StateTopic::GroupOffsets, shard) {
         return context
@@ -28,4 +40,25 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: TxnOff
             request,
         },
     );
+}
+
+/// Takes the topics with unknown ids out of a request. No ACL was checked for them, and they may
+/// become known while the request waits for the transaction's coordinator.
+fn refuse_unknown_ids(
+    context: &mut RequestContext,
+    metadata: &Metadata,
+    request: &mut TxnOffsetCommitRequest,
+) {
+    let image = metadata.image();
+    let topics: Vec<_> = request
+        .topics
+        .extract_if(.., |topic| image.topic_by_id(topic.topic_id).is_none())
+        .collect();
+    if topics.is_empty() {
+        return;
+    }
+
+    let unknown = TxnOffsetCommitRequest { topics, ..Default::default() };
+    let refused = crate::group::refusal(&unknown.into(), ErrorCode::UNKNOWN_TOPIC_ID);
+    context.step.replies().amendments.entry(context.to).or_default().add_refused(refused);
 }

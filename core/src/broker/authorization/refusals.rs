@@ -42,7 +42,7 @@ refusals! {
         | DescribeDelegationToken => out.error_code = code;
     JoinGroup => (out.error_code, out.protocol_name) = (code, None);
     DescribeAcls | SaslAuthenticate | DescribeQuorum | UpdateFeatures | DescribeCluster | UnregisterBroker | AddRaftVoter
-        | ConsumerGroupHeartbeat
+        | ConsumerGroupHeartbeat | StreamsGroupTopologyDescriptionUpdate | UnregisterController
         | ShareGroupHeartbeat | ShareFetch | ShareAcknowledge | StreamsGroupHeartbeat | RemoveRaftVoter | ListPartitionReassignments => (out.error_code, out.error_message) = (code, why());
     DescribeClientQuotas => (out.error_code, out.error_message, out.entries) = (code, why(), None);
     InitProducerId => (out.error_code, out.producer_epoch) = (code, -1);
@@ -60,11 +60,11 @@ refusals! {
         (out.name, out.topic_id, out.error_code) = (t.name.clone().filter(|_| t.topic_id.is_zero()), t.topic_id, code);
     });
     DescribeTopicPartitions => each(&mut out.topics, &r.topics, |out, t| (out.name, out.error_code) = (Some(t.name.clone()), code));
-    ListOffsets | TxnOffsetCommit => each(&mut out.topics, &r.topics, |out, t| {
+    ListOffsets => each(&mut out.topics, &r.topics, |out, t| {
         out.name.clone_from(&t.name);
         each(&mut out.partitions, &t.partitions, |out, p| (out.partition_index, out.error_code) = (p.partition_index, code));
     });
-    OffsetCommit => each(&mut out.topics, &r.topics, |out, t| {
+    OffsetCommit | TxnOffsetCommit => each(&mut out.topics, &r.topics, |out, t| {
         (out.name, out.topic_id) = (t.name.clone(), t.topic_id);
         each(&mut out.partitions, &t.partitions, |out, p| (out.partition_index, out.error_code) = (p.partition_index, code));
     });
@@ -108,7 +108,9 @@ refusals! {
         }),
         _ => (out.error_code, out.error_message) = (code, why()),
     };
-    DeleteGroups => each(&mut out.results, &r.groups_names, |out, id| (out.group_id, out.error_code) = (id.clone(), code));
+    DeleteGroups => each(&mut out.results, &r.groups_names, |out, id| {
+        (out.group_id, out.error_code, out.error_message) = (id.clone(), code, why());
+    });
     CreateTopics => each(&mut out.topics, &r.topics, |out, t| {
         (out.name, out.error_code, out.error_message) = (t.name.clone(), code, why());
     });

@@ -77,7 +77,7 @@ lists! {
     DeleteRecords: topics => topics, |_, t| topic(&t.name);
     OffsetForLeaderEpoch: topics => topics, |_, t| topic(&t.topic);
     AddPartitionsToTxn: v3_and_below_topics => results_by_topic_v3_and_below, |_, t| topic(&t.name);
-    TxnOffsetCommit: topics => topics, |_, t| topic(&t.name);
+    TxnOffsetCommit: topics => topics, |_, t| (Topic, &t.name, t.topic_id);
     DescribeConfigs: resources => results, |_, c| configured(c.resource_type, &c.resource_name);
     AlterConfigs: resources => responses, |_, c| configured(c.resource_type, &c.resource_name);
     IncrementalAlterConfigs: resources => responses, |_, c| configured(c.resource_type, &c.resource_name);
@@ -107,6 +107,7 @@ pub(crate) fn subject(
         (Group, Api::ConsumerGroupHeartbeat(r)) => &r.group_id,
         (Group, Api::ShareGroupHeartbeat(r)) => &r.group_id,
         (Group, Api::StreamsGroupHeartbeat(r)) => &r.group_id,
+        (Group, Api::StreamsGroupTopologyDescriptionUpdate(r)) => &r.group_id,
         (Group, Api::AlterShareGroupOffsets(r)) => &r.group_id,
         (Group, Api::DeleteShareGroupOffsets(r)) => &r.group_id,
         (Group, Api::ShareFetch(r)) => r.group_id.as_deref().unwrap_or_default(),

@@ -120,6 +120,8 @@ const NEEDS: &[(K, &[Need])] = &[
     (K::DescribeShareGroupOffsets, &[Each(Describe, Group), ByHandler]),
     (K::AlterShareGroupOffsets, &[Whole(Read, Group), Each(Read, Topic)]),
     (K::DeleteShareGroupOffsets, &[Whole(Delete, Group), Each(Read, Topic)]),
+    (K::StreamsGroupTopologyDescriptionUpdate, MEMBER),
+    (K::UnregisterController, OPERATES),
 ];
 
 /// Returns what an API needs, or `None` if it is denied.

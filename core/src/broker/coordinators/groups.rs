@@ -48,8 +48,8 @@ pub(crate) fn member_request(
     }
 }
 
-/// Handles OffsetCommit or OffsetFetch. Their newer versions name topics by id, and the coordinator
-/// knows only names.
+/// Handles OffsetCommit, TxnOffsetCommit or OffsetFetch. Their newer versions name topics by id, and
+/// the coordinator knows only names.
 pub(crate) fn offset_request(context: RequestContext, parts: &mut Parts, mut request: Request) {
     if !context.version_flags.offsets_topic_ids {
         return group_request(context, parts, request);

@@ -279,7 +279,7 @@ fn finish_write(parts: &mut Parts, step: &mut StepContext, write: TxnWrite, refu
             }
             None => {
                 let context = RequestContext { step, to, client: &from, version_flags };
-                groups::group_request(context, parts, Api::TxnOffsetCommit(request));
+                groups::offset_request(context, parts, Api::TxnOffsetCommit(request));
             }
         },
     }

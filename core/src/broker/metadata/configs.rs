@@ -19,7 +19,7 @@ use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::ids::TopicId;
 use crate::peer::message::TopicShape;
-use crate::record::check::{Rules, TopicRules};
+use crate::record::check::{NodeIdentity, Rules, TopicRules};
 
 impl Metadata {
     /// Returns the dynamic configs of this broker's stores.
@@ -41,7 +41,7 @@ impl Metadata {
 
     /// Publishes the current rules by which connections check record batches, and the quotas, if
     /// they may have changed.
-    pub(crate) fn publish_rules(&mut self, step: &mut StepContext) {
+    pub(crate) fn publish_rules(&mut self, cluster_id: Option<&str>, step: &mut StepContext) {
         if !std::mem::take(&mut self.rules_stale) {
             return;
         }
@@ -61,6 +61,8 @@ impl Metadata {
             by_id,
             max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
             itself: self.itself(),
+            identity: cluster_id
+                .map(|id| NodeIdentity { cluster_id: id.to_owned(), node_id: self.me }),
         };
         step.emit(Effect::Rules(Arc::new(rules)));
         step.emit(Effect::Quotas(

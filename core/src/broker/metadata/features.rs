@@ -56,6 +56,8 @@ impl Metadata {
             feature_level: self.image().level().0,
             supported_level: self.supports.0,
             transactions: self.check_transactions().is_ok(),
+            kafka_4_4: self.has_feature(FeatureLevel::KAFKA_4_4),
+            dead_letters: self.has_feature(FeatureLevel::DEAD_LETTERS),
         }
     }
 

@@ -12,6 +12,9 @@ use crate::wire::messages::offset_commit::{
 use crate::wire::messages::offset_fetch::{
     OffsetFetchRequestTopics, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
+use crate::wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
 use crate::wire::{ErrorCode, Request, Response};
 
 /// An unknown topic id in a request about offsets.
@@ -33,13 +36,20 @@ impl Metadata {
         }
     }
 
-    /// Looks up the names of the topics in an OffsetCommit or OffsetFetch. Removes and returns the
+    /// Looks up the names of the topics in a request about offsets. Removes and returns the
     /// topics that do not exist.
     pub(crate) fn name_offsets(&self, request: &mut Request) -> Vec<Nameless> {
         let mut nameless = Vec::new();
         match request {
             Request::OffsetCommit(commit) => {
                 commit.topics.retain_mut(|topic: &mut OffsetCommitRequestTopic| {
+                    let partitions =
+                        || topic.partitions.iter().map(|p| p.partition_index).collect();
+                    self.name_or_note(&mut topic.name, topic.topic_id, 0, partitions, &mut nameless)
+                })
+            }
+            Request::TxnOffsetCommit(commit) => {
+                commit.topics.retain_mut(|topic: &mut TxnOffsetCommitRequestTopic| {
                     let partitions =
                         || topic.partitions.iter().map(|p| p.partition_index).collect();
                     self.name_or_note(&mut topic.name, topic.topic_id, 0, partitions, &mut nameless)
@@ -68,13 +78,16 @@ impl Metadata {
         nameless
     }
 
-    /// Adds the topic ids to the response of an OffsetCommit or OffsetFetch, and an error for each
+    /// Adds the topic ids to the response of a request about offsets, and an error for each
     /// topic that does not exist. A group may still have offsets of a topic that was just deleted.
     /// They are left out, as in Kafka, since the topic has no id any more.
     pub(crate) fn identify_offsets(&self, decision: &mut Decision, nameless: Vec<Nameless>) {
         match decision.replies.first_mut().map(|answer| &mut answer.response) {
             Some(Response::OffsetCommit(committed)) => {
                 committed.topics.extend(nameless.into_iter().map(uncommitted));
+            }
+            Some(Response::TxnOffsetCommit(committed)) => {
+                committed.topics.extend(nameless.into_iter().map(uncommitted_in_transaction));
             }
             Some(Response::OffsetFetch(fetched)) => {
                 for topic in fetched.groups.iter_mut().flat_map(|group| &mut group.topics) {
@@ -134,6 +147,14 @@ fn uncommitted(topic: Nameless) -> OffsetCommitResponseTopic {
     let partition = |partition_index| OffsetCommitResponsePartition { partition_index, error_code };
     let partitions = topic.partitions.into_iter().map(partition).collect();
     OffsetCommitResponseTopic { topic_id: topic.id, partitions, ..Default::default() }
+}
+
+fn uncommitted_in_transaction(topic: Nameless) -> TxnOffsetCommitResponseTopic {
+    let error_code = ErrorCode::UNKNOWN_TOPIC_ID;
+    let partition =
+        |partition_index| TxnOffsetCommitResponsePartition { partition_index, error_code };
+    let partitions = topic.partitions.into_iter().map(partition).collect();
+    TxnOffsetCommitResponseTopic { topic_id: topic.id, partitions, ..Default::default() }
 }
 
 fn unfetched(topic: &Nameless) -> OffsetFetchResponseTopics {

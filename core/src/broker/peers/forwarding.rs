@@ -27,7 +27,7 @@ use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage, ToCon
 use crate::quorum::Quorum;
 use crate::wire::frame::decode_response;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Request as Api};
+use crate::wire::{ApiKey, ErrorCode, Request as Api};
 
 /// How long a client waits for the decision, in milliseconds. Then its connection is closed, so
 /// that the client asks again and finds out.
@@ -133,6 +133,12 @@ pub(crate) fn forward(
         // that sends them all again would never get one.
         let why = "too many requests wait for the active controller; try again later";
         return context.reply(metadata, refusal(api, ErrorCode::NOT_CONTROLLER, why));
+    }
+
+    if key == ApiKey::UnregisterController && !metadata.has_feature(FeatureLevel::KAFKA_4_4) {
+        let why = "The active controller may not know this request: finish the upgrade first, or \
+                   unregister the node as a broker.";
+        return context.reply(metadata, refusal(api, ErrorCode::UNSUPPORTED_VERSION, why));
     }
 
     match frames::framed(api, &context.client.client_id) {
@@ -302,6 +308,7 @@ pub(crate) fn is_controllers(api: &Api) -> bool {
             | Api::AlterPartitionReassignments(_)
             | Api::ListPartitionReassignments(_)
             | Api::UnregisterBroker(_)
+            | Api::UnregisterController(_)
             | Api::UpdateFeatures(_)
             | Api::AddRaftVoter(_)
             | Api::RemoveRaftVoter(_)

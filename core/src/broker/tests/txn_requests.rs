@@ -78,7 +78,11 @@ pub(super) fn commit_offset(
         group_id: group.into(),
         producer_id: by.0,
         producer_epoch: by.1,
-        topics: vec![TxnOffsetCommitRequestTopic { name: "t".into(), partitions: vec![partition] }],
+        topics: vec![TxnOffsetCommitRequestTopic {
+            name: "t".into(),
+            partitions: vec![partition],
+            ..Default::default()
+        }],
         ..Default::default()
     }
 }

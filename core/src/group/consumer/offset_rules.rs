@@ -50,9 +50,7 @@ impl ConsumerGroup {
 
         match () {
             () if epoch >= 0 && (epoch == member.assignment.epoch || has_held_all()) => Ok(()),
-            () if in_transaction || member.metadata.classic.is_some() => {
-                Err(ErrorCode::ILLEGAL_GENERATION)
-            }
+            () if member.metadata.classic.is_some() => Err(ErrorCode::ILLEGAL_GENERATION),
             () => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
     }

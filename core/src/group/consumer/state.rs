@@ -8,9 +8,11 @@ use super::regex::RegexScan;
 use crate::config::group_protocols::Protocol;
 use crate::group::records::Id;
 use crate::group::streams::layout::Layout;
+use crate::group::streams::task_offsets::TaskOffsets;
 use crate::group::streams::topology::Topology;
 use crate::ids::TopicId;
 use crate::time::{Instant, Timestamp};
+use crate::wire::messages::streams_group_topology_description_update::TopologyDescription;
 
 /// The epoch of a static member that has left, and keeps its partitions until its session ends.
 pub(crate) const AWAY: i32 = -2;
@@ -39,6 +41,8 @@ pub(crate) struct ConsumerGroup {
     pub target: Target,
     /// When the last member left, if this coordinator has seen it.
     pub emptied: Option<Timestamp>,
+    /// The description of a streams group's topology, if this coordinator has received one.
+    pub description: Option<TopologyDescription>,
 }
 
 /// The assignment that the group moves towards, and what it was computed from.
@@ -68,6 +72,11 @@ pub(crate) struct Streams {
     pub creation_error: Option<String>,
     /// The member that has asked all to shut down.
     pub shutdown_by: Option<String>,
+    /// Whether one of these members has described the topology, and when one may be asked again.
+    pub is_described: bool,
+    pub asks_for_description_from: Instant,
+    /// What each member has reported.
+    pub task_offsets: BTreeMap<String, TaskOffsets>,
 }
 
 impl ConsumerGroup {
@@ -79,7 +88,10 @@ impl ConsumerGroup {
     pub(crate) fn apply(&mut self, record: GroupRecord) {
         self.changes += 1;
         match record {
-            GroupRecord::Kind(kind) => self.kind = kind,
+            GroupRecord::Kind(kind) => {
+                self.kind = kind;
+                self.description = None;
+            }
             GroupRecord::Epoch(epoch) => self.epoch = epoch,
             GroupRecord::MemberMetadata(id, Some(metadata)) => {
                 self.members.entry(id).or_default().metadata = metadata
@@ -88,6 +100,7 @@ impl ConsumerGroup {
             GroupRecord::MemberMetadata(id, None) | GroupRecord::CurrentAssignment(id, None) => {
                 self.hold(id.clone(), CurrentAssignment::default());
                 self.members.remove(&id);
+                self.target.streams.task_offsets.remove(&id);
             }
         }
     }

@@ -7,8 +7,8 @@ use crate::wire::messages::txn_offset_commit as tc;
 pub(crate) fn as_commit(request: tc::TxnOffsetCommitRequest) -> oc::OffsetCommitRequest {
     let topics = request.topics.into_iter().map(|topic| oc::OffsetCommitRequestTopic {
         name: topic.name,
+        topic_id: topic.topic_id,
         partitions: topic.partitions.into_iter().map(partition).collect(),
-        ..Default::default()
     });
 
     oc::OffsetCommitRequest {
@@ -40,6 +40,7 @@ pub(crate) fn as_txn_response(response: oc::OffsetCommitResponse) -> tc::TxnOffs
 
     let topics = response.topics.into_iter().map(|topic| tc::TxnOffsetCommitResponseTopic {
         name: topic.name,
+        topic_id: topic.topic_id,
         partitions: topic.partitions.into_iter().map(partition).collect(),
     });
     tc::TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }

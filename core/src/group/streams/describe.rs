@@ -13,6 +13,9 @@ use crate::wire::messages::streams_group_describe::{
 };
 use crate::wire::messages::streams_group_heartbeat::{Endpoint, KeyValue, TopicInfo};
 
+/// Kafka's name for the rules in `assignor.rs`.
+const ASSIGNOR: &str = "sticky";
+
 impl ConsumerGroup {
     /// Describes a streams group, without its id. Fails if the client may not describe one of its
     /// topics.
@@ -32,6 +35,7 @@ impl ConsumerGroup {
             assignment_epoch: epoch,
             topology: Some(described(topology.clone(), &Layout::new(topology, topics))),
             members: self.members.keys().map(|id| self.describe_thread(id, topology)).collect(),
+            assignor_name: Some(ASSIGNOR.into()),
             ..Default::default()
         })
     }
@@ -45,6 +49,7 @@ impl ConsumerGroup {
 
         let ConsumerMember { metadata, assignment } = self.members[id].clone();
         let process = metadata.process.unwrap_or_default();
+        let offsets = self.target.streams.task_offsets.get(id);
         Member {
             member_id: id.into(),
             member_epoch: assignment.epoch,
@@ -56,6 +61,8 @@ impl ConsumerGroup {
             rack_id: metadata.rack,
             client_id: metadata.client_id,
             client_host: metadata.client_host,
+            task_offsets: offsets.map(|own| own.reached.clone()).unwrap_or_default(),
+            task_end_offsets: offsets.map(|own| own.ends.clone()).unwrap_or_default(),
             assignment: tasks(&assignment.assigned),
             target_assignment: tasks(self.target_of(id)),
             ..Default::default()

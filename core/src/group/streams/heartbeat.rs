@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::layout::{ASSIGNMENT_DELAYED, MISSING_INTERNAL_TOPICS, SHUTDOWN_APPLICATION};
+use super::layout::{
+    ASSIGNMENT_DELAYED, MISSING_CLIENT_TAGS, MISSING_INTERNAL_TOPICS, SHUTDOWN_APPLICATION,
+};
+use super::task_offsets::of_known_tasks;
 use super::tasks::{Role, split};
 use super::topology::{Process, Subtopology, Topology, by_key};
 use crate::caller::Client;
@@ -21,8 +24,9 @@ use crate::wire::messages::consumer_group_heartbeat::{
 };
 use crate::wire::messages::streams_group_heartbeat::{
     Endpoint, EndpointToPartitions, Status, StreamsGroupHeartbeatRequest as Heartbeat,
-    StreamsGroupHeartbeatResponse as Answer, TaskIds, TopicPartition,
+    StreamsGroupHeartbeatResponse as Answer, TaskIds, TaskOffset, TopicPartition,
 };
+use crate::wire::version_flags::VersionFlags;
 
 /// How often a group asks for its missing topics.
 const CREATION_MS: i32 = 500;
@@ -96,6 +100,7 @@ impl Group {
         &mut self,
         context: &mut ShardContext<'_>,
         from: &Client,
+        version_flags: VersionFlags,
         mut r: Heartbeat,
         topics: &dyn GroupTopics,
     ) -> Result<Answer, Refusal> {
@@ -115,6 +120,8 @@ impl Group {
         let member_id = r.member_id.clone();
         let shuts_down = r.shutdown_application;
         let known_endpoints = r.endpoint_information_epoch;
+        let reached = r.task_offsets.take();
+        let ends = r.task_end_offsets.take();
         let request = as_consumer(r, topology)?;
         let sender =
             Sender { from, protocol: Protocol::Streams, kind: sent.map(Kind::Streams), process };
@@ -126,22 +133,82 @@ impl Group {
             self.consumer.target.streams.shutdown_by = Some(member_id.clone());
         }
 
+        let configs = &context.config.consumer;
+        let own = configs.overrides.get(&*self.id);
         let mut answer = Answer {
             member_id,
             member_epoch: beat.member_epoch,
             heartbeat_interval_ms: beat.heartbeat_interval_ms,
+            task_offset_interval_ms: configs.number(
+                &self.id,
+                Protocol::Streams,
+                "task.offset.interval.ms",
+            ),
+            max_recovery_lag: configs
+                .text(own, "streams.acceptable.recovery.lag")
+                .parse()
+                .unwrap_or(-1),
             ..Default::default()
         };
 
-        if answer.member_epoch > JOINS {
-            self.consumer.add_tasks(context, &mut answer, known_endpoints);
-            self.consumer.add_status(context, &mut answer);
+        if answer.member_epoch <= JOINS {
+            return Ok(answer);
+        }
+
+        self.consumer.keep_task_offsets(&answer.member_id, reached, ends);
+        self.consumer.add_tasks(context, &mut answer, known_endpoints);
+        self.consumer.add_status(context, &mut answer);
+
+        if version_flags.streams_descriptions_and_tags {
+            let missing_tags = self.consumer.missing_tags(context, &answer.member_id);
+            answer.status.get_or_insert_default().extend(missing_tags);
+            answer.topology_description_required = self.consumer.asks_for_description(context);
         }
         Ok(answer)
     }
 }
 
 impl ConsumerGroup {
+    /// Keeps the offsets that a member reports. `None` means that they have not changed.
+    fn keep_task_offsets(
+        &mut self,
+        member: &str,
+        reached: Option<Vec<TaskOffset>>,
+        ends: Option<Vec<TaskOffset>>,
+    ) {
+        let Kind::Streams(topology) = &self.kind else { return };
+        let streams = &mut self.target.streams;
+        let kept = streams.task_offsets.entry(member.to_owned()).or_default();
+
+        if let Some(reached) = reached {
+            kept.reached = of_known_tasks(reached, topology, &streams.layout);
+        }
+        if let Some(ends) = ends {
+            kept.ends = of_known_tasks(ends, topology, &streams.layout);
+        }
+    }
+
+    /// Returns the status of a member that lacks tags which its group's configs name.
+    fn missing_tags(&self, context: &ShardContext<'_>, member: &str) -> Option<Status> {
+        let configs = &context.config.consumer;
+        let own = configs.overrides.get(&*self.id);
+        let tags = &self.members[member].metadata.process.as_ref()?.tags;
+
+        let needed = configs.text(own, "streams.rack.aware.assignment.tags").split(',');
+        let missing: Vec<&str> = needed
+            .map(str::trim)
+            .filter(|tag| !tag.is_empty() && !tags.contains_key(*tag))
+            .collect();
+
+        (!missing.is_empty()).then(|| Status {
+            status_code: MISSING_CLIENT_TAGS,
+            status_detail: format!(
+                "The member lacks the client tags {}: set client.tag.NAME for each.",
+                missing.join(", ")
+            ),
+        })
+    }
+
     /// Every response has the tasks: a request does not show whether the last one was lost.
     fn add_tasks(&self, context: &ShardContext<'_>, answer: &mut Answer, known_endpoints: i32) {
         let Some(topology) = self.topology() else { return };

@@ -14,6 +14,7 @@ const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
 pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
 pub(super) const SHUTDOWN_APPLICATION: i8 = 4;
 pub(super) const ASSIGNMENT_DELAYED: i8 = 5;
+pub(super) const MISSING_CLIENT_TAGS: i8 = 6;
 /// The longest chain of repartition topics.
 const MAX_DEPTH: usize = 100;
 /// The most topics that a status names, and that are created at once.

@@ -6,7 +6,9 @@
 
 pub(super) mod assignor;
 mod describe;
+mod description;
 mod heartbeat;
 pub(super) mod layout;
+pub(super) mod task_offsets;
 pub(super) mod tasks;
 pub(super) mod topology;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::TopicId;
+use crate::ids::{BrokerId, TopicId};
 use crate::record::batch::Codec;
 
 /// Default of `max.message.bytes`: 1 MiB of records and the overhead of the oldest record format,
@@ -28,6 +28,8 @@ pub struct Rules {
     pub max_decompressed_bytes: usize,
     /// Facts about the broker that connections report without asking the machine.
     pub itself: Itself,
+    /// The broker and its cluster, once it belongs to one.
+    pub identity: Option<NodeIdentity>,
 }
 
 /// The broker's feature levels, for ApiVersions responses.
@@ -39,6 +41,19 @@ pub struct Itself {
     pub supported_level: u16,
     /// Whether all brokers of the cluster support transactions.
     pub transactions: bool,
+    /// Whether all brokers of the cluster support the requests of Kafka 4.4.
+    pub kafka_4_4: bool,
+    /// Whether share groups can have dead-letter topics.
+    pub dead_letters: bool,
+}
+
+/// The ids by which clients know a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeIdentity {
+    /// The id of its cluster.
+    pub cluster_id: String,
+    /// Its `node.id`.
+    pub node_id: BrokerId,
 }
 
 impl Rules {
@@ -61,6 +76,7 @@ impl Default for Rules {
             by_id: BTreeMap::new(),
             max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
             itself: Itself::default(),
+            identity: None,
         }
     }
 }

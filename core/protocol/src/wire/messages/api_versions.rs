@@ -8,6 +8,8 @@ messages! {
     struct ApiVersionsRequest {
         client_software_name: String, 3.. => ignorable;
         client_software_version: String, 3.. => ignorable;
+        cluster_id: Option<String>, 5.., null 5.. => ignorable;
+        node_id: i32, 5.., default -1 => ignorable;
     }
 
     /// Keys and versions of the accepted requests.

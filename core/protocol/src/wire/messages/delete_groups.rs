@@ -19,5 +19,6 @@ messages! {
     struct DeletableGroupResult {
         group_id: String, 0..;
         error_code: ErrorCode, 0..;
+        error_message: Option<String>, 3.., null 3.. => ignorable;
     }
 }

@@ -4,6 +4,7 @@ use crate::wire::error::ErrorCode;
 use crate::wire::messages::streams_group_heartbeat::{
     Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo,
 };
+use crate::wire::messages::streams_group_topology_description_update::TopologyDescription;
 use crate::wire::table::messages;
 
 messages! {
@@ -11,6 +12,7 @@ messages! {
     struct StreamsGroupDescribeRequest {
         group_ids: Vec<String>, 0..;
         include_authorized_operations: bool, 0..;
+        include_topology_description: bool, 1..;
     }
 
     /// One result for each group.
@@ -30,6 +32,9 @@ messages! {
         topology: Option<Topology>, 0.., null 0..;
         members: Vec<Member>, 0..;
         authorized_operations: i32, 0.., default i32::MIN;
+        topology_description: Option<TopologyDescription>, 1.., null 1..;
+        topology_description_status: i8, 1..;
+        assignor_name: Option<String>, 1.., null 1.. => ignorable;
     }
 
     /// What the application reads and writes.

@@ -90,12 +90,14 @@ messages! {
         member_id: String, 0..;
         member_epoch: i32, 0..;
         heartbeat_interval_ms: i32, 0..;
-        acceptable_recovery_lag: i32, 0..;
+        acceptable_recovery_lag: i32, 0..=0, named "acceptable_recovery_lag_legacy";
         task_offset_interval_ms: i32, 0..;
+        max_recovery_lag: i64, 1.., default -1, named "acceptable_recovery_lag" => ignorable;
         status: Option<Vec<Status>>, 0.., null 0.., default Some(Vec::new());
         active_tasks: Option<Vec<TaskIds>>, 0.., null 0..;
         standby_tasks: Option<Vec<TaskIds>>, 0.., null 0..;
         warmup_tasks: Option<Vec<TaskIds>>, 0.., null 0..;
+        topology_description_required: bool, 1..;
         endpoint_information_epoch: i32, 0..;
         partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>>, 0.., null 0..;
     }

@@ -1,5 +1,6 @@
 //! TxnOffsetCommit: commits offsets of a group as part of a transaction.
 
+use crate::ids::TopicId;
 use crate::wire::error::ErrorCode;
 use crate::wire::table::messages;
 
@@ -10,7 +11,7 @@ messages! {
         group_id: String, 0..;
         producer_id: i64, 0..;
         producer_epoch: i16, 0..;
-        generation_id: i32, 3.., default -1;
+        generation_id: i32, 3.., default -1, named "generation_id_or_member_epoch";
         member_id: String, 3..;
         group_instance_id: Option<String>, 3.., null 3..;
         topics: Vec<TxnOffsetCommitRequestTopic>, 0..;
@@ -18,7 +19,8 @@ messages! {
 
     /// Part of [`TxnOffsetCommitRequest`].
     struct TxnOffsetCommitRequestTopic {
-        name: String, 0..;
+        name: String, 0..=5 => ignorable;
+        topic_id: TopicId, 6.. => ignorable;
         partitions: Vec<TxnOffsetCommitRequestPartition>, 0..;
     }
 
@@ -38,7 +40,8 @@ messages! {
 
     /// Part of [`TxnOffsetCommitResponse`].
     struct TxnOffsetCommitResponseTopic {
-        name: String, 0..;
+        name: String, 0..=5 => ignorable;
+        topic_id: TopicId, 6.. => ignorable;
         partitions: Vec<TxnOffsetCommitResponsePartition>, 0..;
     }
 
