@@ -50,6 +50,8 @@ pub struct ConsumerConfig {
     pub upgrades: bool,
     /// Whether it allows the way back.
     pub downgrades: bool,
+    /// Whether `group.streams.topology.description.plugin.class` is set.
+    pub keeps_topology_descriptions: bool,
     /// From the metadata.
     pub overrides: Arc<GroupOverrides>,
 }
@@ -85,6 +87,9 @@ impl ConsumerConfig {
                 .collect(),
             upgrades: policy == "bidirectional" || policy == "upgrade",
             downgrades: policy == "bidirectional" || policy == "downgrade",
+            keeps_topology_descriptions: s
+                .optional("group.streams.topology.description.plugin.class")
+                .is_some_and(|class| !class.is_empty()),
             overrides: Arc::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! The broker configs of the group coordinator and the share coordinator.
 
-use crate::config::definition::Kind::{Boolean, Int, List, Long, Short, String};
-use crate::config::definition::{ConfigDef, def};
+use crate::config::definition::Kind::{Boolean, Class, Int, List, Long, Short, String};
+use crate::config::definition::{ConfigDef, def, unset};
 
 /// Classic groups and committed offsets.
 pub(super) const CLASSIC: &[ConfigDef] = &[
@@ -43,6 +43,11 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
 
 /// Streams groups (KIP-1071).
 pub(super) const STREAMS: &[ConfigDef] = &[
+    def("group.streams.acceptable.recovery.lag", Long, "10000")
+        .at_least(0)
+        .at_start()
+        .hidden()
+        .doc("The lag at which members take the state of a task for restored."),
     def("group.streams.heartbeat.interval.ms", Int, "5000")
         .at_start()
         .doc("How often a member sends heartbeats."),
@@ -68,9 +73,20 @@ pub(super) const STREAMS: &[ConfigDef] = &[
     def("group.streams.num.standby.replicas", Int, "0")
         .at_start()
         .doc("Standby tasks for each task with state."),
+    def("group.streams.rack.aware.assignment.tags", List, "")
+        .at_start()
+        .doc("The client tags that members are told to set."),
     def("group.streams.session.timeout.ms", Int, "45000")
         .at_start()
         .doc("How long a member may be silent."),
+    def("group.streams.task.offset.interval.ms", Int, "60000")
+        .at_least(1)
+        .at_start()
+        .hidden()
+        .doc("How often members report the offsets of their tasks."),
+    unset("group.streams.topology.description.plugin.class", Class)
+        .at_start()
+        .doc("With any value, coordinators keep descriptions of topologies in memory."),
 ];
 
 /// Share groups and their coordinator (KIP-932).

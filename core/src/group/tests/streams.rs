@@ -7,9 +7,14 @@ use super::consumers::full;
 use crate::group::GroupConfig;
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
 use crate::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use crate::wire::messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest};
 use crate::wire::messages::streams_group_heartbeat::{
-    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat, Subtopology, TaskIds, TopicInfo,
-    Topology,
+    CopartitionGroup, StreamsGroupHeartbeatRequest as Beat,
+    StreamsGroupHeartbeatResponse as Answer, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+};
+use crate::wire::messages::streams_group_topology_description_update::{
+    StreamsGroupTopologyDescriptionUpdateRequest, TopologyDescription, TopologyDescriptionNode,
+    TopologyDescriptionSubtopology,
 };
 use crate::wire::{ErrorCode, Request, Response};
 
@@ -206,4 +211,122 @@ fn share_group_stays_one_until_it_is_deleted() {
         told(&mut w, share(0)),
         "This is a classic group, not a share group; take another group.id."
     );
+}
+
+/// Returns a world whose group `g` has the member `a`, which runs the four tasks of `t`, and the
+/// response to its join.
+fn running(change: impl FnOnce(&mut GroupConfig), version: i16) -> (World, Answer) {
+    let mut config = GroupConfig::default();
+    configure(&mut config, "streams.initial.rebalance.delay.ms", "0");
+    change(&mut config);
+
+    let mut w = World::with(config);
+    let mut request = join(|_| {});
+    let reader = Subtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["t".into()],
+        ..Default::default()
+    };
+    request.topology = Some(Topology { epoch: 0, subtopologies: vec![reader] });
+
+    let answer = heartbeat(&mut w, version, request);
+    (w, answer)
+}
+
+fn configure(config: &mut GroupConfig, name: &str, value: &str) {
+    let own = Arc::make_mut(&mut config.consumer.overrides).entry("g".into()).or_default();
+    own.insert(name.into(), value.into());
+}
+
+fn heartbeat(w: &mut World, version: i16, request: Beat) -> Answer {
+    let number = w.ask_in(version, request);
+    let Response::StreamsGroupHeartbeat(answer) = w.answer(number).clone() else { panic!() };
+    assert_eq!(answer.error_code, ErrorCode::NONE);
+    answer
+}
+
+fn described(w: &mut World, include_topology_description: bool) -> DescribedGroup {
+    let group_ids = vec!["g".into()];
+    let number = w.ask(StreamsGroupDescribeRequest {
+        group_ids,
+        include_topology_description,
+        ..Default::default()
+    });
+    let Response::StreamsGroupDescribe(answer) = w.answer(number) else { panic!() };
+    answer.groups[0].clone()
+}
+
+#[test]
+fn members_get_the_configs_of_their_group() {
+    let configured = |config: &mut GroupConfig| {
+        configure(config, "streams.acceptable.recovery.lag", "5000000000");
+        configure(config, "streams.rack.aware.assignment.tags", "zone, row");
+    };
+
+    let (_, answer) = running(configured, 1);
+    assert_eq!((answer.max_recovery_lag, answer.task_offset_interval_ms), (5_000_000_000, 60_000));
+    let status = answer.status.unwrap().remove(0);
+    assert!(status.status_code == 6 && status.status_detail.contains("zone, row"), "{status:?}");
+
+    let (_, answer) = running(configured, 0);
+    assert_eq!(answer.status, Some(Vec::new()), "version 0 does not know the status");
+}
+
+#[test]
+fn offsets_of_existing_tasks_are_described() {
+    let (mut w, joined) = running(|_| {}, 1);
+    let task = |id: &str, partition| TaskOffset { subtopology_id: id.into(), partition, offset: 7 };
+    let task_offsets = Some(vec![task("0", 1), task("0", 1), task("0", 99), task("missing", 0)]);
+
+    heartbeat(&mut w, 1, Beat { task_offsets, ..beat(joined.member_epoch) });
+    heartbeat(&mut w, 1, beat(joined.member_epoch));
+    assert_eq!(described(&mut w, false).members[0].task_offsets, [task("0", 1)]);
+}
+
+#[test]
+fn description_of_the_topology_is_asked_for_until_a_member_sends_it() {
+    let (mut w, joined) = running(|_| {}, 1);
+    assert!(!joined.topology_description_required, "as in Kafka without a plug-in");
+    assert_eq!(described(&mut w, true).topology_description_status, 1);
+
+    let keeping = |config: &mut GroupConfig| config.consumer.keeps_topology_descriptions = true;
+    assert!(!running(keeping, 0).1.topology_description_required);
+    let (mut w, joined) = running(keeping, 1);
+    let is_asked =
+        |w: &mut World| heartbeat(w, 1, beat(joined.member_epoch)).topology_description_required;
+    assert!(joined.topology_description_required && !is_asked(&mut w));
+    w.pass(30_000);
+    assert!(is_asked(&mut w));
+
+    let description = |name: &str| {
+        let source =
+            TopologyDescriptionNode { name: name.into(), node_type: 1, ..Default::default() };
+        let part =
+            TopologyDescriptionSubtopology { subtopology_id: "0".into(), nodes: vec![source] };
+        TopologyDescription { subtopologies: vec![part], global_stores: Vec::new() }
+    };
+    let huge = "x".repeat(1 << 20);
+    for (group, member, topology_epoch, name, expected) in [
+        ("other", "a", 0, "s", ErrorCode::GROUP_ID_NOT_FOUND),
+        ("g", "b", 0, "s", ErrorCode::UNKNOWN_MEMBER_ID),
+        ("g", "a", 1, "s", ErrorCode::INVALID_REQUEST),
+        ("g", "a", 0, "source", ErrorCode::NONE),
+        ("g", "a", 0, &huge, ErrorCode::STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED),
+    ] {
+        let number = w.ask(StreamsGroupTopologyDescriptionUpdateRequest {
+            group_id: group.into(),
+            member_id: member.into(),
+            topology_epoch,
+            topology_description: description(name),
+        });
+        let Response::StreamsGroupTopologyDescriptionUpdate(answer) = w.answer(number) else {
+            panic!()
+        };
+        assert_eq!(answer.error_code, expected);
+    }
+
+    w.pass(30_000);
+    assert!(!is_asked(&mut w));
+    assert_eq!(described(&mut w, true).topology_description, Some(description("source")));
+    assert_eq!(described(&mut w, false).topology_description, None);
 }

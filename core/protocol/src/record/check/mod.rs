@@ -13,8 +13,8 @@ pub use log_validator::{CheckContext, check, demand};
 pub use refused::{Refused, RefusedKind};
 pub use rules::{
     CompressionType, DEFAULT_MAX_DECOMPRESSED_BYTES, DEFAULT_MAX_MESSAGE_BYTES,
-    DEFAULT_MAX_RECORD_BYTES, DEFAULT_TIMESTAMP_AFTER_MAX_MS, Itself, NodeIdentity, Rules, TimestampType,
-    TopicRules,
+    DEFAULT_MAX_RECORD_BYTES, DEFAULT_TIMESTAMP_AFTER_MAX_MS, Itself, NodeIdentity, Rules,
+    TimestampType, TopicRules,
 };
 
 /// The former name of [`CheckContext`].
