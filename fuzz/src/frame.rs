@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use quipu_core::wire::by_id::newest_version;
-use quipu_core::wire::{ApiKey, Out, RequestHeader, decode_request, encode_request};
+use quipu_core::wire::{ApiKey, Out, Request, RequestHeader, decode_request, encode_request, otlp};
 
 use crate::round_trip::assert_same;
 
@@ -25,6 +25,11 @@ pub fn run(data: &[u8]) {
             return;
         }
     };
+    if let Request::PushTelemetry(push) = &request
+        && let Ok(metrics) = otlp::decode(&push.metrics)
+    {
+        assert!(metrics.bytes < 2 * otlp::MAX_BYTES, "the metrics of a client are bounded");
+    }
     if is_raised(&header) {
         header.version = newest_version(&request);
     }

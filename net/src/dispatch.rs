@@ -57,6 +57,7 @@ impl Driver {
                 | Effect::Rules(_)
                 | Effect::Quotas(..)
                 | Effect::ListenerStores(_)
+                | Effect::LogLevels(_)
                 | Effect::Peers(_)
                 | Effect::Send { .. } => {
                     unreachable!("these are taken over under the lock")

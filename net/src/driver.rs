@@ -21,6 +21,7 @@ use quipu_core::time::Instant;
 use crate::backpressure::DiskGate;
 use crate::connection::state::Connection;
 use crate::lane::queue::Lane;
+use crate::log_filter::LogFilter;
 use crate::peer::Peers;
 use crate::phase::{Phase, Phases};
 use crate::rt;
@@ -46,6 +47,7 @@ pub(crate) struct Driver {
     pub(crate) stores: Option<Arc<dyn Stores>>,
     /// One permit, for checking new stores.
     pub(crate) store_checks: Arc<Semaphore>,
+    log_filter: Option<Arc<dyn LogFilter>>,
     sends: Sends,
     conns: RwLock<BTreeMap<ConnId, Arc<Connection>>>,
     rules: RwLock<Arc<Rules>>,
@@ -84,9 +86,11 @@ impl Driver {
         shell: Arc<Shell>,
         broker: Broker,
         stores: Option<Arc<dyn Stores>>,
+        log_filter: Option<Arc<dyn LogFilter>>,
     ) -> Driver {
         let lanes = broker.lanes().lanes().map(Lane::new).map(Arc::new).collect();
-        let broker = broker.with_disk_backlog(shell.limits.lane_bytes);
+        let levels = log_filter.as_ref().map(|filter| filter.initial_levels()).unwrap_or_default();
+        let broker = broker.with_disk_backlog(shell.limits.lane_bytes).with_log_levels(levels);
 
         Driver {
             shell,
@@ -98,6 +102,7 @@ impl Driver {
             disk_gate: DiskGate::default(),
             stores,
             store_checks: Arc::new(Semaphore::new(1)),
+            log_filter,
             sends: Sends::default(),
             conns: RwLock::default(),
             rules: RwLock::default(),
@@ -220,6 +225,9 @@ impl Driver {
                 Effect::Quotas(quotas, window) => self.shell.quotas.set(quotas, window),
                 Effect::ListenerStores(configs) => {
                     self.stores.iter().for_each(|stores| stores.set(&configs))
+                }
+                Effect::LogLevels(levels) => {
+                    self.log_filter.iter().for_each(|filter| filter.set(&levels))
                 }
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
                 Effect::Send { to, message } => locked.messages.push((to, message)),

@@ -22,6 +22,7 @@ mod keystore_changes;
 mod lane;
 pub mod limits;
 mod listener;
+pub mod log_filter;
 pub mod monitor;
 pub mod node;
 pub mod peer;

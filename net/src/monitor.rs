@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::broker::metrics::{PartitionMetrics, Summary};
+use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
 use quipu_core::group::{GroupCursor, GroupOffsets};
 
 use crate::driver::Driver;
@@ -55,6 +55,20 @@ impl Monitor {
         let mut all = Vec::new();
         loop {
             let page = self.0.read(|broker| broker.partition_metrics(all.last(), PAGE));
+            if page.is_empty() {
+                return all;
+            }
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
+    }
+
+    /// Reads the newest metrics of the clients that push theirs to this node.
+    pub fn client_pushes(&self) -> Vec<Arc<ClientPush>> {
+        let mut all = Vec::new();
+        loop {
+            let page =
+                self.0.read(|broker| broker.client_pushes(all.last().map(Arc::as_ref), PAGE));
             if page.is_empty() {
                 return all;
             }

@@ -24,6 +24,7 @@ use crate::driver::Driver;
 use crate::lane::worker;
 use crate::limits::Limits;
 use crate::listener::ClientListener;
+use crate::log_filter::LogFilter;
 use crate::monitor::Monitor;
 use crate::peer::{LinkStatus, PeerEvent, PeerLimits, PeerOptions, Peers};
 use crate::phase::Phase;
@@ -54,6 +55,8 @@ pub struct NodeOptions {
     pub peer_listen: Option<SocketAddr>,
     /// How the links to other brokers are secured.
     pub peer_security: Security,
+    /// The filter that requests for other log levels change, if the process has one.
+    pub log_filter: Option<Arc<dyn LogFilter>>,
 }
 
 /// A listener for clients.
@@ -212,7 +215,7 @@ impl Node {
         let me = broker.me();
         let stores = listeners.iter().find_map(|bound| bound.security.stores.clone());
         let stores = stores.or_else(|| options.peer_security.stores.clone());
-        let driver = Arc::new(Driver::new(shell, broker, stores));
+        let driver = Arc::new(Driver::new(shell, broker, stores, options.log_filter));
         let mut node = Node { driver: Arc::clone(&driver), local: Vec::new() };
         let client_listeners = node.client_listeners(listeners)?;
 

@@ -2,26 +2,97 @@
 
 use std::io::IsTerminal;
 
+use quipu_core::config::AlterOp;
+use quipu_core::config::log_levels::{LogLevels, ROOT};
 use quipu_core::config::nearest::nearest;
-use tracing_subscriber::EnvFilter;
+use quipu_net::log_filter::LogFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use crate::cli::LogFormat;
 
+/// The loggers that operators can always set. `--log-level` may name more.
+const LOGGERS: [&str; 8] = [
+    "quipu",
+    "quipu::monitoring",
+    "quipu::security",
+    "quipu_net",
+    "quipu_net::client_warnings",
+    "quipu_net::connection",
+    "quipu_net::dispatch",
+    "quipu_net::peer",
+];
+
+/// The filter of this process, which can be replaced while it runs.
+#[derive(Debug)]
+pub(crate) struct ReloadedFilter {
+    handle: reload::Handle<EnvFilter, Registry>,
+    /// The filter of `--log-level`, as the library spells it.
+    initial: String,
+}
+
 /// Starts logging at a level, or with a filter by module (`info,quipu_net=debug`).
-pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<(), LogError> {
+pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<ReloadedFilter, LogError> {
     let filter = filter(level)?;
+    let initial = filter.to_string();
+    let (filter, handle) = reload::Layer::new(filter);
+    let filtered = tracing_subscriber::registry().with(filter);
     let terminal = std::io::stderr().is_terminal();
 
     // A closed standard error must not stop the broker. By default, tracing reports a failed write
     // there too, and panics.
-    let logs = tracing_subscriber::fmt().log_internal_errors(false);
-    let logs = logs.with_env_filter(filter).with_writer(std::io::stderr);
+    let logs = tracing_subscriber::fmt::layer().log_internal_errors(false);
+    let logs = logs.with_writer(std::io::stderr);
     let started = match format.unwrap_or(if terminal { LogFormat::Text } else { LogFormat::Json }) {
-        LogFormat::Text => logs.with_ansi(terminal).try_init(),
-        LogFormat::Json => logs.json().flatten_event(true).try_init(),
+        LogFormat::Text => filtered.with(logs.with_ansi(terminal)).try_init(),
+        LogFormat::Json => filtered.with(logs.json().flatten_event(true)).try_init(),
     };
 
-    started.map_err(|cause| LogError::Start { cause })
+    started.map_err(|cause| LogError::Start { cause })?;
+    Ok(ReloadedFilter { handle, initial })
+}
+
+impl LogFilter for ReloadedFilter {
+    fn initial_levels(&self) -> LogLevels {
+        levels_of(&self.initial)
+    }
+
+    fn set(&self, levels: &LogLevels) {
+        self.handle.reload(with_levels(&self.initial, levels)).expect("logging never ends");
+    }
+}
+
+/// Returns the loggers with the levels that a filter gives them.
+fn levels_of(filter: &str) -> LogLevels {
+    let mut levels = LogLevels::default();
+    LOGGERS.into_iter().for_each(|logger| levels.add(logger));
+
+    // What a filter does not name is not logged.
+    let parts = ["off"].into_iter().chain(filter.split(','));
+    for part in parts.filter(|part| !part.is_empty() && !is_for_spans(part)) {
+        let (logger, level) = part.rsplit_once('=').unwrap_or((ROOT, part));
+        levels.add(logger);
+        levels.alter(logger, AlterOp::Set, Some(level)).expect("Kafka has the library's levels");
+    }
+
+    levels
+}
+
+/// Returns a filter with these levels. Of the initial filter, only the parts for spans remain.
+fn with_levels(initial: &str, levels: &LogLevels) -> EnvFilter {
+    let of_loggers = levels.effective().map(|(logger, level)| {
+        // A broker logs its fatal errors like all others.
+        let level = if level == "FATAL" { "ERROR" } else { level };
+        if logger == ROOT { level.to_owned() } else { format!("{logger}={level}") }
+    });
+    let of_spans = initial.split(',').filter(|part| is_for_spans(part)).map(str::to_owned);
+
+    EnvFilter::new(of_loggers.chain(of_spans).collect::<Vec<_>>().join(","))
+}
+
+fn is_for_spans(part: &str) -> bool {
+    part.contains(['[', ']'])
 }
 
 /// The names of the levels.
@@ -90,7 +161,7 @@ fn meant(word: &str) -> Option<&'static str> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
     #[error("cannot start logging: {cause}")]
-    Start { cause: Box<dyn std::error::Error + Send + Sync> },
+    Start { cause: TryInitError },
     #[error(
         "--log-level {level}: {cause}; expected error, warn, info, debug or trace, or by part, as \
          in info,quipu_net=debug"
@@ -133,6 +204,24 @@ mod tests {
         {
             assert_eq!(read(part), read(&format!("{part}=trace")), "{part}");
             assert!(read(&format!("info,{part}")).is_ok(), "{part}");
+        }
+    }
+
+    #[test]
+    fn loggers_begin_with_the_levels_of_the_flag() {
+        let initial = read("warn,quipu_net::peer=debug,hyper,[request]=info").unwrap();
+        let mut levels = levels_of(&initial);
+        let of = |levels: &LogLevels, name| levels.effective().find(|(n, _)| *n == name).unwrap().1;
+
+        let names = [ROOT, "quipu_net", "quipu_net::peer", "hyper"];
+        assert_eq!(names.map(|name| of(&levels, name)), ["WARN", "WARN", "DEBUG", "TRACE"]);
+        assert_eq!(of(&levels_of("hyper=info"), ROOT), "OFF");
+
+        levels.alter("quipu_net", AlterOp::Set, Some("FATAL")).unwrap();
+        let changed = with_levels(&initial, &levels).to_string();
+        for part in ["warn", "quipu_net::dispatch=error", "quipu_net::peer=debug", "[request]=info"]
+        {
+            assert!(changed.split(',').any(|found| found == part), "no {part} in {changed}");
         }
     }
 

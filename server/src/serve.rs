@@ -28,6 +28,7 @@ use crate::disk::RealDisk;
 use crate::endpoint::Endpoint;
 use crate::entropy::entropy;
 use crate::logs;
+use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{self, Draft, Plan};
@@ -55,7 +56,7 @@ const BLOCKING_THREADS: usize = 16;
 
 fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     file_modes::close_new_files();
-    logs::start(&args.log_level, args.log_format)?;
+    let log_filter = logs::start(&args.log_level, args.log_format)?;
     let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
 
@@ -93,7 +94,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         .plan(searched.as_ref().map(|(voters, _)| voters.as_str()))
         .map_err(ServeError::all)?;
     plan.listeners = spread(&plan.listeners)?;
-    start(args, &runtime, &plan, monitoring, searched)
+    start(args, &runtime, &plan, log_filter, monitoring, searched)
 }
 
 /// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal
@@ -121,11 +122,12 @@ fn start(
     args: &ServeArgs,
     runtime: &Runtime,
     plan: &Plan,
+    log_filter: ReloadedFilter,
     monitoring: Option<Monitoring>,
     searched: Option<(String, Signals)>,
 ) -> Result<(), ServeError> {
     let descriptors = descriptors::claim();
-    let options = node_options(plan, descriptors)?;
+    let options = node_options(plan, descriptors, log_filter)?;
 
     // Ports are bound before the data directory is opened: the same command run twice must not
     // recover the logs of a running broker.
@@ -195,7 +197,11 @@ fn open(
     })
 }
 
-fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, ServeError> {
+fn node_options(
+    plan: &Plan,
+    descriptors: Descriptors,
+    log_filter: ReloadedFilter,
+) -> Result<NodeOptions, ServeError> {
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
     limits.memory_bytes = crate::memory_limit::find();
@@ -217,6 +223,7 @@ fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, Se
         limits,
         peer_listen,
         peer_security: plan.protection.peers.clone(),
+        log_filter: Some(std::sync::Arc::new(log_filter)),
     })
 }
 

@@ -183,8 +183,7 @@ impl UnderWay {
     fn request(&mut self, to: Caller, request: &Request) {
         let key = match request {
             Request::Produce(produce) if produce.acks == 0 => return,
-            Request::Produce(_) => ApiKey::Produce,
-            Request::Api(request) => request.key(),
+            other => other.key(),
         };
         self.requests.insert(to, key);
         match key {
@@ -236,6 +235,7 @@ impl UnderWay {
             | Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)

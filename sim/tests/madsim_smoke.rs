@@ -71,6 +71,7 @@ async fn serve(disk: SimDisk) {
     let node = Node::start(
         NodeOptions {
             peer_security: Default::default(),
+            log_filter: None,
             config,
             start: StartOptions::default(),
             seed: 1,

@@ -21,8 +21,6 @@ KNOWN = [
      r"|Quotas v\d \(\[\('',.*Quipu 35,|Credentials v0 \(({'salt|delete  0).*Quipu (93|33),|\(for a group\)",
      "Quipu refuses invalid ACLs, quotas, credentials and token owners; Kafka accepts them, disconnects or has another error"),
     (r"\(as follower\).*Quipu (31|\[\]),", "followers have their own port, so no client may fetch as one"),
-    (r"Configs v\d \((group|logger|metrics)\).*(Quipu 42, Kafka 0$|configs \(0 and 1)|accepted_compression_types",
-     "Quipu has fewer configs of groups and none of loggers, and takes no client metrics"),
     (r"^Metadata v\d+ \(creation\).*Quipu 5, Kafka 3$", "a topic that is being created is LEADER_NOT_AVAILABLE"),
     (r"^DescribeQuorum.*(\.name|directory_id): |^RemoveRaftVoter.*Quipu 42, Kafka 35$",
      "this Kafka has a static quorum on a controller listener"),

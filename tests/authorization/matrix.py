@@ -140,7 +140,9 @@ def streams(c, w):
         joined = c.StreamsGroupHeartbeat(case, **join)
         if role != "creation":
             w.admin.StreamsGroupHeartbeat(**join)
-            c.StreamsGroupDescribe(case, group_ids=[group, *MISSING], include_authorized_operations=True)
+            c.StreamsGroupDescribe(case, group_ids=[group, *MISSING], include_authorized_operations=True,
+                                   include_topology_description=True)
+            c.StreamsGroupTopologyDescriptionUpdate(case, **member, topology_description={})
             c.StreamsGroupHeartbeat("leave " + case, **member, member_epoch=-1)
         elif not joined["error_code"] and may_create:
             until(w.admin.Metadata, lambda response: CHANGELOG in {topic["name"] for topic in response["topics"]})
@@ -162,7 +164,7 @@ def transactions(c, w):
     c.Produce("transactional without id", **w.records(EXISTING, 1, **producer))
     for group in EXISTING:
         c.AddOffsetsToTxn(group, group_id=group, **ours)
-        offsets = each("name", MIXED, partitions=[dict(committed_offset=3, committed_metadata="")])
+        offsets = w.topics(MIXED, partitions=[dict(committed_offset=3, committed_metadata="")])
         c.TxnOffsetCommit(group, group_id=group, topics=offsets, **ours)
     c.WriteTxnMarkers(markers=[dict(producer_id=999_999, topics=each("name", MIXED, partition_indexes=[1]))])
     c.EndTxn("missing", transactional_id="ours-missing", **producer)
@@ -193,6 +195,8 @@ def cluster(c, w):
     c.DescribeQuorum(topics=[dict(topic_name="__cluster_metadata", partitions=FIRST)])
     c.UpdateFeatures(feature_updates=[dict(feature="missing", max_version_level=1)])
     c.UnregisterBroker(broker_id=7)
+    for node in (1, 7):
+        c.UnregisterController(f"node {node}", controller_id=node)
     voter = dict(voter_id=7, voter_directory_id=UNKNOWN_ID)
     c.AddRaftVoter(**voter, **WAIT)
     c.RemoveRaftVoter(**voter)
@@ -240,6 +244,8 @@ def topics(c, w):
 
 def connection(c, w):
     c.ApiVersions(client_software_name="test", client_software_version="1")
+    for case, ids in [("other cluster", dict(cluster_id="other", node_id=1)), ("only a node", dict(node_id=1))]:
+        c.ApiVersions(case, since=5, client_software_name="test", client_software_version="1", **ids)
     c.GetTelemetrySubscriptions()
     c.PushTelemetry()
     c.SaslAuthenticate("after the login")

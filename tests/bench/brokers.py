@@ -6,7 +6,7 @@ ROOT = HERE.parent.parent
 sys.path.insert(0, str(HERE.parent / "clients"))
 from server import free_port  # noqa: E402
 
-KAFKA = "4.3.1"
+KAFKA = "4.4.0"
 LOG4J = "2.25.4"
 HEAP = "1g"
 START_LIMIT_S = 120

@@ -101,6 +101,15 @@ class Server:
             shutil.rmtree(self.directory, ignore_errors=True)
 
 
+class MonitoredServer(Server):
+    """A server with an HTTP endpoint. Clients get the URL of its metrics and the path of its log in `environment`."""
+
+    def __init__(self, binary, configs=()):
+        address = f"127.0.0.1:{free_port()}"
+        super().__init__(binary, [*configs, f"quipu.http.listen={address}"])
+        self.environment = {"METRICS": f"http://{address}/metrics", "LOG": self.log_path}
+
+
 def make_certificates(parent):
     """Runs make-certificates, and returns its directory."""
     script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "make-certificates")

@@ -15,7 +15,7 @@ use crate::config::broker_table::broker_def;
 use crate::ids::ConnId;
 use crate::quoted::quoted;
 use crate::time::Instant;
-use crate::wire::resource_type::{BROKER, GROUP, TOPIC};
+use crate::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::wire::{ApiKey, ErrorCode, Request as Api, Response};
 
 /// The most requests that are tracked until they are answered. Further ones are logged without
@@ -303,8 +303,8 @@ fn named(api: &Api) -> Option<Vec<String>> {
 
 /// Formats one altered config for a log line, and hides values that may be secrets.
 fn altered(kind: i8, name: &str, value: Option<&str>, op: AlterOp) -> String {
-    let is_secret =
-        kind != TOPIC && kind != GROUP && broker_def(name).is_none_or(|def| def.is_sensitive());
+    let is_secret = ![TOPIC, GROUP, BROKER_LOGGER, CLIENT_METRICS].contains(&kind)
+        && broker_def(name).is_none_or(|def| def.is_sensitive());
     let name = quoted(name);
     let value = if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) };
 
@@ -333,6 +333,8 @@ fn configs(kind: i8, name: &str, words: &BTreeMap<Thing, String>) -> String {
     let of = match (kind, name) {
         (BROKER, "") => "all brokers".to_owned(),
         (BROKER, id) => format!("broker {}", quoted(id)),
+        (BROKER_LOGGER, id) => format!("the loggers of broker {}", quoted(id)),
+        (CLIENT_METRICS, name) => format!("the subscription to client metrics '{}'", quoted(name)),
         (GROUP, id) => format!("group '{}'", quoted(id)),
         (_, name) => topic(name),
     };

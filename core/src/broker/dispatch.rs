@@ -164,12 +164,12 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         Api::ListConfigResources(request) => {
             api::list_config_resources::handle(context, &parts.metadata, &request)
         }
-        Api::GetTelemetrySubscriptions(request) => {
-            api::get_telemetry_subscriptions::handle(context, &parts.metadata, &request)
-        }
-        Api::PushTelemetry(request) => {
-            api::push_telemetry::handle(context, &parts.metadata, &request)
-        }
+        Api::GetTelemetrySubscriptions(request) => api::get_telemetry_subscriptions::handle(
+            context,
+            &parts.metadata,
+            &mut parts.client_metrics,
+            &request,
+        ),
 
         // Security
         Api::DescribeAcls(request) => api::describe_acls::handle(context, &parts.metadata, request),
@@ -294,7 +294,7 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         Api::TxnOffsetCommit(request) => api::txn_offset_commit::handle(context, parts, request),
         Api::WriteTxnMarkers(request) => api::write_txn_markers::handle(context, parts, request),
 
-        Api::ApiVersions(_) | Api::Produce(_) => {
+        Api::ApiVersions(_) | Api::Produce(_) | Api::PushTelemetry(_) => {
             context.step.close(context.to, NOT_FOR_THE_MACHINE)
         }
     }

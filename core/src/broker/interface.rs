@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::cluster::registered_broker::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
+use crate::config::log_levels::LogLevels;
 use crate::ids::{
     BrokerId, ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset, TopicId, WriteSequence,
 };
@@ -217,6 +218,8 @@ pub enum Effect {
     /// in the static configs. It comes once the metadata log is replayed, and whenever the broker's
     /// configs may have changed.
     ListenerStores(StoreConfigs),
+    /// Log at these levels from now on.
+    LogLevels(LogLevels),
     /// Report an event to logs, metrics and checkers. It changes nothing.
     Note(Note),
     /// Confirm `Input::Stop`: everything is on disk, and the process may exit.
@@ -228,7 +231,9 @@ pub enum Effect {
 pub enum Request {
     /// A produce request whose batches the connection has parsed and checked, outside the lock.
     Produce(Produce),
-    /// Any other request (never `wire::Request::Produce`).
+    /// A PushTelemetry request whose metrics the connection has decoded, outside the lock.
+    Telemetry(Telemetry),
+    /// Any other request (never `wire::Request::Produce` or `wire::Request::PushTelemetry`).
     Api(wire::Request),
 }
 
@@ -268,6 +273,19 @@ pub struct ProduceTopic {
     pub partitions: Vec<(i32, Result<Batch, Refused>)>,
 }
 
+/// A PushTelemetry request whose metrics are decoded.
+#[derive(Debug)]
+pub struct Telemetry {
+    /// The id that the client has for its whole life.
+    pub instance_id: [u8; 16],
+    /// The subscription that it follows.
+    pub subscription_id: i32,
+    /// Whether the client is closing.
+    pub is_last: bool,
+    /// Its metrics, or why they are refused.
+    pub metrics: Result<wire::otlp::Metrics, wire::ErrorCode>,
+}
+
 /// An event that the state machine reports.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Note {
@@ -302,6 +320,15 @@ pub enum Note {
 }
 
 impl Request {
+    /// Returns the key of the request.
+    pub fn key(&self) -> wire::ApiKey {
+        match self {
+            Request::Produce(_) => wire::ApiKey::Produce,
+            Request::Telemetry(_) => wire::ApiKey::PushTelemetry,
+            Request::Api(api) => api.key(),
+        }
+    }
+
     /// Returns the least back-pressure at which the connection of this request waits. Requests for
     /// the state of the cluster never do: clients and operators need them most when a disk hangs.
     pub fn waits_at(&self) -> Option<Backpressure> {
@@ -311,7 +338,8 @@ impl Request {
             Request::Produce(_) => Some(Backpressure::Producers),
             Request::Api(
                 Metadata(_) | DescribeCluster(_) | DescribeConfigs(_) | DescribeQuorum(_),
-            ) => None,
+            )
+            | Request::Telemetry(_) => None,
             Request::Api(_) => Some(Backpressure::Writers),
         }
     }

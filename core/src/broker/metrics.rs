@@ -10,6 +10,7 @@ use crate::group::{GroupCursor, GroupOffsets};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::quorum::Quorum;
 
+pub use crate::broker::client_metrics::pushes::ClientPush;
 pub use crate::broker::counters::{Produced, ReplicaChanges};
 
 /// The figures of the broker as a whole.
@@ -42,6 +43,8 @@ pub struct Summary {
     pub is_disk_stalled: bool,
     /// The number of logs that could not be read or written for that long.
     pub failing_logs: usize,
+    /// The pushes of client metrics that were refused for their content, or for lack of room.
+    pub refused_pushes: u64,
 }
 
 /// A topic of the cluster.
@@ -146,6 +149,7 @@ impl Broker {
             disk: (self.parts.logs.space.free, self.parts.logs.space.total),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
             failing_logs: self.parts.logs.failing.lasting().len(),
+            refused_pushes: self.parts.client_metrics.pushes.refused,
         }
     }
 
@@ -190,6 +194,11 @@ impl Broker {
     /// [`crate::group::Groups::offsets_page`].
     pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
         self.parts.coordinators.groups.offsets_page(cursor, most)
+    }
+
+    /// Returns the newest metrics of up to `most` clients that follow `after`.
+    pub fn client_pushes(&self, after: Option<&ClientPush>, most: usize) -> Vec<Arc<ClientPush>> {
+        self.parts.client_metrics.pushes.page(after.map(|push| push.instance_id), most)
     }
 
     fn of_partition(

@@ -4,6 +4,7 @@ mod api;
 mod audit_log;
 mod authorization;
 pub mod bounds;
+mod client_metrics;
 mod controller;
 mod coordinators;
 mod counters;
@@ -12,6 +13,7 @@ pub mod interface;
 mod lifecycle;
 mod listener_stores;
 pub mod log_line;
+mod loggers;
 mod metadata;
 mod metadata_log;
 pub mod metrics;
@@ -54,6 +56,7 @@ use crate::broker::waiting::held_request::HeldRequest;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::registered_broker::Endpoint;
 use crate::config::BrokerConfig;
+use crate::config::log_levels::LogLevels;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::Recovered;
@@ -208,6 +211,13 @@ impl Broker {
     #[must_use]
     pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
         self.parts.metadata.set_memory_bytes(limit_bytes);
+        self
+    }
+
+    /// Sets the loggers of the process, with the levels that they have at its start.
+    #[must_use]
+    pub fn with_log_levels(mut self, levels: LogLevels) -> Broker {
+        self.parts.metadata.log_levels = levels;
         self
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A function takes the parts that it needs. One that needs more than a handful takes [`Parts`].
 
+use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::lifecycle::state::Lifecycle;
@@ -32,6 +33,7 @@ pub(crate) struct Parts {
     pub(crate) replication: Replication,
     pub(crate) coordinators: Coordinators,
     pub(crate) shares: Shares,
+    pub(crate) client_metrics: ClientMetrics,
 }
 
 impl Parts {
@@ -48,6 +50,7 @@ impl Parts {
             replication: Replication::new(&config.cluster),
             coordinators: Coordinators::new(&config, seed),
             shares: Shares::default(),
+            client_metrics: ClientMetrics::default(),
             metadata: Metadata::new(BrokerId(found.identity.node_id), config),
             metadata_log: MetadataLog::new(found.election),
         }

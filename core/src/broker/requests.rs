@@ -15,7 +15,7 @@ use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::held_request::HeldRequest;
 use crate::broker::waiting::leader_doubts;
-use crate::broker::{api, repeated_names};
+use crate::broker::{api, loggers, repeated_names};
 use crate::wire::Request as Api;
 
 /// Handles a client's request, or delays it for a moment if it asks for a leader that may be
@@ -54,6 +54,14 @@ pub(crate) fn route(parts: &mut Parts, step: &mut StepContext, mut held: HeldReq
     let mut context = RequestContext { step, to, client: &from, version_flags };
     let mut api = match request {
         Request::Produce(produce) => return api::produce::handle(context, parts, produce),
+        Request::Telemetry(pushed) => {
+            return api::push_telemetry::handle(
+                context,
+                &parts.metadata,
+                &mut parts.client_metrics,
+                pushed,
+            );
+        }
         Request::Api(api) => api,
     };
 
@@ -64,6 +72,15 @@ pub(crate) fn route(parts: &mut Parts, step: &mut StepContext, mut held: HeldReq
         context.step.audit().ask(to, &from, &api);
     }
     cordon_checks::refuse_wrong_cordons(metadata, context.step, to, &mut api);
+    if let Api::IncrementalAlterConfigs(request) = &mut api
+        && let Some(of_loggers) = loggers::alter_loggers(metadata, context.step, request)
+    {
+        if request.resources.is_empty() {
+            return context.reply(metadata, of_loggers.into());
+        }
+        context.step.replies().amendments.entry(to).or_default().add_refused(of_loggers.into());
+    }
+
     if forwarding::is_for_controller(metadata, metadata_log, controller, &api) {
         return forwarding::forward(context, metadata, metadata_log, lifecycle, forwards, &api);
     }

@@ -1,6 +1,7 @@
 //! Deadlines and closed connections. Both reach every part through [`Part`], so that a new part
 //! does not compile until it handles them.
 
+use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::controller::fencing;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::coordinators::state::Coordinators;
@@ -91,6 +92,7 @@ all_parts! {
     BrokerRequests: broker_requests,
     UnverifiedWrites: waiting.unverified,
     Replication: replication,
+    ClientMetrics: client_metrics,
 }
 
 /// Handles everything that is due. The first wake begins the start.
@@ -344,6 +346,18 @@ impl Part for Replication {
 
     fn wake(_: &mut Parts, _: &mut StepContext) {
         // The end of every step serves the followers and fetches from the leaders that are due.
+    }
+
+    fn connection_closed(_: &mut Parts, _: ConnId) {}
+}
+
+impl Part for ClientMetrics {
+    fn next_deadline(&self, _: &Parts) -> Option<Instant> {
+        self.pushes.next_expiry()
+    }
+
+    fn wake(parts: &mut Parts, step: &mut StepContext) {
+        parts.client_metrics.pushes.expire(step.now.mono);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}

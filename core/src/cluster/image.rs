@@ -11,6 +11,7 @@ use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
 use crate::cluster::topic_names::shown_ambiguously;
+use crate::config::client_metrics::SubscriptionConfigs;
 use crate::config::group_protocols::GroupOverrides;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityState;
@@ -54,6 +55,9 @@ pub struct MetadataImage {
     /// Only snapshots of format 6 have them.
     #[serde(skip)]
     pub(super) compaction_watermarks: BTreeMap<LogId, Offset>,
+    /// Only snapshots of format 7 have them.
+    #[serde(skip)]
+    pub(super) client_metrics: Arc<SubscriptionConfigs>,
 }
 
 /// A topic.
@@ -111,7 +115,10 @@ impl MetadataImage {
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::GroupConfigured { group, configs } => {
-                self.group_configured(group, configs)
+                replace_configs(&mut self.group_configs, group, configs)
+            }
+            MetadataRecord::ClientMetricsConfigured { name, configs } => {
+                replace_configs(&mut self.client_metrics, name, configs)
             }
             MetadataRecord::CompactionWatermarkRaised { log, below } => {
                 self.compaction_watermark_raised(*log, *below)
@@ -264,10 +271,9 @@ impl MetadataImage {
         };
     }
 
-    fn group_configured(&mut self, group: &str, configs: &Configs) {
-        let all = Arc::make_mut(&mut self.group_configs);
-        all.remove(group);
-        all.extend((!configs.is_empty()).then(|| (group.into(), configs.clone())));
+    /// Returns the subscriptions to client metrics.
+    pub fn client_metrics(&self) -> &Arc<SubscriptionConfigs> {
+        &self.client_metrics
     }
 
     /// Returns the configs that are set for groups.
@@ -412,6 +418,13 @@ impl MetadataImage {
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
+}
+
+/// Replaces the configs of a group or a subscription. One without configs has no entry.
+fn replace_configs(all: &mut Arc<BTreeMap<String, Configs>>, name: &str, configs: &Configs) {
+    let all = Arc::make_mut(all);
+    all.remove(name);
+    all.extend((!configs.is_empty()).then(|| (name.into(), configs.clone())));
 }
 
 #[cfg(test)]

@@ -195,6 +195,13 @@ pub enum MetadataRecord {
         /// The offset below which its replicas have compacted their logs.
         below: Offset,
     },
+    /// The configs of a subscription to client metrics were replaced.
+    ClientMetricsConfigured {
+        /// The subscription.
+        name: String,
+        /// All that are set. Without any, the subscription is deleted.
+        configs: BTreeMap<String, String>,
+    },
 }
 
 /// The owner of a config.

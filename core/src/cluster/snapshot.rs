@@ -12,6 +12,8 @@ use crate::cluster::registered_broker::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 
+/// Format 6, followed by the subscriptions to client metrics. It is written only if there are any.
+const SUBSCRIBED: u8 = 7;
 /// Format 5, followed by the compaction watermarks. It is written only if there are any.
 const COMPACTED: u8 = 6;
 /// Format 4, followed by the ACLs, credentials, quotas, tokens and group configs. It is written
@@ -38,7 +40,7 @@ const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The snapshot has this unknown format, or is empty.
-    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {COMPACTED}")]
+    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {SUBSCRIBED}")]
     UnknownFormat(Option<u8>),
     /// The bytes do not fit their format.
     #[error("the metadata snapshot cannot be read: {0}")]
@@ -48,8 +50,13 @@ pub enum SnapshotError {
 impl MetadataImage {
     /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
+        let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
+        if !self.client_metrics.is_empty() {
+            return postcard::to_extend(&(parts, &self.client_metrics), vec![SUBSCRIBED])
+                .expect("an image has a postcard form");
+        }
+
         if !self.compaction_watermarks.is_empty() {
-            let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
             return postcard::to_extend(&parts, vec![COMPACTED])
                 .expect("an image has a postcard form");
         }
@@ -77,6 +84,17 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
+            Some((&SUBSCRIBED, body)) => postcard::from_bytes(body).map(
+                |(rest, security, group_configs, compaction_watermarks, client_metrics)| {
+                    MetadataImage {
+                        security,
+                        group_configs,
+                        compaction_watermarks,
+                        client_metrics,
+                        ..rest
+                    }
+                },
+            ),
             Some((&COMPACTED, body)) => postcard::from_bytes(body).map(
                 |(rest, security, group_configs, compaction_watermarks)| MetadataImage {
                     security,
@@ -233,6 +251,21 @@ mod tests {
                 (format, Ok(image.clone()))
             );
         }
+    }
+
+    #[test]
+    fn subscriptions_have_a_frozen_record_and_a_format_of_their_own() {
+        let mut image = MetadataImage::default();
+        let before = image.encode();
+
+        image.apply(&MetadataRecord::decode(&bytes("0117016d01076d657472696373012a")).unwrap());
+        assert_eq!(image.client_metrics()["m"]["metrics"], "*");
+        assert_eq!(image.encode(), bytes("07"));
+        assert_eq!(MetadataImage::decode(&image.encode()).as_ref(), Ok(&image));
+
+        let configs = Configs::new();
+        image.apply(&MetadataRecord::ClientMetricsConfigured { name: "m".into(), configs });
+        assert_eq!(image.encode(), before);
     }
 
     #[test]

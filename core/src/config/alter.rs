@@ -154,7 +154,7 @@ fn set_unknown(
     Ok(())
 }
 
-fn appended(current: &str, value: &str) -> String {
+pub(super) fn appended(current: &str, value: &str) -> String {
     let mut list: Vec<&str> = words(current).collect();
     for word in words(value) {
         if !list.contains(&word) {
@@ -164,7 +164,7 @@ fn appended(current: &str, value: &str) -> String {
     list.join(",")
 }
 
-fn subtracted(current: &str, value: &str) -> String {
+pub(super) fn subtracted(current: &str, value: &str) -> String {
     let gone: Vec<&str> = words(value).collect();
     words(current).filter(|word| !gone.contains(word)).collect::<Vec<_>>().join(",")
 }

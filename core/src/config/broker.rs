@@ -156,6 +156,8 @@ pub struct Limits {
     pub bytes_per_connection: u32,
     /// `quipu.max.decompressed.bytes`: the largest decompressed size of a batch.
     pub decompressed_bytes: u32,
+    /// `telemetry.max.bytes`: the largest push of a client's metrics.
+    pub telemetry_bytes: u32,
 }
 
 impl Durability {
@@ -328,6 +330,7 @@ impl Limits {
             requests_per_connection: s.number("quipu.connection.max.requests"),
             bytes_per_connection: s.number("quipu.connection.max.bytes"),
             decompressed_bytes: s.number("quipu.max.decompressed.bytes"),
+            telemetry_bytes: s.number("telemetry.max.bytes"),
         }
     }
 }

@@ -169,7 +169,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("kafka.metrics.polling.interval.secs", Int, "10"),
     known("kafka.metrics.reporters", List, ""),
     known("auto.include.jmx.reporter", Boolean, "true"),
-    known("telemetry.max.bytes", Int, "1048576"),
     // Security.
     known(
         "principal.builder.class",

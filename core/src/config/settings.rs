@@ -20,6 +20,10 @@ pub enum Source {
     Topic,
     /// The group's own config.
     Group,
+    /// The config of a subscription to client metrics.
+    ClientMetrics,
+    /// The level of one of this broker's loggers.
+    Logger,
     /// A dynamic config of this broker.
     DynamicBroker,
     /// A dynamic config of all brokers.
@@ -39,6 +43,8 @@ impl Source {
             Source::DynamicDefaultBroker => 3,
             Source::StaticBroker => 4,
             Source::Default => 5,
+            Source::Logger => 6,
+            Source::ClientMetrics => 7,
             Source::Group => 8,
         }
     }

@@ -8,3 +8,4 @@ pub mod records;
 pub mod replies;
 pub mod request_decoding;
 pub mod sasl;
+mod telemetry;

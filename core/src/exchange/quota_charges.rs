@@ -42,7 +42,7 @@ impl QuotaMeter {
                 (QuotaType::Fetch, 0)
             }
             Request::Api(wire::Request::ShareFetch(_)) => (QuotaType::Fetch, 0),
-            Request::Api(_) => (QuotaType::Request, 0),
+            Request::Api(_) | Request::Telemetry(_) => (QuotaType::Request, 0),
         };
 
         let owed = self.charge(now, kind, client, 0);

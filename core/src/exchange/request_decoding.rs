@@ -1,11 +1,12 @@
-//! Converting frames to requests for the machine: decoding, and checking record batches, outside
-//! the machine.
+//! Converting frames to requests for the machine: decoding, checking record batches and decoding
+//! client metrics, outside the machine.
 
 use bytes::Bytes;
 
-use crate::broker::interface::Request;
+use crate::broker::interface::{Request, Telemetry};
 use crate::exchange::batch_check_queue::Unchecked;
 use crate::exchange::replies::OpenRequest;
+use crate::exchange::telemetry;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
@@ -55,6 +56,8 @@ enum RequestKind {
     /// A request without record batches.
     Api(wire::Request),
     Produce(Unchecked),
+    /// PushTelemetry, once its metrics are decoded.
+    Telemetry(Telemetry),
     /// ApiVersions in an unsupported version.
     Unsupported,
 }
@@ -123,13 +126,20 @@ impl Decoded {
     pub fn demand(&mut self, rules: &Rules) -> Option<Demand> {
         match &mut self.asked {
             RequestKind::Produce(unchecked) => unchecked.demand(rules),
-            RequestKind::Api(_) | RequestKind::Unsupported => None,
+            RequestKind::Api(wire::Request::PushTelemetry(push)) => {
+                Some(telemetry::demand(push, rules.max_telemetry_bytes))
+            }
+            RequestKind::Api(_) | RequestKind::Telemetry(_) | RequestKind::Unsupported => None,
         }
     }
 
     /// Checks the next batch, whose needs are `demand`, by `rules` at the time `now`. It continues
     /// with batches that need no more memory, as long as this does not take long.
     pub fn check(&mut self, rules: &Rules, now: Timestamp, demand: Demand) {
+        if let RequestKind::Api(wire::Request::PushTelemetry(push)) = &self.asked {
+            self.asked = RequestKind::Telemetry(telemetry::decode(push, rules.max_telemetry_bytes));
+        }
+
         let RequestKind::Produce(unchecked) = &mut self.asked else { return };
         let mut output = demand.output;
         loop {
@@ -165,6 +175,7 @@ impl Decoded {
                     format!("{} {}", request.client_software_name, request.client_software_version);
                 return Entry::Answer { ask, response, software: Some(software) };
             }
+            RequestKind::Telemetry(pushed) => Request::Telemetry(pushed),
             RequestKind::Api(other) => Request::Api(other),
             RequestKind::Produce(unchecked) => Request::Produce(unchecked.finish()),
         };

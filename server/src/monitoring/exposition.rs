@@ -48,6 +48,16 @@ impl Page {
         self.room = Some(series);
     }
 
+    /// Returns whether no further series fits.
+    pub(super) fn is_full(&self) -> bool {
+        self.room == Some(0)
+    }
+
+    /// Counts series that are left out together with the comments of their metric.
+    pub(super) fn count_dropped(&mut self, series: usize) {
+        self.dropped += series;
+    }
+
     pub(super) fn finish(mut self) -> Bytes {
         let dropped = self.dropped;
         self.room = None;

@@ -8,6 +8,7 @@
 //! for a broker that hangs.
 
 mod broker_metrics;
+mod client_metrics;
 mod exposition;
 mod group_metrics;
 mod health;

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::broker_metrics::{self, RecentRequests};
 use super::exposition::{Page, label};
 use super::health::Health;
-use super::{group_metrics, topic_metrics};
+use super::{client_metrics, group_metrics, topic_metrics};
 
 /// A request for the metrics page.
 pub(super) type Scrape = oneshot::Sender<Bytes>;
@@ -82,6 +82,7 @@ impl Sampler {
     async fn page(&self) -> Bytes {
         let summary = self.node.summary();
         let partitions = self.node.partitions();
+        let pushes = self.node.client_pushes();
         let mut page = Page::default();
         page.gauge("quipu_ready", "1 if /health/ready succeeds.")
             .one(u8::from(self.health.why_not_ready().is_empty()));
@@ -99,6 +100,7 @@ impl Sampler {
 
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
+        client_metrics::write_totals(&mut page, &pushes, summary.refused_pushes);
         page.allow_only(self.max_series);
         topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
         group_metrics::write(
@@ -110,6 +112,7 @@ impl Sampler {
         .await;
 
         topic_metrics::write_partitions(&mut page, &summary, &partitions);
+        client_metrics::write_series(&mut page, &pushes);
         page.finish()
     }
 }

@@ -226,6 +226,7 @@ impl Process {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)

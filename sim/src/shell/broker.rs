@@ -72,6 +72,7 @@ async fn start(stage: &Stage, id: usize) -> Result<Node, String> {
     };
     let options = NodeOptions {
         peer_security: Default::default(),
+        log_filter: None,
         seed: madsim::rand::random(),
         listeners: vec![listener],
         limits: Limits::of(&config),

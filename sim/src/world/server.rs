@@ -406,7 +406,7 @@ impl Server {
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
-            Effect::ListenerStores(_) | Effect::OldestProtocol(_) => {}
+            Effect::ListenerStores(_) | Effect::LogLevels(_) | Effect::OldestProtocol(_) => {}
             Effect::Send { to, message } => self.say(around, to, &message),
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),

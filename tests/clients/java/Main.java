@@ -13,6 +13,7 @@ final class Main {
             Shares.runOnCluster();
             Streams.runAnywhere();
         }
+        if (args.length > 0 && args[0].equals("monitoring")) Monitoring.run();
         if (args.length > 0 && args[0].equals("secured")) Secured.run();
         if (args.length == 0 || args[0].equals("client")) Client.run();
         if (args.length == 0 || args[0].equals("transactions")) Transactions.run();

@@ -33,7 +33,7 @@ final class SecurityTools {
     }
 
     static String config(String words) throws Exception {
-        return tool(kafka.admin.ConfigCommand::main, words);
+        return tool(org.apache.kafka.tools.ConfigCommand::main, words);
     }
 
     static void users() throws Exception {

@@ -172,6 +172,7 @@ final class Streams {
         Check.holds(tool(app, "--describe"), app.input + " 1 0");
         Check.holds(tool(app, "--describe", "--members"), "ACTIVE: 0:[0,1]; 1:[0,1];");
         Check.holds(tool(app, "--describe", "--state"), "Stable 1");
+        Check.becomes(() -> tool(app, "--describe", "--topology").contains("(stores: [counts])"), true, "the topology is described");
         Check.fails(GroupNotEmptyException.class, () -> Client.ADMIN.deleteStreamsGroups(List.of(app.name)).all().get());
         app.stop(instance);
         Check.becomes(() -> app.describe().groupState(), GroupState.EMPTY, "the state");

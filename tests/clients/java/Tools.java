@@ -8,7 +8,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.*;
 import java.util.*;
 import java.util.stream.*;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 final class Tools {
     interface Main {
@@ -176,7 +176,7 @@ final class Tools {
     }
 
     static String config(String... args) throws Exception {
-        return tool(kafka.admin.ConfigCommand::main, "", with(args));
+        return tool(org.apache.kafka.tools.ConfigCommand::main, "", with(args));
     }
 
     static void configs() throws Exception {

@@ -7,7 +7,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <kafka.version>4.3.1</kafka.version>
+    <kafka.version>4.4.0</kafka.version>
   </properties>
   <dependencies>
     <dependency>
@@ -33,12 +33,6 @@
         <exclusion><groupId>org.apache.kafka</groupId><artifactId>connect-api</artifactId></exclusion>
         <exclusion><groupId>org.apache.kafka</groupId><artifactId>connect-json</artifactId></exclusion>
       </exclusions>
-    </dependency>
-    <dependency>
-      <!-- kafka-configs (kafka.admin.ConfigCommand) still lives in the broker's artefact. -->
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>kafka_2.13</artifactId>
-      <version>${kafka.version}</version>
     </dependency>
     <dependency>
       <!-- Silent unless a system property asks for its lines on the standard error. -->

@@ -76,6 +76,7 @@ impl Site {
                 .unwrap();
         let options = NodeOptions {
             peer_security: Default::default(),
+            log_filter: None,
             limits: Limits::of(&config),
             config,
             start: StartOptions::default(),

@@ -56,6 +56,7 @@ impl Server {
         }];
         let options = NodeOptions {
             peer_security: Default::default(),
+            log_filter: None,
             config,
             start: StartOptions::default(),
             seed: 1,

@@ -1,4 +1,5 @@
-//! DescribeConfigs: the configs of topics, groups, this broker and all brokers.
+//! DescribeConfigs: the configs of topics, groups, subscriptions to client metrics, this broker and
+//! all brokers, and this broker's log levels.
 //!
 //! Kafka has no request for the history of a group, so that is a config which must be asked for by
 //! name.
@@ -7,11 +8,12 @@ use crate::broker::controller::config_owners;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
-use crate::broker::status_configs;
+use crate::broker::{loggers, status_configs};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::image::Configs;
 use crate::cluster::records::ConfigOwner;
 use crate::config::broker_table::broker_def;
+use crate::config::client_metrics;
 use crate::config::listener_security::split_store_config;
 use crate::config::{
     BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker, describe_topic,
@@ -22,7 +24,7 @@ use crate::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use crate::wire::resource_type::GROUP;
+use crate::wire::resource_type::{BROKER_LOGGER, CLIENT_METRICS, GROUP};
 
 /// What a response shows of each config besides its value.
 #[derive(Clone, Copy)]
@@ -78,6 +80,8 @@ fn describe_resource(
 ) -> DescribeConfigsResult {
     let described = match asked.resource_type {
         GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked),
+        BROKER_LOGGER => describe_loggers(&parts.metadata, &asked.resource_name),
+        CLIENT_METRICS => describe_subscription(&parts.metadata, &asked.resource_name, show),
         kind => described(parts, kind, &asked.resource_name, show),
     };
     let (error_code, error_message, configs) = match described {
@@ -179,6 +183,53 @@ fn described_config(entry: ConfigEntry, show: Details) -> DescribeConfigsResourc
         config_type: entry.kind.code(),
         documentation: show.has_documentation.then(|| entry.doc.to_string()),
     }
+}
+
+fn describe_loggers(
+    metadata: &Metadata,
+    broker: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+    loggers::check_broker(metadata, broker)?;
+
+    let described =
+        metadata.log_levels.effective().map(|(logger, level)| DescribeConfigsResourceResult {
+            name: logger.into(),
+            value: Some(level.into()),
+            config_source: Source::Logger.code(),
+            documentation: None,
+            ..Default::default()
+        });
+    Ok(described.collect())
+}
+
+/// Describes a subscription to client metrics. One that does not exist has the defaults.
+fn describe_subscription(
+    metadata: &Metadata,
+    subscription: &str,
+    show: Details,
+) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
+    if subscription.is_empty() {
+        return Err((ErrorCode::INVALID_REQUEST, "A subscription needs a name.".into()));
+    }
+
+    let own = metadata.image().client_metrics().get(subscription);
+    let described = client_metrics::CONFIGS.into_iter().map(|(name, kind, default, doc)| {
+        let set = own.and_then(|own| own.get(name));
+        let synonyms = set.map(|value| (name, Some(value.clone()), Source::ClientMetrics));
+        let entry = ConfigEntry {
+            name,
+            value: Some(set.map_or(default, String::as_str).to_owned()),
+            source: if set.is_some() { Source::ClientMetrics } else { Source::Default },
+            read_only: false,
+            sensitive: false,
+            synonyms: synonyms.into_iter().collect(),
+            kind,
+            doc,
+        };
+
+        described_config(entry, show)
+    });
+    Ok(described.collect())
 }
 
 fn describe_group_configs(

@@ -1,27 +1,23 @@
-//! GetTelemetrySubscriptions (KIP-714): each client gets an instance id, and a subscription that
-//! asks for no metrics.
+//! GetTelemetrySubscriptions (KIP-714): a client gets an instance id, and the metrics that it should
+//! send.
 
+use crate::broker::client_metrics::state::ClientMetrics;
+use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::request_context::RequestContext;
+use crate::record::Codec;
 use crate::wire::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 
-/// The id of the only subscription. All brokers use it, so they keep no state for a client.
-pub(crate) const SUBSCRIPTION: i32 = 1;
-
-/// When a client asks again, as in Kafka.
-const INTERVAL_MS: i32 = 300_000;
-
-/// Kafka's default of `telemetry.max.bytes`.
-pub(crate) const MAX_BYTES: i32 = 1 << 20;
-
-pub(crate) const NO_INSTANCE: [u8; 16] = [0; 16];
+/// The codecs that clients may use, the preferred one first.
+const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
 
 /// Handles GetTelemetrySubscriptions.
 pub(crate) fn handle(
     context: RequestContext,
     metadata: &Metadata,
+    client_metrics: &mut ClientMetrics,
     request: &GetTelemetrySubscriptionsRequest,
 ) {
     let client_instance_id = match request.client_instance_id {
@@ -31,12 +27,19 @@ pub(crate) fn handle(
         known => known,
     };
 
+    let ClientMetrics { subscriptions, pushes } = client_metrics;
+    let requested = subscriptions.requested(metadata.image(), client_instance_id, context.client);
+    pushes.subscribed(context.step.now.mono, client_instance_id);
+
     let response = GetTelemetrySubscriptionsResponse {
         client_instance_id,
-        subscription_id: SUBSCRIPTION,
-        push_interval_ms: INTERVAL_MS,
-        telemetry_max_bytes: MAX_BYTES,
-        delta_temporality: true,
+        subscription_id: requested.id(),
+        accepted_compression_types: CODECS.map(|codec| codec.id() as i8).into(),
+        push_interval_ms: requested.interval_ms,
+        telemetry_max_bytes: metadata.config().limits.telemetry_bytes as i32,
+        // Prometheus wants totals. They also stay right if a push is lost, or goes to another broker.
+        delta_temporality: false,
+        requested_metrics: requested.metrics,
         ..Default::default()
     };
     context.reply(metadata, response.into());

@@ -8,7 +8,7 @@ use crate::wire::messages::list_config_resources::{
 };
 use crate::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 
-/// The resource types that a request may name. Only topics, brokers and groups have configs here.
+/// The resource types that a request may name.
 const TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 /// Handles ListConfigResources.
@@ -24,18 +24,24 @@ pub(crate) fn handle(
         return context.reply(metadata, response.into());
     }
 
-    let wanted = |kind| {
-        context.version_flags.list_all_resources && (asked.is_empty() || asked.contains(&kind))
+    let wanted = |kind| match context.version_flags.list_all_resources {
+        true => asked.is_empty() || asked.contains(&kind),
+        false => kind == CLIENT_METRICS,
     };
 
-    if wanted(BROKER) {
+    for kind in [BROKER, BROKER_LOGGER].into_iter().filter(|kind| wanted(*kind)) {
         let mut brokers = metadata.reached_by(context.client);
         brokers.extend(metadata.fenced(context.client));
         brokers.sort_by_key(|(id, ..)| *id);
         brokers.dedup_by_key(|(id, ..)| *id);
         response
             .config_resources
-            .extend(brokers.iter().map(|(id, ..)| resource(BROKER, id.to_string())));
+            .extend(brokers.iter().map(|(id, ..)| resource(kind, id.to_string())));
+    }
+
+    if wanted(CLIENT_METRICS) {
+        let names = metadata.image().client_metrics().keys();
+        response.config_resources.extend(names.map(|name| resource(CLIENT_METRICS, name.clone())));
     }
 
     if wanted(GROUP) {

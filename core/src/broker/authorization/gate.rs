@@ -37,10 +37,11 @@ pub(crate) fn authorize(
     }
 
     let mut check = Check::new(metadata, from, *version_flags);
-    let key = if let Request::Api(api) = request { api.key() } else { ApiKey::Produce };
+    let key = request.key();
     let checked = required_acls::needs(key).ok_or(Stop::Unlisted).and_then(|needs| {
         needs.iter().try_for_each(|need| match request {
             Request::Produce(produce) => check.produce(*need, produce),
+            Request::Telemetry(_) => Err(Stop::Unlisted),
             Request::Api(api) => check.api(*need, api),
         })
     });

@@ -1,8 +1,8 @@
 //! Decisions about altered configs of topics, groups and brokers, and what follows from them for
 //! partitions.
 
-use crate::broker::controller::config_owners;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::{config_owners, config_subscriptions};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::{listener_stores, repeated_names};
 use crate::cluster::api_error::ApiError;
@@ -14,7 +14,7 @@ use crate::cluster::view::ControllerView;
 use crate::config::{AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides};
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
-use crate::wire::resource_type::{GROUP, TOPIC};
+use crate::wire::resource_type::{CLIENT_METRICS, GROUP, TOPIC};
 
 /// The config for how many replicas must be in sync.
 const MIN_ISR: &str = "min.insync.replicas";
@@ -118,6 +118,13 @@ fn decide_alterations(
 
     if *kind == GROUP {
         return alter_group_configs(metadata, name, alterations?, scope);
+    }
+
+    if *kind == CLIENT_METRICS {
+        let current = metadata.draft().client_metrics().get(name);
+        let kept =
+            current.filter(|_| scope == AlterScope::NamedConfigs).cloned().unwrap_or_default();
+        return Ok(vec![config_subscriptions::alter(metadata, name, kept, &alterations?)?]);
     }
 
     let owner = config_owners::owner(metadata, controller, metadata.draft(), *kind, name)?;

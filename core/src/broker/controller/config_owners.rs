@@ -9,7 +9,7 @@ use crate::cluster::topic_names;
 use crate::ids::BrokerId;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
-use crate::wire::resource_type::{BROKER, TOPIC};
+use crate::wire::resource_type::{BROKER, BROKER_LOGGER, TOPIC};
 
 /// Returns the owner of a resource's configs. Describing uses the committed image; altering
 /// uses the draft, since a new active controller may not know yet what is committed.
@@ -37,20 +37,11 @@ pub(crate) fn owner(
             Ok(ConfigOwner::Broker(other_broker(metadata, name).unwrap_or(metadata.me())))
         }
         BROKER => Err(not_known_here(metadata, name)),
-        other => {
-            let what = match other {
-                8 => "log levels",
-                16 => "configs of client metrics",
-                _ => {
-                    return Err((
-                        ErrorCode::INVALID_REQUEST,
-                        format!("Unknown resource type {other}"),
-                    ));
-                }
-            };
-
-            Err((ErrorCode::INVALID_REQUEST, format!("This version of Quipu has no {what}.")))
-        }
+        BROKER_LOGGER => Err((
+            ErrorCode::INVALID_REQUEST,
+            "Log levels can only be altered with IncrementalAlterConfigs.".into(),
+        )),
+        other => Err((ErrorCode::INVALID_REQUEST, format!("Unknown resource type {other}"))),
     }
 }
 

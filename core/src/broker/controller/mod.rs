@@ -5,6 +5,7 @@ pub(super) mod clock_checks;
 pub(super) mod compaction_watermarks;
 pub(super) mod config_changes;
 pub(super) mod config_owners;
+mod config_subscriptions;
 pub(super) mod cordons;
 pub(super) mod decide;
 pub(super) mod failing_leaders;

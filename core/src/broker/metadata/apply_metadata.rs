@@ -165,7 +165,8 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         | MetadataRecord::DirectoryMarked { .. } => {}
         MetadataRecord::Security(_)
         | MetadataRecord::LeaseGranted { .. }
-        | MetadataRecord::GroupConfigured { .. } => {}
+        | MetadataRecord::GroupConfigured { .. }
+        | MetadataRecord::ClientMetricsConfigured { .. } => {}
         MetadataRecord::CompactionWatermarkRaised { .. } => {}
         MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
             begin_topic(parts, step, *id, name, r.len())

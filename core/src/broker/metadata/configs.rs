@@ -60,6 +60,7 @@ impl Metadata {
             topics: named.collect(),
             by_id,
             max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
+            max_telemetry_bytes: self.config.limits.telemetry_bytes as usize,
             itself: self.itself(),
             identity: cluster_id
                 .map(|id| NodeIdentity { cluster_id: id.to_owned(), node_id: self.me }),

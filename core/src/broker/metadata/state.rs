@@ -12,6 +12,7 @@ use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::log_comparison::MetadataPosition;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress, Registration};
+use crate::config::log_levels::LogLevels;
 use crate::config::min_isr::MinIsr;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
@@ -34,6 +35,8 @@ pub(crate) struct Metadata {
     pub(super) supports: FeatureLevel,
     /// Where clients reach this broker.
     pub(super) endpoints: Vec<Endpoint>,
+    /// The log levels of this run.
+    pub(crate) log_levels: LogLevels,
 
     /// The committed image, and the draft with the records that are not committed yet.
     pub(super) images: Controller,
@@ -77,6 +80,7 @@ impl Metadata {
             memory_bytes: None,
             supports: FeatureLevel::NEWEST,
             endpoints,
+            log_levels: LogLevels::default(),
             images: Controller::default(),
             replaced_image: None,
             topic_configs: BTreeMap::new(),

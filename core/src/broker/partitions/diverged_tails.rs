@@ -118,6 +118,7 @@ fn is_made_by_user(record: &MetadataRecord) -> bool {
             | MetadataRecord::TopicDeleted { .. }
             | MetadataRecord::ConfigSet { .. }
             | MetadataRecord::GroupConfigured { .. }
+            | MetadataRecord::ClientMetricsConfigured { .. }
             | MetadataRecord::Security(_)
     )
 }

@@ -5,8 +5,10 @@ mod audit_log;
 mod bounds;
 mod catch_up;
 mod checkpoints;
+mod client_metrics;
 mod cluster_id;
 mod compaction;
+mod config_requests;
 mod delayed_metadata;
 mod deleting;
 mod delivery;
@@ -25,6 +27,7 @@ mod full_disks;
 mod gaps;
 mod groups;
 mod in_sync;
+mod loggers;
 mod metrics;
 mod moving;
 mod observers;
@@ -47,6 +50,7 @@ mod transactions;
 mod trio;
 mod txn_requests;
 mod unread;
+mod unregister_controller;
 mod unsupported;
 mod version_flags;
 
@@ -245,6 +249,7 @@ impl Rig {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::Identity { .. }
             | Effect::OldestProtocol(_) => {}
             Effect::Stopped => {

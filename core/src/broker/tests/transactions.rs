@@ -12,6 +12,7 @@ use crate::wire::messages::list_offsets::{
 };
 use crate::wire::messages::offset_fetch::OffsetFetchRequestTopics;
 use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use crate::wire::records::Records;
 use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};
@@ -211,6 +212,32 @@ fn offsets_in_a_transaction_count_once_it_is_committed() {
     }
     let mut rig = restart(rig);
     rig.wake();
+    assert_eq!(rig.offset(true), (NONE, 7));
+}
+
+#[test]
+fn offsets_in_a_transaction_name_topics_by_id_from_version_6_on() {
+    let (mut rig, by) = rig();
+    rig.ask(crate::wire::messages::find_coordinator::FindCoordinatorRequest::default());
+    let known = rig.log("t", 0).topic;
+    let unknown = crate::ids::TopicId([9; 16]);
+
+    let mut request = commit_offset("x", by, "g", 7);
+    request.topics[0].name.clear();
+    request.topics[0].topic_id = unknown;
+    assert_eq!(error(rig.ask(request.clone())), ErrorCode::UNKNOWN_TOPIC_ID);
+
+    request.topics.push(request.topics[0].clone());
+    request.topics[0].topic_id = known;
+    let of_missing_group = TxnOffsetCommitRequest { generation_id: 3, ..request.clone() };
+    assert_eq!(error(rig.ask(of_missing_group)), ErrorCode::GROUP_ID_NOT_FOUND);
+
+    let Response::TxnOffsetCommit(r) = rig.ask(request) else { panic!() };
+    let results: Vec<_> =
+        r.topics.iter().map(|t| (t.topic_id, t.partitions[0].error_code)).collect();
+    assert_eq!(results, [(known, NONE), (unknown, ErrorCode::UNKNOWN_TOPIC_ID)]);
+
+    assert_eq!(error(rig.ask(end("x", by, true))), NONE);
     assert_eq!(rig.offset(true), (NONE, 7));
 }
 

@@ -20,13 +20,11 @@ use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsReq
 use crate::wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, UserName,
 };
-use crate::wire::messages::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest;
 use crate::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use crate::wire::messages::list_config_resources::ListConfigResourcesRequest;
 use crate::wire::messages::list_transactions::ListTransactionsRequest;
-use crate::wire::messages::push_telemetry::PushTelemetryRequest;
 use crate::wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use crate::wire::resource_type::BROKER;
 use crate::wire::{ErrorCode, Response};
@@ -122,7 +120,7 @@ fn config_resources_are_brokers_and_topics() {
     };
     let broker = (4, "1".to_owned());
     let topic = (2, "t".to_owned());
-    assert_eq!(ask(1, &[]), (ErrorCode::NONE, vec![broker, topic.clone()]));
+    assert_eq!(ask(1, &[]), (ErrorCode::NONE, vec![broker, (8, "1".to_owned()), topic.clone()]));
     assert_eq!(ask(1, &[2, 16, 32]), (ErrorCode::NONE, vec![topic]));
     assert_eq!(ask(1, &[3]), (ErrorCode::UNSUPPORTED_VERSION, vec![]));
     assert_eq!(ask(0, &[]), (ErrorCode::NONE, vec![]));
@@ -160,9 +158,9 @@ fn features_have_valid_levels() {
         };
         (told.error_code, told.error_message.unwrap_or_default())
     };
-    assert_eq!(update("metadata.version", 30), (ErrorCode::NONE, String::new()));
+    assert_eq!(update("metadata.version", 33), (ErrorCode::NONE, String::new()));
     for (feature, level, why) in [
-        ("metadata.version", 29, "only supports versions 30-30"),
+        ("metadata.version", 29, "only supports versions 30-33"),
         ("kraft.version", 0, "no feature of this cluster can be downgraded"),
         ("quipu.feature.level", 99, "only supports versions 1-"),
         ("tiered.version", 1, "does not support this feature"),
@@ -223,40 +221,4 @@ fn unknown_broker_config_is_kept_without_showing_its_value() {
     };
     assert_eq!(shown("1"), Some((None, true, true, 2)), "as Kafka shows it");
     assert_eq!(shown(""), None, "it is not one of all brokers");
-}
-
-#[test]
-fn clients_get_an_instance_id_and_are_asked_for_no_metrics() {
-    let mut rig = Rig::new(&[]);
-    let mut subscribe = |client_instance_id| match rig
-        .ask(GetTelemetrySubscriptionsRequest { client_instance_id })
-    {
-        Response::GetTelemetrySubscriptions(response) => response,
-        other => panic!("{other:?}"),
-    };
-    let first = subscribe([0; 16]);
-    let second = subscribe([0; 16]);
-    assert_ne!(first.client_instance_id, second.client_instance_id);
-    assert_eq!(subscribe(first.client_instance_id), first);
-    assert!(first.requested_metrics.is_empty());
-    let id = first.client_instance_id;
-    let subscription = first.subscription_id;
-    for (client_instance_id, subscription_id, bytes, code) in [
-        (id, subscription, 0, ErrorCode::NONE),
-        (id, subscription + 1, 0, ErrorCode::UNKNOWN_SUBSCRIPTION_ID),
-        (id, subscription, first.telemetry_max_bytes as usize + 1, ErrorCode::TELEMETRY_TOO_LARGE),
-        ([0; 16], subscription, 0, ErrorCode::INVALID_REQUEST),
-    ] {
-        let metrics = vec![0; bytes].into();
-        let push = PushTelemetryRequest {
-            client_instance_id,
-            subscription_id,
-            metrics,
-            ..Default::default()
-        };
-        assert!(
-            matches!(rig.ask(push), Response::PushTelemetry(r) if r.error_code == code),
-            "{code}"
-        );
-    }
 }

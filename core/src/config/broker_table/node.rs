@@ -50,6 +50,10 @@ pub(super) const REQUESTS: &[ConfigDef] = &[
         .at_least(1)
         .at_start()
         .doc("The largest request."),
+    def("telemetry.max.bytes", Int, "1048576")
+        .at_least(1)
+        .at_start()
+        .doc("The largest push of a client's metrics, also after decompression."),
     def("connections.max.idle.ms", Long, "600000")
         .at_start()
         .doc("After this silence a connection is closed; negative is never."),

@@ -1,13 +1,19 @@
 //! The consumer protocol, step by step.
 
 use super::{World, topic_id};
+use crate::caller::{Caller, Client};
 use crate::group::consumer::records::{Partitions, by_topic};
+use crate::ids::ConnId;
 use crate::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse as Answer,
     TopicPartitions,
 };
 use crate::wire::messages::delete_groups::DeleteGroupsRequest;
-use crate::wire::{ErrorCode, Response};
+use crate::wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
+};
+use crate::wire::version_flags::VersionFlags;
+use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Returns a heartbeat with all fields, of a member that reads `t`.
 pub(super) fn full(id: &str, member_epoch: i32, owned: &Partitions) -> Beat {
@@ -163,4 +169,34 @@ fn offsets_stay_while_there_are_members_and_the_empty_group_goes() {
     w.pass(7 * 86_400_000);
     w.fail_over();
     assert!(w.groups.view().is_empty());
+}
+
+#[test]
+fn old_member_epoch_in_a_transaction_is_stale_from_version_6_on() {
+    let mut w = revoking();
+    let topic = TxnOffsetCommitRequestTopic {
+        name: "t".into(),
+        topic_id: topic_id("t"),
+        partitions: vec![Default::default()],
+    };
+    let request = TxnOffsetCommitRequest {
+        group_id: "g".into(),
+        member_id: "b".into(),
+        generation_id: 1,
+        topics: vec![topic],
+        ..Default::default()
+    };
+
+    for (version, expected) in
+        [(5, ErrorCode::ILLEGAL_GENERATION), (6, ErrorCode::STALE_MEMBER_EPOCH)]
+    {
+        let version_flags = VersionFlags::of(ApiKey::TxnOffsetCommit, version);
+        let to = Caller { conn: ConnId(99), seq: 0 };
+        let asked = request.clone().into();
+        let decision =
+            w.groups.handle(w.now, to, &Client::default(), version_flags, asked, &w.topics);
+
+        let Response::TxnOffsetCommit(answer) = &decision.replies[0].response else { panic!() };
+        assert_eq!(answer.topics[0].partitions[0].error_code, expected);
+    }
 }

@@ -220,7 +220,7 @@ fn running(change: impl FnOnce(&mut GroupConfig), version: i16) -> (World, Answe
     configure(&mut config, "streams.initial.rebalance.delay.ms", "0");
     change(&mut config);
 
-    let mut w = World::with(config);
+    let mut w = World::new(config);
     let mut request = join(|_| {});
     let reader = Subtopology {
         subtopology_id: "0".into(),

@@ -187,7 +187,7 @@ fn action(request: &Request) -> Option<Action> {
         Request::Api(Api::CreatePartitions(r)) => (Alter, Topic, &r.topics.first()?.name),
         Request::Api(Api::Heartbeat(r)) => (Read, Group, &r.group_id),
         Request::Api(Api::ListPartitionReassignments(_)) => (Describe, Cluster, CLUSTER),
-        Request::Api(_) => return None,
+        Request::Api(_) | Request::Telemetry(_) => return None,
     };
     Some((operation, resource, name.into()))
 }

@@ -62,7 +62,7 @@ impl Claim for OneResponsePerRequest {
 fn kind(request: &Request) -> Option<ApiKey> {
     match request {
         Request::Produce(produce) => (produce.acks != 0).then_some(ApiKey::Produce),
-        Request::Api(request) => Some(request.key()),
+        other => Some(other.key()),
     }
 }
 

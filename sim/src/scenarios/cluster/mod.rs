@@ -251,6 +251,7 @@ impl Cluster {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::OldestProtocol(_)
             | Effect::Note(_) => {}
             // The configs say where the brokers are.

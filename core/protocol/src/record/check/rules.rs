@@ -28,6 +28,8 @@ pub struct Rules {
     pub by_id: BTreeMap<TopicId, TopicRules>,
     /// The size limit of a decompressed batch in any topic.
     pub max_decompressed_bytes: usize,
+    /// `telemetry.max.bytes`: the size limit of a client's metrics, compressed and decompressed.
+    pub max_telemetry_bytes: usize,
     /// Facts about the broker that connections report without asking the machine.
     pub itself: Itself,
     /// The broker and its cluster, once it belongs to one.
@@ -77,6 +79,7 @@ impl Default for Rules {
             topics: BTreeMap::new(),
             by_id: BTreeMap::new(),
             max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
+            max_telemetry_bytes: 1 << 20,
             itself: Itself::default(),
             identity: None,
         }

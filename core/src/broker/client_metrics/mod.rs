@@ -1,0 +1,12 @@
+//! The metrics of clients (KIP-714; Kafka: `ClientMetricsManager`).
+//!
+//! ```text
+//! GetTelemetrySubscriptions ──► subscriptions.rs: what this client is asked for
+//! PushTelemetry ──► the connection decodes it ──► pushes.rs: the newest of each client ──► /metrics
+//! ```
+//!
+//! What a client is asked for follows from the metadata alone, so it may push to any broker.
+
+pub(super) mod pushes;
+pub(super) mod state;
+pub(super) mod subscriptions;

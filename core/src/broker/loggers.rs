@@ -1,0 +1,90 @@
+//! Requests that alter this broker's log levels (KIP-412; Kafka: `RuntimeLoggerManager`). The levels
+//! are not stored, and changing them needs no controller.
+
+use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::step_context::StepContext;
+use crate::cluster::api_error::ApiError;
+use crate::config::AlterOp;
+use crate::config::log_levels::{LogLevelError, LogLevels};
+use crate::quoted::quoted;
+use crate::wire::ErrorCode;
+use crate::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+};
+use crate::wire::resource_type::BROKER_LOGGER;
+
+/// Takes the loggers out of a request, and alters them. Returns their results, if it has any.
+pub(crate) fn alter_loggers(
+    metadata: &mut Metadata,
+    step: &mut StepContext,
+    request: &mut IncrementalAlterConfigsRequest,
+) -> Option<IncrementalAlterConfigsResponse> {
+    let before = metadata.log_levels.clone();
+    let mut responses = Vec::new();
+
+    for resource in request.resources.extract_if(.., |asked| asked.resource_type == BROKER_LOGGER) {
+        let (error_code, error_message) = match altered(metadata, &resource) {
+            Ok(_) if request.validate_only => (ErrorCode::NONE, None),
+            Ok(levels) => {
+                metadata.log_levels = levels;
+                (ErrorCode::NONE, None)
+            }
+            Err((code, why)) => (code, Some(why)),
+        };
+
+        responses.push(AlterConfigsResourceResponse {
+            error_code,
+            error_message,
+            resource_type: BROKER_LOGGER,
+            resource_name: resource.resource_name,
+        });
+    }
+
+    if metadata.log_levels != before {
+        step.emit(Effect::LogLevels(metadata.log_levels.clone()));
+    }
+    (!responses.is_empty())
+        .then(|| IncrementalAlterConfigsResponse { responses, ..Default::default() })
+}
+
+/// Checks that a request about loggers names this broker.
+pub(crate) fn check_broker(metadata: &Metadata, name: &str) -> Result<(), ApiError> {
+    if name.parse() == Ok(metadata.me().0) {
+        return Ok(());
+    }
+
+    let why = format!(
+        "Unexpected broker id, expected {}, but received '{}'; only a broker itself knows its \
+         loggers",
+        metadata.me(),
+        quoted(name)
+    );
+    Err((ErrorCode::INVALID_REQUEST, why))
+}
+
+/// Returns the levels after all alterations of a resource.
+fn altered(metadata: &Metadata, resource: &AlterConfigsResource) -> Result<LogLevels, ApiError> {
+    check_broker(metadata, &resource.resource_name)?;
+    let mut levels = metadata.log_levels.clone();
+
+    for config in &resource.configs {
+        let op = AlterOp::from_code(config.config_operation).ok_or(LogLevelError::Operation);
+        op.and_then(|op| levels.alter(&config.name, op, config.value.as_deref()))
+            .map_err(refusal)?;
+    }
+    Ok(levels)
+}
+
+/// Returns the error with the code that Kafka has for it.
+fn refusal(error: LogLevelError) -> ApiError {
+    let code = match error {
+        LogLevelError::UnknownLogger(_) | LogLevelError::UnknownLevel(_) => {
+            ErrorCode::INVALID_CONFIG
+        }
+        LogLevelError::RootDeleted | LogLevelError::Operation => ErrorCode::INVALID_REQUEST,
+    };
+
+    (code, error.to_string())
+}
