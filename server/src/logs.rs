@@ -12,16 +12,17 @@ use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use crate::cli::LogFormat;
 
-/// The loggers that operators can always set. `--log-level` may name more.
+/// The loggers that operators can always set. `--log-level` may name more. A name is the path of a
+/// module with dots, because Kafka's tool refuses colons.
 const LOGGERS: [&str; 8] = [
     "quipu",
-    "quipu::monitoring",
-    "quipu::security",
+    "quipu.monitoring",
+    "quipu.security",
     "quipu_net",
-    "quipu_net::client_warnings",
-    "quipu_net::connection",
-    "quipu_net::dispatch",
-    "quipu_net::peer",
+    "quipu_net.client_warnings",
+    "quipu_net.connection",
+    "quipu_net.dispatch",
+    "quipu_net.peer",
 ];
 
 /// The filter of this process, which can be replaced while it runs.
@@ -71,9 +72,11 @@ fn levels_of(filter: &str) -> LogLevels {
     // What a filter does not name is not logged.
     let parts = ["off"].into_iter().chain(filter.split(','));
     for part in parts.filter(|part| !part.is_empty() && !is_for_spans(part)) {
-        let (logger, level) = part.rsplit_once('=').unwrap_or((ROOT, part));
-        levels.add(logger);
-        levels.alter(logger, AlterOp::Set, Some(level)).expect("Kafka has the library's levels");
+        let (module, level) = part.rsplit_once('=').unwrap_or((ROOT, part));
+        let logger = module.replace("::", ".");
+
+        levels.add(&logger);
+        levels.alter(&logger, AlterOp::Set, Some(level)).expect("Kafka has the library's levels");
     }
 
     levels
@@ -84,7 +87,9 @@ fn with_levels(initial: &str, levels: &LogLevels) -> EnvFilter {
     let of_loggers = levels.effective().map(|(logger, level)| {
         // A broker logs its fatal errors like all others.
         let level = if level == "FATAL" { "ERROR" } else { level };
-        if logger == ROOT { level.to_owned() } else { format!("{logger}={level}") }
+        let module = logger.replace('.', "::");
+
+        if logger == ROOT { level.to_owned() } else { format!("{module}={level}") }
     });
     let of_spans = initial.split(',').filter(|part| is_for_spans(part)).map(str::to_owned);
 
@@ -213,7 +218,7 @@ mod tests {
         let mut levels = levels_of(&initial);
         let of = |levels: &LogLevels, name| levels.effective().find(|(n, _)| *n == name).unwrap().1;
 
-        let names = [ROOT, "quipu_net", "quipu_net::peer", "hyper"];
+        let names = [ROOT, "quipu_net", "quipu_net.peer", "hyper"];
         assert_eq!(names.map(|name| of(&levels, name)), ["WARN", "WARN", "DEBUG", "TRACE"]);
         assert_eq!(of(&levels_of("hyper=info"), ROOT), "OFF");
 

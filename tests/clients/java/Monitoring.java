@@ -26,10 +26,10 @@ final class Monitoring {
         Check.holds(Tools.config(Tools.join(LOGGERS, "--describe")), "root=INFO");
 
         Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net=WARN"));
-        Check.holds(Tools.config(Tools.join(LOGGERS, "--describe")), "quipu_net::dispatch=WARN");
+        Check.holds(Tools.config(Tools.join(LOGGERS, "--describe")), "quipu_net.dispatch=WARN");
         Client.create("unlogged", 1, Map.of());
 
-        Tools.config(Tools.join(LOGGERS, "--alter", "--delete-config", "quipu_net"));
+        Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net.dispatch=INFO"));
         Client.create("logged", 1, Map.of());
 
         Path log = Path.of(System.getenv("LOG"));
@@ -38,7 +38,8 @@ final class Monitoring {
     }
 
     static String tool(String... args) throws Exception {
-        return Tools.table(ClientMetricsCommand::main, args);
+        // The tool catches the exception that stands for its exit, and prints it.
+        return Tools.table(ClientMetricsCommand::main, args).split("the tool ended with 0")[0];
     }
 
     static void subscriptions() throws Exception {

@@ -23,7 +23,9 @@ final class Streams {
         runAnywhere();
         check("a repartition topic gets the partition count of the table it is joined with", Streams::joins);
         check("a join of topics with different partition counts is refused", Streams::mismatched);
-        check("a missing source topic is reported, and the application runs once it exists", Streams::missing);
+        // An instance that fails may not leave its group, and then keeps its tasks until its session ends.
+        check("a missing source topic is reported, and the application runs once it exists", Streams::missing,
+            "streams.session.timeout.ms=3000");
         check("queries find the active and the standby copy of each key, and the standby takes over", Streams::standbys,
             "streams.num.standby.replicas=1");
         check("a stopped application switches from the classic protocol and back, and keeps its offsets", Streams::switches);

@@ -1,11 +1,12 @@
-"""confluent-kafka: the metrics that librdkafka pushes (KIP-714) appear in /metrics."""
+"""confluent-kafka and /metrics: the metrics that librdkafka pushes (KIP-714), and the lag of a group."""
 import os
 import socket
 import struct
 import urllib.request
 
 from checks import check, finish, same, until
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 BOOTSTRAP = os.environ["BOOTSTRAP"]
 INCREMENTAL_ALTER_CONFIGS = 44
@@ -29,10 +30,10 @@ def subscribe(configs):
     same(error_code, 0, "the error code")
 
 
-def series():
+def series(part='client_id="watched"'):
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with direct.open(os.environ["METRICS"], timeout=30) as page:
-        return [line for line in page.read().decode().splitlines() if 'client_id="watched"' in line]
+        return [line for line in page.read().decode().splitlines() if part in line]
 
 
 def pushes():
@@ -47,5 +48,24 @@ def pushes():
     until("a gauge of a node", 30, lambda: any(line.startswith(latency) and 'node_id="1"' in line for line in series()))
 
 
+def lag():
+    producer = Producer({"bootstrap.servers": BOOTSTRAP})
+    for _ in range(100):
+        producer.produce("lag", b"value")
+    same(producer.flush(30), 0, "records that were not sent")
+
+    consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": "late"})
+    consumer.commit(offsets=[TopicPartition("lag", 0, 10)], asynchronous=False)
+    consumer.close()
+
+    admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
+    for start, left in [(5, 90), (60, 40), (100, 0)]:
+        for deletion in admin.delete_records([TopicPartition("lag", 0, start)]).values():
+            deletion.result(30)
+        wanted = f'kafka_consumergroup_lag{{consumergroup="late",topic="lag",partition="0"}} {left}'
+        until(wanted, 30, lambda wanted=wanted: wanted in series(wanted))
+
+
+check("deleted records do not count as lag", lag)
 check("the metrics of a producer that matches a subscription appear in /metrics", pushes)
 finish()

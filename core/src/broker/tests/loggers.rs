@@ -9,13 +9,15 @@ use crate::wire::resource_type::{BROKER_LOGGER, TOPIC};
 #[test]
 fn logger_has_its_own_level_or_its_parents() {
     let mut rig = Rig::new(&[]);
-    ["net", "net::peer"].map(|name| rig.broker.parts.metadata.log_levels.add(name));
+    for name in ["net", "net.peer"] {
+        rig.broker.parts.metadata.log_levels.add(name);
+    }
 
     for (change, levels) in [
-        ((SET, "root", "warn"), "net=WARN net::peer=WARN root=WARN"),
-        ((SET, "net", "DEBUG"), "net=DEBUG net::peer=DEBUG root=WARN"),
-        ((SET, "net::peer", "ERROR"), "net=DEBUG net::peer=ERROR root=WARN"),
-        ((DELETE, "net", ""), "net=WARN net::peer=ERROR root=WARN"),
+        ((SET, "root", "warn"), "net=WARN net.peer=WARN root=WARN"),
+        ((SET, "net", "DEBUG"), "net=DEBUG net.peer=DEBUG root=WARN"),
+        ((SET, "net.peer", "ERROR"), "net=DEBUG net.peer=ERROR root=WARN"),
+        ((DELETE, "net", ""), "net=WARN net.peer=ERROR root=WARN"),
     ] {
         assert_eq!(results(rig.ask(alter(BROKER_LOGGER, "1", &[change]))), [ErrorCode::NONE]);
         assert_eq!(described(&mut rig, BROKER_LOGGER, "1"), levels);
