@@ -207,6 +207,10 @@ mod tests {
         "0105d00f",
     ];
 
+    /// A snapshot of format 7 that has nothing but one subscription.
+    const SUBSCRIBED_IMAGE: &str =
+        "070000000000000000000001000000000000000000000001016d01076d657472696373012a";
+
     fn bytes(hex: &str) -> Vec<u8> {
         (0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap()).collect()
     }
@@ -260,7 +264,7 @@ mod tests {
 
         image.apply(&MetadataRecord::decode(&bytes("0117016d01076d657472696373012a")).unwrap());
         assert_eq!(image.client_metrics()["m"]["metrics"], "*");
-        assert_eq!(image.encode(), bytes("07"));
+        assert_eq!(image.encode(), bytes(SUBSCRIBED_IMAGE));
         assert_eq!(MetadataImage::decode(&image.encode()).as_ref(), Ok(&image));
 
         let configs = Configs::new();

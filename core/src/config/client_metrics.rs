@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use regex_lite::{Regex, RegexBuilder};
-
 use super::alter::AlterOp;
 use super::definition::Kind;
 use super::list::words;
+use crate::pattern::Pattern;
 use crate::quoted::quoted;
 
 /// The configs that are set for each subscription, by its name.
@@ -42,20 +41,20 @@ pub const SELECTORS: [&str; 6] = [
 const INTERVALS_MS: RangeInclusive<i32> = 100..=3_600_000;
 /// The longest value of a config.
 const MAX_VALUE_BYTES: usize = 8 << 10;
-/// The most memory of a compiled pattern.
-const MAX_PATTERN_BYTES: usize = 16 << 10;
+/// The most comparisons of a pattern for each byte that it is matched with.
+const MAX_STEPS_PER_BYTE: usize = 500;
 /// A longer client id or software name matches no pattern.
 const MAX_MATCHED_BYTES: usize = 512;
 
 /// A subscription whose configs are valid.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Subscription {
     /// The prefixes of the metrics that it asks for.
     pub metrics: Vec<String>,
     /// How often clients send them.
     pub interval_ms: i32,
     /// The pattern for each of [`SELECTORS`], if it has one.
-    patterns: [Option<Regex>; SELECTORS.len()],
+    patterns: [Option<Pattern>; SELECTORS.len()],
 }
 
 /// The reason why the configs of a subscription are refused.
@@ -112,7 +111,7 @@ impl Subscription {
         self.patterns.iter().zip(client).all(|(pattern, value)| {
             pattern
                 .as_ref()
-                .is_none_or(|pattern| value.len() <= MAX_MATCHED_BYTES && pattern.is_match(value))
+                .is_none_or(|pattern| value.len() <= MAX_MATCHED_BYTES && pattern.matches(value))
         })
     }
 }
@@ -149,19 +148,19 @@ pub fn alter_subscription(
 }
 
 /// Returns the index of an entry's selector, and its pattern, which must match a whole value.
-fn parse_match(entry: &str) -> Result<(usize, Regex), SubscriptionError> {
+fn parse_match(entry: &str) -> Result<(usize, Pattern), SubscriptionError> {
     let unknown = || SubscriptionError::Selector(entry.to_owned());
     let (name, pattern) =
         entry.split_once('=').filter(|(_, pattern)| !pattern.is_empty()).ok_or_else(unknown)?;
     let selector = SELECTORS.iter().position(|known| *known == name.trim()).ok_or_else(unknown)?;
 
-    // A pattern that is invalid by itself could close the group around it.
-    let pattern = pattern.trim();
-    let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_PATTERN_BYTES).build();
-    let whole = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
+    let why = match Pattern::new(pattern.trim()) {
+        Ok(pattern) if pattern.steps_per_byte() <= MAX_STEPS_PER_BYTE => {
+            return Ok((selector, pattern));
+        }
+        Ok(_) => "it is too long; divide it among several subscriptions".to_owned(),
+        Err(why) => why.to_string(),
+    };
 
-    match whole {
-        Ok(whole) => Ok((selector, whole)),
-        Err(why) => Err(SubscriptionError::Pattern(entry.to_owned(), why.to_string())),
-    }
+    Err(SubscriptionError::Pattern(entry.to_owned(), why))
 }
