@@ -3,6 +3,7 @@
 use super::Rig;
 use super::config_requests::*;
 use super::start::restart;
+use super::transaction_failover::greet;
 use super::trio::Trio;
 use crate::broker::interface::{Request, Telemetry};
 use crate::caller::Client;
@@ -146,6 +147,7 @@ fn subscription_survives_a_restart_until_its_last_config_is_deleted() {
 #[test]
 fn every_broker_has_the_same_subscription_also_from_a_snapshot() {
     let mut trio = Trio::new();
+    greet(&mut trio, 0..3);
     let at = trio.others()[0];
     let to = trio.rigs[at].send(alter(CLIENT_METRICS, "m", &[(SET, "metrics", "a.")]));
     trio.run(1_000);

@@ -1,6 +1,7 @@
 //! UnregisterController, and what a cluster refuses while it has brokers of an older release.
 
 use super::config_requests::{SET, alter, results};
+use super::transaction_failover::greet;
 use super::trio::Trio;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::BrokerId;
@@ -25,6 +26,7 @@ fn unregister(trio: &mut Trio, at: usize, controller_id: i32) -> ErrorCode {
 fn controller_is_unregistered_after_its_vote_and_a_broker_stays() {
     for (roles, stays) in [("controller", false), ("broker,controller", true)] {
         let mut trio = Trio::with(&[("process.roles", roles)]);
+        greet(&mut trio, 0..3);
         let [at, other] = trio.others()[..] else { panic!("two nodes follow") };
         let active = trio.leader() as i32 + 1;
         let leaving = other as i32 + 1;
@@ -46,12 +48,12 @@ fn controller_is_unregistered_after_its_vote_and_a_broker_stays() {
 
 #[test]
 fn older_release_gets_neither_new_requests_nor_new_records() {
-    let mut trio = Trio::of(3);
-    (0..3).for_each(|at| trio.add(at));
+    let mut trio = Trio::new();
     for rig in &mut trio.rigs {
         rig.broker.parts.metadata.set_supported_level(FeatureLevel::FORMER_USERS);
     }
-    trio.run(8_000);
+    greet(&mut trio, 0..3);
+    assert_eq!(trio.rigs[0].broker.image().level(), FeatureLevel::FORMER_USERS);
     let at = trio.others()[0];
 
     assert_eq!(unregister(&mut trio, at, 9), ErrorCode::UNSUPPORTED_VERSION);

@@ -298,26 +298,24 @@ fn description_of_the_topology_is_asked_for_until_a_member_sends_it() {
     w.pass(30_000);
     assert!(is_asked(&mut w));
 
-    let description = |name: &str| {
-        let source =
-            TopologyDescriptionNode { name: name.into(), node_type: 1, ..Default::default() };
-        let part =
-            TopologyDescriptionSubtopology { subtopology_id: "0".into(), nodes: vec![source] };
+    let description = |nodes: usize| {
+        let source = TopologyDescriptionNode { node_type: 1, ..Default::default() };
+        let nodes = vec![source; nodes];
+        let part = TopologyDescriptionSubtopology { subtopology_id: "0".into(), nodes };
         TopologyDescription { subtopologies: vec![part], global_stores: Vec::new() }
     };
-    let huge = "x".repeat(1 << 20);
-    for (group, member, topology_epoch, name, expected) in [
-        ("other", "a", 0, "s", ErrorCode::GROUP_ID_NOT_FOUND),
-        ("g", "b", 0, "s", ErrorCode::UNKNOWN_MEMBER_ID),
-        ("g", "a", 1, "s", ErrorCode::INVALID_REQUEST),
-        ("g", "a", 0, "source", ErrorCode::NONE),
-        ("g", "a", 0, &huge, ErrorCode::STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED),
+    for (group, member, topology_epoch, nodes, expected) in [
+        ("other", "a", 0, 1, ErrorCode::GROUP_ID_NOT_FOUND),
+        ("g", "b", 0, 1, ErrorCode::UNKNOWN_MEMBER_ID),
+        ("g", "a", 1, 1, ErrorCode::INVALID_REQUEST),
+        ("g", "a", 0, 2, ErrorCode::NONE),
+        ("g", "a", 0, 7_000, ErrorCode::STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED),
     ] {
         let number = w.ask(StreamsGroupTopologyDescriptionUpdateRequest {
             group_id: group.into(),
             member_id: member.into(),
             topology_epoch,
-            topology_description: description(name),
+            topology_description: description(nodes),
         });
         let Response::StreamsGroupTopologyDescriptionUpdate(answer) = w.answer(number) else {
             panic!()
@@ -327,6 +325,6 @@ fn description_of_the_topology_is_asked_for_until_a_member_sends_it() {
 
     w.pass(30_000);
     assert!(!is_asked(&mut w));
-    assert_eq!(described(&mut w, true).topology_description, Some(description("source")));
+    assert_eq!(described(&mut w, true).topology_description, Some(description(2)));
     assert_eq!(described(&mut w, false).topology_description, None);
 }
