@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::broker::metrics::{PartitionMetrics, Summary};
+use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
 use quipu_core::group::{GroupCursor, GroupOffsets};
 use quipu_core::share::coordinator::ShareProgress;
 
@@ -81,6 +81,20 @@ impl Monitor {
         }
 
         all
+    }
+
+    /// Reads the newest metrics of the clients that push theirs to this node.
+    pub fn client_pushes(&self) -> Vec<Arc<ClientPush>> {
+        let mut all = Vec::new();
+        loop {
+            let page =
+                self.0.read(|broker| broker.client_pushes(all.last().map(Arc::as_ref), PAGE));
+            if page.is_empty() {
+                return all;
+            }
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
     }
 
     /// Reads the groups that this node coordinates, until about `limit` groups and offsets are

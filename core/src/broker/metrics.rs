@@ -11,6 +11,7 @@ use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::quorum::Quorum;
 use crate::share::coordinator::{SharePartitionId, ShareProgress};
 
+pub use crate::broker::client_metrics::pushes::ClientPush;
 pub use crate::broker::counters::{Produced, ReplicaChanges};
 
 /// The figures of the broker as a whole.
@@ -47,6 +48,8 @@ pub struct Summary {
     pub dead_letters: u64,
     /// Its tries to write some that have failed.
     pub dead_letter_failures: u64,
+    /// The pushes of client metrics that were refused for their content, or for lack of room.
+    pub refused_pushes: u64,
 }
 
 /// A topic of the cluster.
@@ -155,6 +158,7 @@ impl Broker {
             disk: (self.parts.logs.space.free, self.parts.logs.space.total),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
             failing_logs: self.parts.logs.failing.lasting().len(),
+            refused_pushes: self.parts.client_metrics.pushes.refused,
         }
     }
 
@@ -209,6 +213,11 @@ impl Broker {
         most: usize,
     ) -> Vec<ShareProgress> {
         self.parts.coordinators.shares.progress_page(after, most)
+    }
+
+    /// Returns the newest metrics of up to `most` clients that follow `after`.
+    pub fn client_pushes(&self, after: Option<&ClientPush>, most: usize) -> Vec<Arc<ClientPush>> {
+        self.parts.client_metrics.pushes.page(after.map(|push| push.instance_id), most)
     }
 
     fn of_partition(

@@ -115,13 +115,9 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("group.streams.assignment.interval.ms", Int, "1000"),
     known("group.streams.assignor.offload.enable", Boolean, "true"),
     known("group.streams.assignors", List, "sticky"),
-    known("group.streams.acceptable.recovery.lag", Long, "10000"),
     known("group.streams.max.warmup.replicas", Int, "20"),
     known("group.streams.min.task.offset.interval.ms", Int, "15000"),
     known("group.streams.num.warmup.replicas", Int, "2"),
-    known("group.streams.rack.aware.assignment.tags", List, ""),
-    known("group.streams.task.offset.interval.ms", Int, "60000"),
-    known_unset("group.streams.topology.description.plugin.class", Class),
     known("group.streams.max.assignment.interval.ms", Int, "15000"),
     known("group.streams.min.assignment.interval.ms", Int, "0"),
     known("group.share.assignment.interval.ms", Int, "1000"),
@@ -173,7 +169,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("kafka.metrics.polling.interval.secs", Int, "10"),
     known("kafka.metrics.reporters", List, ""),
     known("auto.include.jmx.reporter", Boolean, "true"),
-    known("telemetry.max.bytes", Int, "1048576"),
     // Security.
     known(
         "principal.builder.class",

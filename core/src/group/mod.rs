@@ -27,6 +27,7 @@ mod metrics;
 mod offset_reads;
 mod offset_rules;
 mod offsets;
+mod origin;
 mod records;
 mod requests;
 mod share_heartbeat;
