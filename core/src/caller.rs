@@ -77,6 +77,10 @@ pub struct Client {
     pub client_id: String,
     /// The client's address as Kafka shows it: `/127.0.0.1`.
     pub host: String,
+    /// The port that it has connected from, or 0 if that is not known.
+    pub port: u16,
+    /// The name of its software, a space and the version (KIP-511). Empty if it has not sent them.
+    pub software: String,
     /// The name under which the client has authenticated, by SASL or by its certificate.
     pub user: Option<String>,
     /// The name that earlier releases gave its certificate, if that is spelt differently. ACLs,

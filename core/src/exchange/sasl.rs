@@ -49,6 +49,7 @@ pub struct Session {
     realm: Arc<dyn Realm>,
     state: State,
     login: Option<Login>,
+    software: String,
 }
 
 #[derive(Clone, Debug)]
@@ -84,12 +85,22 @@ pub enum FrameAction {
 impl Session {
     /// Returns the session of a client that has sent nothing yet.
     pub fn new(realm: Arc<dyn Realm>) -> Session {
-        Session { realm, state: State::Anonymous { version_requests: 0 }, login: None }
+        Session {
+            realm,
+            state: State::Anonymous { version_requests: 0 },
+            login: None,
+            software: String::new(),
+        }
     }
 
     /// Returns the login, once the client has authenticated.
     pub fn login(&self) -> Option<&Login> {
         self.login.as_ref()
+    }
+
+    /// Returns the name and version of the client's software, if it has sent them before its login.
+    pub fn software(&self) -> &str {
+        &self.software
     }
 
     /// Handles the next frame.
@@ -133,8 +144,9 @@ impl Session {
         match (state, request_decoding::read(frame, 0, context.rules, context.now.wall)) {
             (
                 State::Anonymous { version_requests: seen @ ..MAX_VERSION_REQUESTS },
-                Ok(Entry::Answer { ask, response, .. }),
+                Ok(Entry::Answer { ask, response, software }),
             ) => {
+                self.software = software.unwrap_or_default();
                 self.state = State::Anonymous { version_requests: seen + 1 };
                 FrameAction::Reply(ask, response)
             }

@@ -54,6 +54,8 @@ pub(crate) async fn serve(
     let client = Arc::new(Client {
         client_id: String::new(),
         host,
+        port: conn.peer.port(),
+        software: sasl.as_ref().map(Session::software).unwrap_or_default().to_owned(),
         user,
         former_user,
         has_token,
@@ -71,7 +73,6 @@ pub(crate) async fn serve(
         client,
         sasl,
         failure_delay,
-        software: String::new(),
         inputs: Vec::new(),
         ahead: 0,
         begun_at: None,
@@ -92,8 +93,6 @@ struct RequestReader {
     client: Arc<Client>,
     sasl: Option<Session>,
     failure_delay: Duration,
-    /// Name and version of the client's software, if it sent them (KIP-511).
-    software: String,
     /// Requests that are decoded but not yet passed to the machine.
     inputs: Vec<Input>,
     /// Bytes taken from the budget for the large frame that is arriving.
@@ -299,7 +298,9 @@ impl RequestReader {
                 Ok(waits_at.filter(|_| !is_produce))
             }
             Entry::Answer { ask, response, software } => {
-                self.software = software.unwrap_or_default();
+                let software = software.unwrap_or_default();
+                self.client = Arc::new(Client { software, ..(*self.client).clone() });
+
                 let seq = self.conn.open(ask);
                 self.conn.complete(seq, response);
                 Ok(None)
@@ -447,7 +448,7 @@ impl RequestReader {
     fn client_fault(&self, fault: &dyn std::fmt::Display) -> End {
         let quote = |text: &str| text.chars().take(QUOTED).collect::<String>();
         let client_id = quote(&self.client.client_id);
-        let software = quote(&self.software);
+        let software = quote(&self.client.software);
 
         CloseReason::ClientFault { fault: fault.to_string(), client_id, software }.into()
     }

@@ -105,15 +105,22 @@ pub(crate) fn advertised_controller(metadata: &Metadata, metadata_log: &Metadata
     active.unwrap_or(metadata.me()).0
 }
 
-/// Returns the brokers for a Metadata response: the active ones, and those that were active a
-/// moment ago.
+/// Returns the brokers for a Metadata response: the active ones, and for librdkafka also those
+/// that were active a moment ago. Other clients would keep trying a dead broker while it is listed.
 pub(crate) fn listed(
     metadata: &Metadata,
     waiting: &DelayedRequests,
     now: Instant,
     from: &Client,
 ) -> Vec<Reached> {
-    let listed = metadata
-        .advertised(from, |broker, fenced| !fenced || waiting.metadata.was_there(broker, now));
+    let lingers = |broker| waiting.metadata.was_there(broker, now) && is_librdkafka(from);
+    let listed = metadata.advertised(from, |broker, fenced| !fenced || lingers(broker));
+
     if listed.is_empty() { metadata.reached_by(from) } else { listed }
+}
+
+/// Returns whether a client is built on librdkafka. Its bindings have names of their own:
+/// Confluent's begin alike, and the others mention the library in their name or version.
+fn is_librdkafka(client: &Client) -> bool {
+    client.software.contains("rdkafka") || client.software.starts_with("confluent-kafka")
 }

@@ -125,8 +125,7 @@ pub(crate) fn serve_forwarded(
 
     let Origin { user, has_token, host, refuses_mutations, former_user } = origin;
     let client_id = header.client_id.unwrap_or_default();
-    let from =
-        Client { client_id, host, user, former_user, has_token, advertised: (String::new(), 0) };
+    let from = Client { client_id, host, user, former_user, has_token, ..Client::default() };
     let version_flags = VersionFlags { refuses_mutations, ..VersionFlags::of(key, header.version) };
 
     requests::route(

@@ -2,11 +2,12 @@
 
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::broker::interface::{Caller, Input};
+use crate::broker::interface::{Caller, Client, Input, Request};
 use crate::ids::BrokerId;
-use crate::wire::Response;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::metadata::MetadataRequest;
+use crate::wire::version_flags::VersionFlags;
+use crate::wire::{ApiKey, Response};
 
 /// Three brokers that share a topic of three partitions. Returns a leader that is not the active
 /// controller, and the third broker.
@@ -100,13 +101,43 @@ fn closed_connection_waits_for_no_metadata() {
     assert!(!trio.rigs[other].replies.contains_key(&first));
 }
 
+/// Asks for the metadata of all topics, as a client with this software.
+fn ask_as(trio: &mut Trio, at: usize, software: &str) -> Caller {
+    let from = Client { software: software.into(), ..Client::default() };
+    let request = Request::Api(MetadataRequest { topics: None, ..Default::default() }.into());
+
+    trio.rigs[at].send_from(from, request, VersionFlags::of(ApiKey::Metadata, 12))
+}
+
 #[test]
-fn dead_broker_is_listed_as_long_as_in_kafka() {
+fn dead_broker_is_listed_only_for_librdkafka() {
+    let (mut trio, gone, other) = shared();
+    trio.crash(gone);
+    trio.run(3_000);
+
+    for (software, brokers) in [
+        ("apache-kafka-java 4.4.0", 2),
+        ("kgo 1.21.7", 2),
+        ("sarama v1.46.0", 2),
+        ("", 2),
+        ("librdkafka 2.12.1", 3),
+        ("confluent-kafka-dotnet 2.12.0", 3),
+        ("node-rdkafka 3.6.0", 3),
+        ("a-binding 1.0-librdkafka-2.12.1", 3),
+    ] {
+        let to = ask_as(&mut trio, other, software);
+        let Response::Metadata(told) = trio.rigs[other].answer(to) else { panic!("not an answer") };
+        assert_eq!(told.brokers.len(), brokers, "{software}");
+    }
+}
+
+#[test]
+fn librdkafka_sees_a_dead_broker_as_long_as_in_kafka() {
     let (mut trio, gone, other) = shared();
     trio.crash(gone);
     trio.run(3_000);
     let listed = |trio: &mut Trio| {
-        let to = ask(trio, other);
+        let to = ask_as(trio, other, "librdkafka 2.12.1");
         let Response::Metadata(told) = trio.rigs[other].answer(to) else { panic!("not an answer") };
         let leaders = told.topics.iter().flat_map(|t| &t.partitions).map(|p| p.leader_id);
         assert!(leaders.into_iter().all(|leader| leader != gone as i32 + 1), "others lead");

@@ -7,9 +7,9 @@
 //! (librdkafka) or several (franz-go), although another replica leads after some milliseconds. If
 //! the answer comes a little later, the client goes on at once.
 //!
-//! Nor is a broker removed from the list of brokers while others take over from it. librdkafka
-//! closes a broker that is no longer listed, in a race with moving its partitions to the next
-//! leader, and only recovers by a timer after up to a second.
+//! For librdkafka, a broker also stays in the list of brokers while others take over from it. That
+//! client closes a broker that is no longer listed, in a race with moving its partitions to the
+//! next leader, and only recovers by a timer after up to a second.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,8 +26,8 @@ pub(crate) const DOUBT_MS: i64 = 250;
 /// A link that breaks repeatedly must not delay every client that asks.
 pub(crate) const TRUSTED_MS: i64 = 10_000;
 
-/// How long a broker that is no longer active is still listed, in milliseconds. Kafka's clients see
-/// a dead broker for as long: a whole session (`broker.session.timeout.ms`).
+/// How long a broker that is no longer active is still listed for librdkafka, in milliseconds.
+/// Kafka lists a dead broker for as long: a whole session (`broker.session.timeout.ms`).
 const LISTED_MS: i64 = 9_000;
 
 /// The brokers in doubt, and the requests that wait.

@@ -168,3 +168,22 @@ fn session_ends_with_its_signed_token() {
     assert_eq!(steps(&[&bearer, &send("n,,\x01auth=Bearer 2500\x01\x01"), &ask, &ask]), "rrpF");
     assert_eq!(steps(&[&bearer, &send("n,a=bob,\x01auth=Bearer 2500\x01\x01"), &ask]), "rFF");
 }
+
+#[test]
+fn software_named_before_the_login_is_kept() {
+    let mut session = Session::new(Arc::new(Shouted(0)));
+    let now = Now { mono: Instant(0), wall: Timestamp(0) };
+    let context = Context { now, rules: &Rules::default(), secrets: &|_| None };
+    let versions = ApiVersionsRequest {
+        client_software_name: "librdkafka".into(),
+        client_software_version: "2.12.1".into(),
+        ..Default::default()
+    };
+
+    for frame in [frame(3, versions), choose(1, PLAIN), send("\0ann\0ANN")] {
+        session.receive(&context, &frame);
+    }
+
+    assert!(session.login().is_some());
+    assert_eq!(session.software(), "librdkafka 2.12.1");
+}
