@@ -10,9 +10,10 @@ use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame::{KEEP_ALIVE, LARGEST_FRAME};
 use quipu_core::peer::handshake::{Hello, Reception};
 use quipu_core::peer::message::PeerMessage;
-use quipu_core::peer::{frame, id_probe};
+use quipu_core::peer::stream_prefix::ForeignStream;
+use quipu_core::peer::{frame, id_probe, kafka_clients};
 
-use crate::peer::error::{AdmitError, InboundError, InvalidFrame, StreamError};
+use crate::peer::error::{AdmitError, HandshakeReadError, InboundError, InvalidFrame, StreamError};
 use crate::peer::event::{Deliver, PeerEvent};
 use crate::peer::link_changes;
 use crate::peer::shared::{InboundConnection, Shared};
@@ -107,9 +108,9 @@ fn report_closed(shared: &Shared, inbound: &InboundConnection, address: SocketAd
     shared.warnings.warn(address.ip(), shared.clock.mono(), what);
 }
 
-/// Reads the handshake and answers it. If the other side is not a broker of Quipu, it gets no
-/// answer: it would not understand it. Returns `None` if the other side only checked the port, or
-/// asked for the id of this node.
+/// Reads the handshake and answers it. If the other side is neither a broker of Quipu nor a Kafka
+/// client, it gets no answer: it would not understand it. Returns `None` if the other side only
+/// checked the port, or asked for the id of this node.
 async fn handshake(
     shared: &Arc<Shared>,
     halves: (ReadSide, WriteSide),
@@ -120,7 +121,16 @@ async fn handshake(
     };
 
     let mut stream = Stream::new(read);
-    let bytes = stream.read_handshake().await?;
+    let bytes = match stream.read_handshake().await {
+        Err(
+            why @ HandshakeReadError::Invalid(InvalidFrame::Foreign(ForeignStream::KafkaClient)),
+        ) => {
+            rt::timeout(shared.limits.handshake / 2, refuse_kafka_client(stream, write)).await;
+            return Err(why.into());
+        }
+        read => read?,
+    };
+
     let hello = Hello::read(&bytes);
     let is_probe = hello.as_ref().is_ok_and(id_probe::is_request);
 
@@ -138,6 +148,22 @@ async fn handshake(
     let inbound = admitted?;
     written.map_err(InboundError::ReplyNotSent)?;
     Ok(Some((inbound, stream, write)))
+}
+
+/// Answers the first requests of a Kafka client, so that it reports an error at once.
+async fn refuse_kafka_client(mut stream: Stream, mut write: WriteSide) -> Option<()> {
+    for _ in 0..kafka_clients::MAX_REQUESTS {
+        let request = loop {
+            match stream.next(kafka_clients::MAX_REQUEST_BYTES).ok()? {
+                Some(request) => break request,
+                None => stream.more().await.ok()?,
+            };
+        };
+
+        write_all(&mut write, kafka_clients::respond(&request)?).await.ok()?;
+    }
+
+    Some(())
 }
 
 /// The reason why an accepted connection ends.

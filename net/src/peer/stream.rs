@@ -74,9 +74,10 @@ impl Stream {
             })?;
         }
 
-        let mut first = [0; FRONT.len()];
-        self.buffer.copy_to_slice(&mut first);
+        // The bytes of another protocol stay in the buffer, so that they can be answered.
+        let first = *self.buffer.first_chunk().expect("so many bytes have arrived");
         stream_prefix::check(first).map_err(InvalidFrame::Foreign)?;
+        self.buffer.advance(FRONT.len());
 
         loop {
             match self.next(MAX_HANDSHAKE_BYTES)? {

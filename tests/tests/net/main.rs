@@ -6,6 +6,7 @@ mod bad_input;
 mod bounds;
 mod client;
 mod cluster;
+mod controller_port;
 mod leaving;
 mod order;
 mod peer;

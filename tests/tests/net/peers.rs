@@ -10,7 +10,7 @@ use quipu_core::peer::message::{Carried, Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, QuorumAnswer};
 use quipu_core::record::Batch;
 use quipu_core::replica::messages::{FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer};
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_net::peer::PeerLimits;
 
 use crate::client::Client;
@@ -112,7 +112,7 @@ fn greeting_for_another_broker_is_refused_with_a_reason() {
 fn clients_at_the_peer_port_are_refused() {
     let (broker, _mute) = listening(|_| {});
     let mut kafka = Client::connect(broker.address);
-    kafka.send(ApiVersionsRequest::default(), 3);
+    kafka.send(MetadataRequest::default(), 12);
     assert!(kafka.is_closed());
     for bytes in
         [&b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"[..], &[0x16, 3, 1, 0, 200, 1, 0], b"QPEER\x02......"]

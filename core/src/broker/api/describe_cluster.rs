@@ -50,7 +50,9 @@ pub(crate) fn handle(
     } else {
         response.error_code = ErrorCode::MISMATCHED_ENDPOINT_TYPE;
         response.error_message = Some(
-            "this listener belongs to a broker; controllers have no listeners for clients".into(),
+            "this listener belongs to a broker, which also takes the requests for the controller; \
+             use --bootstrap-server (bootstrap.servers)"
+                .into(),
         );
     }
 
