@@ -23,6 +23,7 @@ mod lane;
 pub mod limits;
 mod listener;
 pub mod monitor;
+pub mod names;
 pub mod node;
 pub mod peer;
 pub mod phase;
@@ -38,4 +39,6 @@ pub mod stats;
 pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};
 pub use phase::Phase;
+#[cfg(not(madsim))]
+pub use rt::listen;
 pub use stats::{Counts, Stats};

@@ -90,8 +90,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the limits that the configs set. An override for a name that is no IP address is
-    /// ignored: no connection can match it.
+    /// Returns the limits that the configs set. Overrides for host names are left out: the caller
+    /// looks them up.
     pub fn of(config: &BrokerConfig) -> Limits {
         let set = &config.limits;
         let overrides = &set.connections_per_ip_overrides;
@@ -101,7 +101,9 @@ impl Limits {
             connections_per_ip: to_usize(set.connections_per_ip),
             connections_per_ip_overrides: overrides
                 .iter()
-                .filter_map(|(ip, limit)| Some((ip.parse().ok()?, to_usize(*limit))))
+                .filter_map(|(ip, limit)| {
+                    Some((ip.parse::<IpAddr>().ok()?.to_canonical(), to_usize(*limit)))
+                })
                 .collect(),
             request_bytes: to_usize(set.request_bytes),
             queued_bytes: set

@@ -97,7 +97,7 @@ impl AcceptedClient {
     /// closed.
     async fn is_within_quota(&self) -> bool {
         let shell = &self.driver.shell;
-        let ip = self.peer.ip().to_canonical();
+        let ip = self.peer.ip();
         let client = Client { host: ip.to_string(), ..Client::default() };
         let wait_ms = shell.quotas.connection(shell.clock.mono(), &client);
         if wait_ms.is_none() {

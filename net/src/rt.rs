@@ -256,6 +256,9 @@ pub(crate) struct Listener(tokio::net::TcpListener);
 impl Listener {
     /// Listens at an address. Port 0 means any free port.
     pub(crate) async fn bind(address: SocketAddr) -> io::Result<Listener> {
+        #[cfg(not(madsim))]
+        return tokio::net::TcpListener::from_std(listen(address)?).map(Listener);
+        #[cfg(madsim)]
         tokio::net::TcpListener::bind(address).await.map(Listener)
     }
 
@@ -265,24 +268,68 @@ impl Listener {
     }
 
     /// Accepts the next connection, with Nagle's algorithm off. Returns its two halves and the
-    /// remote address.
+    /// remote address. A client with IPv4 has its IPv4 address, also on a socket for IPv6.
     pub(crate) async fn accept(&self) -> io::Result<(ReadSide, WriteSide, SocketAddr)> {
-        let (stream, peer) = self.0.accept().await?;
+        let (stream, mut peer) = self.0.accept().await?;
+        peer.set_ip(peer.ip().to_canonical());
+
         let (read, write) = halves(stream);
         Ok((read, write, peer))
     }
 }
 
-/// Connects to a host name or address, with Nagle's algorithm off. Returns the two halves of the
-/// connection.
+/// Returns a listening socket that does not block. `[::]` stands for all addresses of IPv4 and
+/// IPv6, as in Java, whatever the system's default is.
+///
+/// # Errors
+/// Fails if the address cannot be bound.
+#[cfg(not(madsim))]
+pub fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    /// The most connections that wait to be accepted. The system may allow fewer.
+    const BACKLOG: i32 = 1024;
+
+    let domain = socket2::Domain::for_address(address);
+    let socket = socket2::Socket::new(domain, socket2::Type::STREAM, None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
+
+/// Connects to a host name or address. Tries the addresses of a name in turn.
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<(ReadSide, WriteSide)> {
     #[cfg(not(madsim))]
-    if host.parse::<std::net::IpAddr>().is_err() {
-        let name = (host.to_owned(), port);
-        let found = look_up(move || std::net::ToSocketAddrs::to_socket_addrs(&name)).await?;
-        return tokio::net::TcpStream::connect(found.as_slice()).await.map(halves);
+    let target = &addresses_of(host, port).await?[..];
+    #[cfg(madsim)]
+    let target = (host, port);
+
+    tokio::net::TcpStream::connect(target).await.map(halves)
+}
+
+/// Connects to an address, with Nagle's algorithm off. Returns the two halves of the connection.
+pub(crate) async fn connect_to(address: SocketAddr) -> io::Result<(ReadSide, WriteSide)> {
+    tokio::net::TcpStream::connect(address).await.map(halves)
+}
+
+/// Returns the addresses of a host name or an address.
+pub(crate) async fn addresses_of(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(ip) = host.parse() {
+        return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    tokio::net::TcpStream::connect((host, port)).await.map(halves)
+
+    #[cfg(not(madsim))]
+    {
+        let host = host.to_owned();
+        look_up(move || crate::names::addresses_of(&host, port)).await
+    }
+
+    #[cfg(madsim)]
+    Ok(tokio::net::lookup_host((host, port)).await?.collect())
 }
 
 /// Runs a name lookup on a thread of its own. The name of a stopped container can take 20 s, and a
@@ -395,6 +442,12 @@ impl WriteSide {
         socket.flush().await?;
         Ok(written)
     }
+}
+
+/// Runs a future of a test on a runtime of its own.
+#[cfg(all(test, not(madsim)))]
+pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
 #[cfg(not(madsim))]

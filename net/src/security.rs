@@ -109,7 +109,15 @@ impl Security {
 
     /// Opens and secures a connection. The caller limits the time.
     pub(crate) async fn connect(&self, host: &str, port: u16) -> io::Result<(ReadSide, WriteSide)> {
-        let halves = rt::connect(host, port).await?;
+        self.secure(host, rt::connect(host, port).await?).await
+    }
+
+    /// Secures a connection that was opened to that host. The caller limits the time.
+    pub(crate) async fn secure(
+        &self,
+        host: &str,
+        halves: (ReadSide, WriteSide),
+    ) -> io::Result<(ReadSide, WriteSide)> {
         let Some(connector) = &self.connector else { return Ok(halves) };
         connector.connect(host, rt::join(halves)).await.map(rt::split).map_err(io::Error::other)
     }

@@ -1,8 +1,9 @@
-//! Resolves the host of a listener to addresses of this machine.
+//! Resolves the hosts in the settings: those of listeners to addresses of this machine.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
+use quipu_net::names;
 use rustix::system::uname;
 
 use crate::endpoint::Endpoint;
@@ -11,19 +12,15 @@ use crate::endpoint::Endpoint;
 const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Returns the addresses to bind for an endpoint: all addresses of its host that belong to this
-/// machine. `localhost` stands for both loopback addresses, whatever `/etc/hosts` says. All get the
-/// same port, even if the system chooses it.
+/// machine. All get the same port, even if the system chooses it.
 pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
-    let address = endpoint.bind_address();
-
-    let mut found: Vec<SocketAddr> = address
-        .to_socket_addrs()
-        .map_err(|cause| ResolveError::Lookup { address: address.clone(), cause })?
-        .collect();
-
-    if endpoint.host.eq_ignore_ascii_case("localhost") {
-        found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, endpoint.port)));
+    if matches!(endpoint.host.as_str(), "" | "*") {
+        return Ok(vec![SocketAddr::new(any_address(), endpoint.port)]);
     }
+
+    let address = endpoint.bind_address();
+    let found = of_host(&endpoint.host, endpoint.port)
+        .map_err(|cause| ResolveError::Lookup { address: address.clone(), cause })?;
 
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for at in found {
@@ -50,11 +47,31 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
     Ok(addresses)
 }
 
+/// Returns all addresses of a host. `localhost` stands for both loopback addresses, whatever
+/// `/etc/hosts` says.
+pub(crate) fn of_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let mut found = names::addresses_of(host, port)?;
+
+    if host.eq_ignore_ascii_case("localhost") {
+        found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, port)));
+    }
+    Ok(found)
+}
+
+/// Returns the address that stands for all others: `::`, which includes those of IPv4, unless this
+/// machine has no IPv6.
+fn any_address() -> IpAddr {
+    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
+        Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
+        Err(_) => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
+
 /// Returns the host name of this machine, if it resolves to an address.
 pub(crate) fn host_name() -> Option<String> {
     let name = uname().nodename().to_str().ok()?.to_string();
-    let is_known =
-        (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
+    let is_known = names::addresses_of(&name, 0).is_ok_and(|found| !found.is_empty());
+
     is_known.then_some(name)
 }
 
@@ -93,7 +110,7 @@ mod tests {
     #[test]
     fn address_resolves_to_itself() {
         assert_eq!(addresses("127.0.0.1:7"), ["127.0.0.1:7".parse().unwrap()]);
-        assert_eq!(addresses(":7"), ["0.0.0.0:7".parse().unwrap()]);
+        assert_eq!(addresses("0.0.0.0:7"), ["0.0.0.0:7".parse().unwrap()]);
         assert_eq!(addresses("127.0.0.1:0"), ["127.0.0.1:0".parse().unwrap()]);
     }
 

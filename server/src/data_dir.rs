@@ -18,6 +18,7 @@ use tracing::{info, warn};
 use self::error::DataDirError;
 use crate::disk::sync_directory;
 use crate::entropy::entropy;
+use crate::platform;
 
 pub(crate) use guard::{Guard, GuardedDisk};
 pub(crate) use volatile::check_lasting;
@@ -91,7 +92,7 @@ impl DataDir {
 
         data_dir.sign().map_err(failed)?;
         if may_run_elsewhere {
-            data_dir.lock.sync_all().map_err(failed)?;
+            platform::sync_all(&data_dir.lock).map_err(failed)?;
             data_dir.take_over()?;
         }
 

@@ -5,6 +5,8 @@ use std::io;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
+use crate::platform;
+
 /// The number of file descriptors for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Descriptors {
@@ -18,10 +20,14 @@ pub(crate) struct Descriptors {
 pub(crate) fn claim() -> Descriptors {
     let mut limit = getrlimit(Resource::Nofile);
     let soft = limit.current;
-    limit.current = limit.maximum;
-    // Some systems refuse their own hard limit. The soft limit applies then.
-    let granted = if setrlimit(Resource::Nofile, limit).is_ok() { limit.maximum } else { soft };
-    share(granted)
+    let highest = platform::max_open_files(limit.maximum);
+
+    // The soft limit is never lowered, and applies if the system refuses a higher one.
+    limit.current = highest;
+    let is_higher = highest.unwrap_or(u64::MAX) > soft.unwrap_or(u64::MAX);
+    let is_raised = is_higher && setrlimit(Resource::Nofile, limit).is_ok();
+
+    share(if is_raised { highest } else { soft })
 }
 
 /// Divides the descriptors; `None` means no limit.
@@ -70,7 +76,7 @@ mod tests {
     fn soft_limit_is_raised_to_the_hard_limit() {
         claim();
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-        assert_eq!(limit.current, limit.maximum);
+        assert!(limit.current >= crate::platform::max_open_files(limit.maximum));
     }
 
     #[test]

@@ -14,7 +14,8 @@ mod logs;
 mod memory_limit;
 mod monitoring;
 mod plan;
-
+mod platform;
+mod resolver;
 mod security;
 mod serve;
 mod settings;
@@ -35,6 +36,10 @@ use crate::cli::{Cli, Command};
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    if resolver::IS_NEEDED {
+        quipu_net::names::set_resolver(resolver::look_up);
+    }
+
     if let Some(code) = cli::scripts::run_if_linked() {
         return code;
     }
@@ -43,7 +48,10 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Dev(args) => dev::run(&args),
-        Command::Tool(tool) => tool.run(),
+        Command::Tool(tool) => {
+            signals::end_as_process_1();
+            tool.run()
+        }
         Command::Kafka(args) => args.run(),
     }
 }

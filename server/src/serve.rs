@@ -1,6 +1,8 @@
 //! `quipu serve`: starts a broker with the given flags, and stops it cleanly.
 
+mod connection_overrides;
 mod error;
+mod starting;
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -19,6 +21,7 @@ use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
 use self::error::ServeError;
+use self::starting::Starting;
 use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
@@ -56,6 +59,17 @@ const BLOCKING_THREADS: usize = 16;
 fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     file_modes::close_new_files();
     logs::start(&args.log_level, args.log_format)?;
+
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .thread_name("quipu")
+        .max_blocking_threads(BLOCKING_THREADS)
+        .build()
+        .map_err(|cause| ServeError::Threads { cause })?;
+
+    // Signals are handled before anything that may take long, such as a name lookup.
+    let mut starting = Starting::begin(&runtime)?;
+
     let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
 
@@ -73,37 +87,30 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         warn!("{warning}");
     }
 
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("quipu")
-        .max_blocking_threads(BLOCKING_THREADS)
-        .build()
-        .map_err(|cause| ServeError::Threads { cause })?;
-
     let monitoring = Monitoring::start(&draft)?;
-    let searched = match &draft.search {
-        Some(search) => match runtime.block_on(find_voters(search, &draft.protection.peers))? {
-            None => return Ok(()),
-            found => found,
-        },
+    let voters = match &draft.search {
+        Some(search) => {
+            let found = find_voters(search, &draft.protection.peers, &mut starting.signals);
+            match runtime.block_on(found)? {
+                None => return Ok(()),
+                found => found,
+            }
+        }
         None => None,
     };
 
-    let mut plan = draft
-        .plan(searched.as_ref().map(|(voters, _)| voters.as_str()))
-        .map_err(ServeError::all)?;
+    let mut plan = draft.plan(voters.as_deref()).map_err(ServeError::all)?;
     plan.listeners = spread(&plan.listeners)?;
-    start(args, &runtime, &plan, monitoring, searched)
+    start(args, &runtime, &plan, monitoring, voters, starting)
 }
 
-/// Returns the voters, and the signals, which are handled from now on. Returns `None` if a signal
-/// ends the search.
+/// Returns the voters, or `None` if a signal ends the search.
 async fn find_voters(
     search: &VoterSearch,
     security: &Security,
-) -> Result<Option<(String, Signals)>, ServeError> {
+    signals: &mut Signals,
+) -> Result<Option<String>, ServeError> {
     DataDir::check_broker(&search.data_dir, search.node.0)?;
-    let mut signals = Signals::listen()?;
     let discovery = Discovery::bind(search.node, address_of(&search.listen)?, security.clone())
         .await
         .map_err(cannot_start)?;
@@ -111,7 +118,7 @@ async fn find_voters(
     tokio::select! {
         biased;
         _ = signals.next() => Ok(None),
-        voters = search.run(&discovery) => Ok(Some((voters, signals))),
+        voters = search.run(&discovery) => Ok(Some(voters)),
         never = discovery.answer() => match never {},
     }
 }
@@ -122,7 +129,8 @@ fn start(
     runtime: &Runtime,
     plan: &Plan,
     monitoring: Option<Monitoring>,
-    searched: Option<(String, Signals)>,
+    found_voters: Option<String>,
+    starting: Starting,
 ) -> Result<(), ServeError> {
     let descriptors = descriptors::claim();
     let options = node_options(plan, descriptors)?;
@@ -148,24 +156,23 @@ fn start(
 
     let (store, found) = open(plan, &data_dir, args, descriptors)?;
     log_recovery(&found);
-    let (voters, signals) = searched.unzip();
 
-    if let Some(voters) = voters {
+    if let Some(voters) = found_voters {
         voter_search::store(data_dir.path(), &voters);
     }
 
     runtime.block_on(async {
-        // Signals are handled before the first client can connect, so that none is missed.
-        let signals = signals.map_or_else(Signals::listen, Ok)?;
-        let signals = if args.stop_at_eof { signals.with_input() } else { signals };
         plan.protection.stores.await_metadata();
         let node = Node::start_at(ports, options, store, found).await.map_err(cannot_start)?;
         let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
+
+        let signals = starting.finish();
+        let signals = if args.stop_at_eof { signals.with_input() } else { signals };
         run_until_stopped(plan, &data_dir, node, http, signals).await
     })
 }
 
-/// Opens the log directory and recovers its logs. This may block, since nothing else runs yet.
+/// Opens the log directory and recovers its logs. This blocks.
 fn open(
     plan: &Plan,
     data_dir: &DataDir,
@@ -198,6 +205,8 @@ fn open(
 fn node_options(plan: &Plan, descriptors: Descriptors) -> Result<NodeOptions, ServeError> {
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
+    limits.connections_per_ip_overrides =
+        connection_overrides::by_address(&plan.config.limits.connections_per_ip_overrides);
     limits.memory_bytes = crate::memory_limit::find();
 
     let listeners = plan

@@ -2,9 +2,15 @@
 
 use std::fs;
 use std::io;
+use std::process;
+use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
+
+/// How long a command that is process 1 gets to end by itself after a signal. `docker stop` waits
+/// for ten seconds.
+const COMMAND_GRACE: Duration = Duration::from_secs(5);
 
 /// The sources of requests to end the process.
 pub(crate) struct Signals {
@@ -94,6 +100,28 @@ impl Signals {
     pub(crate) async fn end(&mut self) {
         while self.next().await != StopRequest::Immediate {}
     }
+}
+
+/// Makes SIGTERM and Ctrl-C end a command that is process 1, as in a container. Linux drops the
+/// signals for which that process has no handler (pid_namespaces(7)).
+pub(crate) fn end_as_process_1() {
+    if process::id() != 1 {
+        return;
+    }
+
+    let end = async {
+        Signals::listen().ok()?.next().await;
+        tokio::time::sleep(COMMAND_GRACE).await;
+        Some(())
+    };
+
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+
+        if runtime.is_ok_and(|runtime| runtime.block_on(end).is_some()) {
+            process::exit(1);
+        }
+    });
 }
 
 /// Returns whether the process was started with SIGHUP ignored, as by `nohup`. Also returns true if

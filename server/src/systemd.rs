@@ -1,16 +1,16 @@
 //! Tells systemd the state of the broker, for a unit with `Type=notify` (sd_notify(3)).
 
-use std::ffi::OsStr;
-use std::io;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
+
+use crate::platform;
 
 /// Sends lines such as `READY=1`, if a service manager has asked for them.
 pub(crate) fn notify(state: &str) {
     let Some(name) = std::env::var_os("NOTIFY_SOCKET") else { return };
     let sent = UnixDatagram::unbound().and_then(|socket| {
         socket.set_write_timeout(Some(Duration::from_secs(1)))?;
-        socket.send_to_addr(state.as_bytes(), &address(&name)?)
+        socket.send_to_addr(state.as_bytes(), &platform::socket_address(&name)?)
     });
 
     if let Err(e) = sent {
@@ -21,13 +21,4 @@ pub(crate) fn notify(state: &str) {
             name.display()
         );
     }
-}
-
-fn address(name: &OsStr) -> io::Result<SocketAddr> {
-    #[cfg(target_os = "linux")]
-    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
-        use std::os::linux::net::SocketAddrExt;
-        return SocketAddr::from_abstract_name(name);
-    }
-    SocketAddr::from_pathname(name)
 }

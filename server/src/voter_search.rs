@@ -6,18 +6,23 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
+use quipu_net::peer::DiscoveryError;
 use quipu_net::peer::discovery::Discovery;
 use tracing::warn;
 
 use crate::disk::sync_directory;
 use crate::endpoint::Endpoint;
+use crate::platform;
 
 /// The file with the result of the last search, as a list of `id@host:port`.
 const FILE: &str = "voter-addresses";
 /// The pause between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a voter with a known id gets to confirm it.
+const CONFIRMATION: Duration = Duration::from_secs(2);
 /// How often the log names the voters that are missing.
 const REMINDER: Duration = Duration::from_secs(10);
 
@@ -34,8 +39,6 @@ pub(crate) struct VoterSearch {
 impl VoterSearch {
     /// Asks until every id is known. Returns the voters as a list of `id@host:port`.
     pub(crate) async fn run(&self, discovery: &Discovery) -> String {
-        let addresses: Vec<(&str, u16)> =
-            self.servers.iter().map(|at| (at.host.as_str(), at.port)).collect();
         let stored = fs::read_to_string(self.data_dir.join(FILE)).unwrap_or_default();
         let known = |at: &Endpoint| {
             words(&stored).find(|voter| voter.ends_with(&format!("@{at}"))).map(str::to_string)
@@ -44,14 +47,16 @@ impl VoterSearch {
         let mut reminder = Instant::now() + Duration::from_secs(1);
 
         loop {
+            let asked = self.servers.iter().zip(&voters);
+            let answers = join_all(asked.map(|(at, voter)| ask(discovery, at, voter.is_some())));
+            let answers = answers.await;
+
             let mut missing = Vec::new();
-            for ((answer, at), voter) in
-                discovery.ask(&addresses).await.into_iter().zip(&self.servers).zip(&mut voters)
-            {
+            for ((answer, at), voter) in answers.into_iter().zip(&self.servers).zip(&mut voters) {
                 match answer {
-                    Ok(id) => *voter = Some(format!("{id}@{at}")),
-                    Err(why) if voter.is_none() => missing.push(format!("{at} ({why})")),
-                    Err(_) => {}
+                    Some(Ok(id)) => *voter = Some(format!("{id}@{at}")),
+                    Some(Err(why)) if voter.is_none() => missing.push(format!("{at} ({why})")),
+                    _ => {}
                 }
             }
 
@@ -76,6 +81,18 @@ impl VoterSearch {
     }
 }
 
+/// Asks one voter for its id. If that is known already, a slow answer is not waited for, and the
+/// result is `None`.
+async fn ask(
+    discovery: &Discovery,
+    at: &Endpoint,
+    is_known: bool,
+) -> Option<Result<BrokerId, DiscoveryError>> {
+    let answer = async { discovery.ask(&[(at.host.as_str(), at.port)]).await.pop() };
+
+    if is_known { tokio::time::timeout(CONFIRMATION, answer).await.ok()? } else { answer.await }
+}
+
 /// Stores the result of a search. A failure, as on a full disk, only makes the next start search
 /// again.
 pub(crate) fn store(data_dir: &Path, voters: &str) {
@@ -83,7 +100,7 @@ pub(crate) fn store(data_dir: &Path, voters: &str) {
     let write = || -> io::Result<()> {
         let mut new = File::create(path.with_extension("new"))?;
         new.write_all(voters.as_bytes())?;
-        new.sync_all()?;
+        platform::sync_all(&new)?;
         fs::rename(path.with_extension("new"), &path)?;
         sync_directory(data_dir).map_err(io::Error::other)
     };

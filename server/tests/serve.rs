@@ -1,5 +1,7 @@
 //! Tests of `quipu serve` as a process: its output, its errors, and how it stops.
 
+mod platforms;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -82,6 +84,13 @@ impl Running {
             banner.push(line.trim_end().to_string());
         }
         Running { child, banner, _stdout: stdout }
+    }
+
+    /// Takes over a broker that may never become ready.
+    fn before_banner(mut child: Child) -> Running {
+        let stdout = BufReader::new(child.stdout.take().unwrap());
+
+        Running { child, banner: Vec::new(), _stdout: stdout }
     }
 
     /// Returns the value of a line of the banner.

@@ -11,6 +11,7 @@ use quipu_core::peer::frame::KEEP_ALIVE;
 use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
 use quipu_core::peer::message::Channel;
 
+use crate::peer::connect;
 use crate::peer::error::{HandshakeReadError, LinkError, StreamError};
 use crate::peer::link::{Link, Outgoing};
 use crate::peer::outage::{Down, Outage};
@@ -151,17 +152,16 @@ impl Dialer<'_> {
         let (host, port) = split(&self.link.address).ok_or_else(|| {
             Down::Refused(format!("{:?} is not host:port: correct quipu.voters", self.link.address))
         })?;
-        let (read, write) =
-            match rt::timeout(limits.connect, self.shared.security.connect(host, port)).await {
-                Some(Ok(halves)) => halves,
-                Some(Err(error)) => {
-                    if error.kind() == ErrorKind::ConnectionRefused {
-                        self.shared.report_absent(self.link.to);
-                    }
-                    return Err(LinkError::Connect(error.into()).into());
-                }
-                None => return Err(LinkError::ConnectTimedOut(limits.connect).into()),
-            };
+
+        let opened = connect::open(&self.shared.security, host, port, limits.connect).await;
+        let (read, write) = opened.map_err(|error| match error.kind() {
+            ErrorKind::TimedOut => LinkError::ConnectTimedOut(limits.connect),
+            ErrorKind::ConnectionRefused => {
+                self.shared.report_absent(self.link.to);
+                LinkError::Connect(error.into())
+            }
+            _ => LinkError::Connect(error.into()),
+        })?;
 
         let completed =
             rt::timeout(limits.handshake, self.handshake(Stream::new(read), write)).await;

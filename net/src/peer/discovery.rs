@@ -13,6 +13,7 @@ use quipu_core::peer::handshake::{Hello, Reception};
 use quipu_core::peer::{handshake, id_probe};
 
 use crate::node::bind_for_peers;
+use crate::peer::connect;
 use crate::peer::error::{DiscoveryError, HandshakeReadError, InvalidFrame};
 use crate::peer::stream::Stream;
 use crate::rt;
@@ -71,15 +72,19 @@ impl Discovery {
     }
 
     /// Asks each host and port once. Returns the id of the node there, or why it is not known.
+    /// The lookup of a name may take up to a minute.
     pub async fn ask(&self, addresses: &[(&str, u16)]) -> Vec<Result<BrokerId, DiscoveryError>> {
-        let asked =
-            addresses.iter().map(|(host, port)| rt::timeout(TIMEOUT, self.ask_one(host, *port)));
-        let answers = join_all(asked).await.into_iter();
-        answers.map(|answer| answer.unwrap_or(Err(DiscoveryError::TimedOut))).collect()
+        join_all(addresses.iter().map(|(host, port)| self.ask_one(host, *port))).await
     }
 
     async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
-        let (read, mut write) = self.security.connect(host, port).await?;
+        let halves = connect::open(&self.security, host, port, TIMEOUT).await?;
+
+        rt::timeout(TIMEOUT, self.probe(halves)).await.unwrap_or(Err(DiscoveryError::TimedOut))
+    }
+
+    async fn probe(&self, halves: (ReadSide, WriteSide)) -> Result<BrokerId, DiscoveryError> {
+        let (read, mut write) = halves;
         write_all(&mut write, id_probe::request(self.id).to_bytes().into()).await?;
 
         let answer = Stream::new(read).read_handshake().await?;

@@ -6,6 +6,7 @@
 //! counted. A message is delivered only after it was read completely and checked. The messages of
 //! one connection arrive in order; the order across a reconnect is not guaranteed.
 
+mod connect;
 mod counts;
 mod dialer;
 pub mod discovery;

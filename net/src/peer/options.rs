@@ -47,7 +47,7 @@ pub struct PeerLimits {
     pub guests: usize,
     /// The timeout of a handshake and its answer.
     pub handshake: Duration,
-    /// The timeout for connecting.
+    /// The timeout for connecting to one address, after the lookup of the name.
     pub connect: Duration,
     /// The interval of keep-alives on an idle link. The other side answers about as often.
     pub keep_alive: Duration,

@@ -2,7 +2,6 @@
 //! that is wrong.
 
 use std::io;
-use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -316,9 +315,9 @@ impl Examination {
 
 /// Resolves a host name on this machine. Returns its addresses.
 async fn resolve(addr: &Address) -> io::Result<String> {
-    let wanted = (addr.host.clone(), addr.port);
+    let wanted = addr.clone();
     let found = tokio::task::spawn_blocking(move || {
-        wanted.to_socket_addrs().map(|all| all.collect::<Vec<_>>())
+        quipu_net::names::addresses_of(&wanted.host, wanted.port)
     })
     .await;
 

@@ -16,19 +16,22 @@ use bytes::Bytes;
 use quipu_core::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use quipu_core::time::Timestamp;
 use rustix::buffer::spare_capacity;
-use rustix::fs::statvfs;
+use rustix::fs::{StatVfs, statvfs};
 use rustix::io::{Errno, pread, pwritev};
 
-use crate::descriptors;
+use crate::{descriptors, platform};
 use replaced_files::ReplacedFiles;
 use sync::{SyncPool, Target};
 
-/// The most parts of one vectored write: the limit of Linux (`IOV_MAX`).
+/// The most parts of one vectored write: the limit of Linux and macOS (`IOV_MAX`).
 const PARTS_A_WRITE: usize = 1024;
 /// The number of attempts to get a file descriptor for a directory sync, and the pause between
 /// them: ten seconds in all.
 const DESCRIPTOR_TRIES: usize = 1000;
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
+/// The free bytes and the size of a file system that reports no size, as ramfs and many FUSE
+/// drivers do. Only a failed write shows that it is full.
+const WITHOUT_SIZE: (u64, u64) = (i64::MAX as u64, 0);
 
 /// A directory of a real file system. Clones share it and its sync threads.
 #[derive(Clone)]
@@ -82,10 +85,9 @@ impl RealFile {
         failed(doing, &self.0.path, &e.into())
     }
 
-    /// Makes the contents and the length of the file durable: `fdatasync` writes all metadata that
-    /// is needed to read the file.
+    /// Makes the contents and the length of the file durable.
     fn sync(&self) -> DiskResult<()> {
-        self.0.file.sync_data().map_err(|e| self.failed("sync", e))
+        platform::sync_data(&self.0.file).map_err(|e| self.failed("sync", e))
     }
 }
 
@@ -182,10 +184,22 @@ impl Disk for RealDisk {
     }
 
     fn space(&self) -> DiskResult<(u64, u64)> {
-        let found = statvfs(&*self.root)
-            .map_err(|e| failed("ask for free space at", &self.root, &e.into()))?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-        Ok((bytes(found.f_bavail), bytes(found.f_blocks)))
+        space_of(statvfs(&*self.root))
+            .map_err(|e| failed("ask for free space at", &self.root, &e.into()))
+    }
+}
+
+/// Returns the free bytes and the size of a file system.
+fn space_of(reported: Result<StatVfs, Errno>) -> Result<(u64, u64), Errno> {
+    let found = match reported {
+        Err(Errno::NOSYS) => return Ok(WITHOUT_SIZE),
+        other => other?,
+    };
+
+    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
+    match bytes(found.f_blocks) {
+        0 => Ok(WITHOUT_SIZE),
+        size => Ok((bytes(found.f_bavail), size)),
     }
 }
 
@@ -202,7 +216,9 @@ pub(crate) fn sync_directory(path: &Path) -> DiskResult<()> {
 }
 
 fn synced(path: &Path, directory: io::Result<File>) -> DiskResult<()> {
-    directory.and_then(|d| d.sync_all()).map_err(|e| failed("sync the directory", path, &e))
+    directory
+        .and_then(|d| platform::sync_all(&d))
+        .map_err(|e| failed("sync the directory", path, &e))
 }
 
 fn failed(doing: &str, path: &Path, e: &io::Error) -> DiskError {

@@ -9,7 +9,6 @@ use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::Timestamp;
-use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::RealDisk;
 
@@ -106,7 +105,8 @@ fn litter(directory: &Path, outside: &Path) {
     fs::create_dir_all(directory.join("@eaDir/thumbnails")).unwrap();
     fs::create_dir(directory.join("00000000000000000007.log.tmp")).unwrap();
     fs::write(directory.join("notes.tmp"), "of an editor").unwrap();
-    mknodat(CWD, directory.join("pipe"), FileType::Fifo, Mode::RWXU, 0).unwrap();
+    let made = std::process::Command::new("mkfifo").arg(directory.join("pipe")).status();
+    assert!(made.unwrap().success());
 
     symlink(outside, directory.join("to-a-directory")).unwrap();
     symlink(outside, directory.join("@eaDir/nested")).unwrap();

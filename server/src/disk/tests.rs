@@ -195,3 +195,18 @@ fn path_outside_the_directory_panics() {
     let (_scratch, disk) = disk();
     let _ = disk.open("../elsewhere");
 }
+
+#[test]
+fn file_system_without_a_size_is_not_full() {
+    let free = |size_blocks| {
+        let real = rustix::fs::statvfs(".").unwrap();
+        let reported = rustix::fs::StatVfs { f_blocks: size_blocks, f_bavail: 0, ..real };
+
+        super::space_of(Ok(reported)).unwrap().0
+    };
+
+    assert_eq!(free(100), 0);
+    assert!(free(0) > 1 << 60);
+    assert!(super::space_of(Err(rustix::io::Errno::NOSYS)).unwrap().0 > 1 << 60);
+    assert!(super::space_of(Err(rustix::io::Errno::IO)).is_err());
+}

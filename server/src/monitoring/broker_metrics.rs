@@ -149,8 +149,11 @@ fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
     )
     .durations("", &node.stats().syncs.read());
 
-    page.gauge("quipu_disk_free_bytes", "Free space on the volume.").one(summary.disk.0);
-    page.gauge("quipu_disk_size_bytes", "Size of the volume.").one(summary.disk.1);
+    let volume = Some(summary.disk).filter(|(_, size)| *size > 0);
+    page.gauge("quipu_disk_free_bytes", "Free space on the volume.")
+        .each(volume.map(|(free, _)| ("", free)));
+    page.gauge("quipu_disk_size_bytes", "Size of the volume.")
+        .each(volume.map(|(_, size)| ("", size)));
     page.gauge("quipu_disk_stalled", "1 while the disk needs longer than quipu.disk.timeout.ms.")
         .one(u8::from(summary.is_disk_stalled));
     page.gauge("quipu_failing_logs", "Logs that cannot be read or written.")

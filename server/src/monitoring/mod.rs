@@ -17,7 +17,7 @@ mod topic_metrics;
 
 use std::future::Future;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use quipu_client::Address;
@@ -44,7 +44,7 @@ impl Monitoring {
     pub(crate) fn start(draft: &Draft) -> Result<Option<Monitoring>, MonitoringError> {
         let Some(endpoint) = &draft.http_listen()? else { return Ok(None) };
         let failed = |cause| MonitoringError::Listen { endpoint: endpoint.clone(), cause };
-        let listener = match TcpListener::bind(addresses::of(endpoint)?[0]) {
+        let listener = match quipu_net::listen(addresses::of(endpoint)?[0]) {
             Ok(listener) => listener,
             // Containers on the host's network share the image's default port.
             Err(e) if draft.settings.get("quipu.http.listen").is_none() => {
@@ -58,7 +58,6 @@ impl Monitoring {
         let address = listener.local_addr().map_err(failed)?;
         let (sender, scrapes) = mpsc::channel(http::CONNECTIONS);
         let routes = http::Routes { health: Arc::clone(&health), scrapes: sender };
-        listener.set_nonblocking(true).map_err(failed)?;
         on_thread(
             "quipu-http",
             http::serve(listener, draft.protection.http.acceptor.clone(), routes),
@@ -74,7 +73,11 @@ impl Monitoring {
             .local_addrs()
             .get(at)
             .filter(|_| plan.protection.listeners[&plan.listeners[at].listen.name].is_open());
-        let own = own.map(|at| Address { host: at.ip().to_string(), port: at.port() });
+        // A listener at all addresses has this one, even where IPv6 is turned off.
+        let own = own.map(|at| {
+            let ip = if at.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { at.ip() };
+            Address { host: ip.to_string(), port: at.port() }
+        });
 
         self.health.watch(node.monitor());
         let sampler = Sampler::new(node.monitor(), self.health, own, plan.config.metrics_series);

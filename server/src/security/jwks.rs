@@ -2,6 +2,8 @@
 //! no login waits for it.
 
 use std::io;
+use std::net::SocketAddr;
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 
@@ -80,7 +82,11 @@ impl KeySet {
         thread
             .spawn(move || source.watch(&used, period, &tried, unreadable))
             .map_err(|cause| SecurityError::Threads { cause })?;
-        first_attempt.recv().map(|()| KeySet(keys)).map_err(SecurityError::JwksThread)
+
+        match first_attempt.recv_timeout(2 * PATIENCE) {
+            Ok(()) | Err(RecvTimeoutError::Timeout) => Ok(KeySet(keys)),
+            Err(RecvTimeoutError::Disconnected) => Err(SecurityError::JwksThread(mpsc::RecvError)),
+        }
     }
 
     /// Returns the keys with this id or, for a token without one, the first few.
@@ -151,12 +157,13 @@ impl Source {
         let bytes = match self {
             Source::File(path) => std::fs::read(path)?.into(),
             Source::Url(uri, settings) => {
+                // The time limit begins after the lookup, which is slow while a name server is down.
+                let addresses = addresses_of(uri)?;
+                let request =
+                    async { tokio::time::timeout(PATIENCE, get(uri, &addresses, settings)).await };
+
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-                let body = runtime
-                    .block_on(async { tokio::time::timeout(PATIENCE, get(uri, settings)).await });
-                // Dropping it would wait for a name lookup that hangs.
-                runtime.shutdown_background();
-                body??
+                runtime.block_on(request)??
             }
         };
 
@@ -225,12 +232,22 @@ fn signing_key(key: &Value) -> Option<Jwk> {
     serde_json::from_value(needed.into()).ok()
 }
 
-async fn get(uri: &Uri, settings: &SecuritySettings) -> Result<Bytes, JwksError> {
+fn addresses_of(uri: &Uri) -> Result<Vec<SocketAddr>, JwksError> {
+    let host = uri.host().ok_or(JwksError::MissingHost)?.trim_matches(['[', ']']);
+    let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+
+    Ok(quipu_net::names::addresses_of(host, uri.port_u16().unwrap_or(default_port))?)
+}
+
+async fn get(
+    uri: &Uri,
+    addresses: &[SocketAddr],
+    settings: &SecuritySettings,
+) -> Result<Bytes, JwksError> {
     let authority = uri.authority().ok_or(JwksError::MissingHost)?;
     let is_tls = uri.scheme_str() == Some("https");
     let host = authority.host().trim_matches(['[', ']']);
-    let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-    let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect((host, port)).await?);
+    let mut socket: Box<dyn Socket> = Box::new(tokio::net::TcpStream::connect(addresses).await?);
 
     if is_tls {
         socket = tls::connect(tls::web_client(settings)?.into(), host, socket).await?.0;

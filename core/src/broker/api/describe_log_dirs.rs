@@ -35,6 +35,10 @@ pub(crate) fn handle(
         }
     }
 
+    // A file system may report no size. Kafka's value for an unknown one is -1.
+    let has_size = logs.space.total > 0;
+    let reported = |bytes| if has_size { i64::try_from(bytes).unwrap_or(i64::MAX) } else { -1 };
+
     let dead = logs.is_dead();
     let topics = topics
         .into_iter()
@@ -43,8 +47,8 @@ pub(crate) fn handle(
         error_code: if dead { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
         log_dir: metadata.config().settings().log_dir(),
         topics: topics.collect(),
-        total_bytes: i64::try_from(logs.space.total).unwrap_or(i64::MAX),
-        usable_bytes: i64::try_from(logs.space.free).unwrap_or(i64::MAX),
+        total_bytes: reported(logs.space.total),
+        usable_bytes: reported(logs.space.free),
         is_cordoned: metadata.image().is_cordoned(metadata.me()),
     };
 

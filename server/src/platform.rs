@@ -1,0 +1,79 @@
+//! The system calls that differ between Linux and macOS.
+//!
+//! This file uses only `std` and `rustix`, so that `cargo xtask test platforms` can compile it for
+//! other targets in seconds. No other file of the server depends on the target.
+
+pub(crate) use system::{max_open_files, socket_address, sync_all, sync_data};
+
+#[cfg(target_os = "linux")]
+mod system {
+    use std::ffi::OsStr;
+    use std::fs::File;
+    use std::io;
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::SocketAddr;
+
+    /// Makes the contents and the length of a file durable.
+    pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+        file.sync_data()
+    }
+
+    /// Makes a file or a directory durable, with all its metadata.
+    pub(crate) fn sync_all(file: &File) -> io::Result<()> {
+        file.sync_all()
+    }
+
+    /// Returns the highest limit of open files that a process can set; `None` means no limit.
+    pub(crate) fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
+        hard_limit
+    }
+
+    /// Returns the address of a Unix socket. A name that begins with `@` is an abstract one.
+    pub(crate) fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
+        match name.as_encoded_bytes().strip_prefix(b"@") {
+            Some(name) => SocketAddr::from_abstract_name(name),
+            None => SocketAddr::from_pathname(name),
+        }
+    }
+}
+
+#[cfg(target_os = "macos")]
+mod system {
+    use std::ffi::OsStr;
+    use std::fs::File;
+    use std::io;
+    use std::os::unix::net::SocketAddr;
+
+    use rustix::fs::{fcntl_fullfsync, fsync};
+    use rustix::io::{Errno, retry_on_intr};
+
+    /// The highest limit of open files that every version accepts (setrlimit(2)).
+    const OPEN_MAX: u64 = 10_240;
+
+    /// Makes the contents and the length of a file durable.
+    pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+        sync_all(file)
+    }
+
+    /// Makes a file or a directory durable, with all its metadata. Here `fsync` leaves the bytes in
+    /// the drive's cache, so it is used only where `F_FULLFSYNC` does not exist, as on SMB.
+    pub(crate) fn sync_all(file: &File) -> io::Result<()> {
+        let synced = match retry_on_intr(|| fcntl_fullfsync(file)) {
+            Err(Errno::NOTSUP | Errno::NOTTY | Errno::INVAL) => retry_on_intr(|| fsync(file)),
+            other => other,
+        };
+
+        Ok(synced?)
+    }
+
+    /// Returns the highest limit of open files that a process can set. The usual hard limit is
+    /// "unlimited", which the system does not grant.
+    pub(crate) fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
+        hard_limit.or(Some(OPEN_MAX))
+    }
+
+    /// Returns the address of a Unix socket.
+    pub(crate) fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
+        SocketAddr::from_pathname(name)
+    }
+}
