@@ -8,7 +8,7 @@ use crate::dependencies;
 use crate::documents;
 use crate::instructions;
 use crate::linters;
-use crate::process::{cargo, command, exists, output, root};
+use crate::process::{cargo, command, exists, in_ci, output, root};
 use crate::programs::{self, Targets};
 use crate::scripts;
 use crate::simulators::{self, drawn};
@@ -35,6 +35,9 @@ const SHELL_SEEDS: u64 = 100;
 
 /// The number of planted bugs in the step that runs only when named.
 const PLANTED_BUGS: usize = 3;
+
+/// The targets for which the server is only type-checked.
+const OTHER_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"];
 
 /// The steps, in the order in which they run.
 pub(crate) const STEPS: &[Step] = &[
@@ -170,6 +173,20 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Possible(instructions::step),
     ),
     step(Phase::Beside, "docs", "documentation builds without a warning", Work::Command(docs)),
+    step(
+        Phase::Beside,
+        "platforms",
+        "the system calls compile for macOS and for Linux on aarch64",
+        Work::Possible(platforms),
+    )
+    .counts(2),
+    step(
+        Phase::Named,
+        "targets",
+        "the whole server compiles for macOS and for Linux on aarch64",
+        Work::Command(targets),
+    )
+    .counts(2),
     step(Phase::Named, "acls", "responses under ACLs, next to Apache Kafka's", Work::Command(acls))
         .counts(20_000),
     step(Phase::Named, "sim", "one simulated broker, 600 seeds", Work::Command(sim)).counts(400),
@@ -385,6 +402,21 @@ fn packages() -> Result<Command, String> {
         return Err("it needs root, podman-compose, buildah and debootstrap".into());
     }
     Ok(command("python3", &["tests/packages/run", "--profile", "sim"]))
+}
+
+/// Checks what depends on the platform. Only a developer's machine may lack the other targets.
+fn platforms() -> Result<Command, String> {
+    let installed = output(command("rustup", &["target", "list", "--installed"]));
+    let has_targets = installed.is_ok_and(|all| OTHER_TARGETS.iter().all(|one| all.contains(one)));
+
+    if !has_targets && !exists("micromamba", &["--version"]) && !in_ci() {
+        return Err(format!("it needs `rustup target add {}`", OTHER_TARGETS.join(" ")));
+    }
+    Ok(command("python3", &["tests/platforms/check.py"]))
+}
+
+fn targets() -> Command {
+    command("python3", &["tests/platforms/check.py", "--whole"])
 }
 
 fn kill9() -> Command {

@@ -60,7 +60,7 @@ fn connection_override_matches_by_name_and_by_ipv4_address() {
         assert_eq!(open.collect::<Vec<_>>().len(), 3, "{host}");
 
         let (_, logged) = broker.stop(Signal::TERM);
-        assert!(logged.contains("\"bad..name\" has no address"), "{logged}");
+        assert!(logged.contains("bad..name") && logged.contains("has no address"), "{logged}");
     }
 }
 
