@@ -116,9 +116,7 @@ impl Calls {
                 if matches!(lost, Lost::Unknown(_)) && !only_reads(call.request.key()) {
                     return finish(net, call.tag, Err(CallError::Unknown(failure)));
                 }
-                if failure.connection == Some(ConnectionFailure::LoginRefused) {
-                    call.deadline = call.deadline.min(net.now.mono.after_ms(LOGIN_PATIENCE_MS));
-                }
+                call.shorten_after_refused_login(net, &failure);
                 call.retry(net, failure);
                 self.open.push(call);
             }
@@ -166,7 +164,7 @@ impl Call {
             Target::Any => Way::To(net.any()),
             Target::Controller | Target::Broker(_) if !cluster.is_known() => {
                 cluster.need(net);
-                Way::Wait
+                self.wait(net, cluster.last_error())
             }
             Target::Controller => Way::To(cluster.controller_peer(net)),
             Target::Broker(id) if net.knows(*id) => Way::To(Peer::Broker(*id)),
@@ -208,10 +206,23 @@ impl Call {
             (None, Some(failure)) if failure.code.is_err() && !failure.code.retriable() => {
                 Way::Nowhere(failure.clone())
             }
-            (None, last_error) => {
-                self.last = last_error.cloned().or(self.last.take());
-                Way::Wait
-            }
+            (None, last_error) => self.wait(net, last_error),
+        }
+    }
+
+    /// Waits until the broker is known. `why` is the reason why the last lookup has failed.
+    fn wait(&mut self, net: &mut Net, why: Option<&Failure>) -> Way {
+        if let Some(failure) = why {
+            self.shorten_after_refused_login(net, failure);
+            self.last = Some(failure.clone());
+            net.wake_at(self.deadline);
+        }
+        Way::Wait
+    }
+
+    fn shorten_after_refused_login(&mut self, net: &Net, failure: &Failure) {
+        if failure.connection == Some(ConnectionFailure::LoginRefused) {
+            self.deadline = self.deadline.min(net.now.mono.after_ms(LOGIN_PATIENCE_MS));
         }
     }
 

@@ -316,6 +316,11 @@ impl Cluster {
         }
     }
 
+    /// Returns why the last metadata request failed, if it did.
+    pub(crate) fn last_error(&self) -> Option<&Failure> {
+        self.last_error.as_ref()
+    }
+
     /// Returns true if the last metadata request succeeded.
     pub(crate) fn is_known(&self) -> bool {
         self.fetched.is_some() && self.last_error.is_none()

@@ -1,7 +1,7 @@
 //! The connections of a client. Requests are sent to their broker in a suitable version, and their
 //! results are collected.
 
-use crate::interface::Failure;
+use crate::interface::{ConnectionFailure, Failure};
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
@@ -388,7 +388,9 @@ impl Net {
             self.turn = self.turn.wrapping_add(1);
         }
 
-        if !link.is_ready() {
+        let is_first_login =
+            why.connection == Some(ConnectionFailure::LoginRefused) && self.addresses.is_empty();
+        if !link.is_ready() && !is_first_login {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
 

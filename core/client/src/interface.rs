@@ -82,6 +82,14 @@ pub enum Command {
         /// The record.
         record: NewRecord,
     },
+    /// Write several records, which costs much less than a command for each. Each is answered
+    /// exactly once, by [`Event::Produced`].
+    ProduceMany {
+        /// The tag of the first answer. The following records have the following tags.
+        first_tag: u64,
+        /// The records, in order.
+        records: Vec<NewRecord>,
+    },
     /// Send all waiting records at once, without waiting for `linger.ms`.
     Flush,
     /// Start a consumer, or change the settings of a running one.
@@ -206,7 +214,8 @@ pub enum Event {
         /// The error message.
         why: String,
     },
-    /// A broker cannot be reached. The client retries.
+    /// A broker cannot be reached. The client retries. A login that is refused before any broker is
+    /// known is not reported here, but as the failure of the command that needed it.
     Unreachable {
         /// The broker's address.
         addr: Address,

@@ -85,6 +85,11 @@ impl Client {
                 }
             }
             Command::Produce { tag, record } => self.producer.take(net, cluster, tag, record),
+            Command::ProduceMany { first_tag, records } => {
+                for (tag, record) in (first_tag..).zip(records) {
+                    self.producer.take(net, cluster, tag, record);
+                }
+            }
             Command::Flush => self.producer.flush(net, cluster),
             Command::Consumer(settings) => self.consumer.configure(settings),
             Command::Assign(partitions) => self.consumer.assign(partitions),

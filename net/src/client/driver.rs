@@ -32,11 +32,12 @@ pub(super) type Committed = Outcome<Vec<(TopicPartition, Offset)>>;
 pub(super) enum Order {
     /// A command without an answer.
     Tell(Command),
-    /// A record to produce. Its room in the buffer is freed when its outcome is known.
+    /// Records to produce, at least one. Their room in the buffer is freed when all outcomes are
+    /// known.
     Produce {
-        record: NewRecord,
+        records: Vec<NewRecord>,
         room: Option<OwnedSemaphorePermit>,
-        answer: oneshot::Sender<Outcome<Placed>>,
+        answer: oneshot::Sender<Vec<Outcome<Placed>>>,
     },
     /// A request to a broker.
     Call {
@@ -55,10 +56,20 @@ pub(super) enum Order {
 #[derive(Debug, Default)]
 struct Waiters {
     next_tag: u64,
-    produced: BTreeMap<u64, (oneshot::Sender<Outcome<Placed>>, Option<OwnedSemaphorePermit>)>,
+    /// By the tag of the first record.
+    produced: BTreeMap<u64, Producing>,
     answered: BTreeMap<u64, oneshot::Sender<Result<Response, CallError>>>,
     committed: BTreeMap<u64, oneshot::Sender<Committed>>,
     left: Vec<oneshot::Sender<()>>,
+}
+
+/// The records of one order, until all of them have an outcome.
+#[derive(Debug)]
+struct Producing {
+    outcomes: Vec<Option<Outcome<Placed>>>,
+    missing: usize,
+    room: Option<OwnedSemaphorePermit>,
+    answer: oneshot::Sender<Vec<Outcome<Placed>>>,
 }
 
 /// The state of the task.
@@ -133,9 +144,12 @@ impl Driver {
         self.waiters.next_tag += 1;
         let command = match order {
             Order::Tell(command) => command,
-            Order::Produce { record, room, answer } => {
-                self.waiters.produced.insert(tag, (answer, room));
-                Command::Produce { tag, record }
+            Order::Produce { records, room, answer } => {
+                let missing = records.len();
+                let outcomes = vec![None; missing];
+                self.waiters.next_tag = tag + missing as u64;
+                self.waiters.produced.insert(tag, Producing { outcomes, missing, room, answer });
+                Command::ProduceMany { first_tag: tag, records }
             }
             Order::Call { target, request, timeout_ms, answer } => {
                 self.waiters.answered.insert(tag, answer);
@@ -156,7 +170,8 @@ impl Driver {
 
     fn dispatch(&mut self) {
         let frame_max = self.client.frame_max_bytes();
-        for effect in std::mem::take(&mut self.effects) {
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
             match effect {
                 ClientEffect::Connect { conn, addr } => {
                     let connection = BrokerConnection::open(
@@ -182,19 +197,16 @@ impl Driver {
                 ClientEffect::Event(event) => self.deliver(event),
             }
         }
+
+        // The next step uses the same memory.
+        self.effects = effects;
     }
 
     /// Sends an event to the caller that waits for it, else to the user's queue. A caller that no
     /// longer waits is ignored.
     fn deliver(&mut self, event: Event) {
         match event {
-            Event::Produced { tag, outcome } => match self.waiters.produced.remove(&tag) {
-                Some((answer, room)) => {
-                    drop(room);
-                    let _ = answer.send(outcome);
-                }
-                None => self.queue(Event::Produced { tag, outcome }),
-            },
+            Event::Produced { tag, outcome } => self.produced(tag, outcome),
             Event::Answered { tag, result } => match self.waiters.answered.remove(&tag) {
                 Some(answer) => drop(answer.send(result)),
                 None => self.queue(Event::Answered { tag, result }),
@@ -213,6 +225,24 @@ impl Driver {
             Event::Unreachable { .. } | Event::Astray { .. }
                 if self.waiting.load(Ordering::Relaxed) >= UNREACHABLE_KEPT => {}
             event => self.queue(event),
+        }
+    }
+
+    /// Keeps the outcome of a record, and answers its order if it was the last one.
+    fn produced(&mut self, tag: u64, outcome: Outcome<Placed>) {
+        let order = self.waiters.produced.range_mut(..=tag).next_back();
+        let order = order.filter(|(first, order)| tag - **first < order.outcomes.len() as u64);
+        let Some((&first, order)) = order else {
+            return self.queue(Event::Produced { tag, outcome });
+        };
+
+        order.outcomes[(tag - first) as usize] = Some(outcome);
+        order.missing -= 1;
+        if order.missing == 0
+            && let Some(order) = self.waiters.produced.remove(&first)
+        {
+            drop(order.room);
+            let _ = order.answer.send(order.outcomes.into_iter().flatten().collect());
         }
     }
 

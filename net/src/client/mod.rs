@@ -16,7 +16,7 @@ use quipu_core::record::build::record_bytes_bound;
 use quipu_core::wire::{Request, Response};
 
 use crate::client::driver::{Driver, Order};
-use crate::rt::{self, OwnedSemaphorePermit, Semaphore, Spawner, mpsc, oneshot};
+use crate::rt::{self, Semaphore, Spawner, mpsc, oneshot};
 use crate::security::Security;
 
 pub use crate::connect_error::ConnectError;
@@ -40,7 +40,14 @@ pub struct Events {
 /// The pending outcome of one produced record.
 #[derive(Debug)]
 pub struct Delivery {
-    fate: oneshot::Receiver<Outcome<Placed>>,
+    one: Deliveries,
+}
+
+/// The pending outcomes of records that were queued together.
+#[derive(Debug)]
+pub struct Deliveries {
+    fates: oneshot::Receiver<Vec<Outcome<Placed>>>,
+    count: usize,
 }
 
 /// The producer of a client, with a bounded buffer.
@@ -147,22 +154,42 @@ impl Delivery {
     /// Waits for the outcome of the record. The future may be dropped and this method called again,
     /// until it has returned once.
     pub async fn poll_fate(&mut self) -> Outcome<Placed> {
-        (&mut self.fate).await.unwrap_or_else(|_| Outcome::Unknown(ended()))
+        self.one.fates().await.pop().expect("a delivery has one record")
     }
 
     /// Waits for the outcome of the record.
-    pub async fn fate(self) -> Outcome<Placed> {
-        self.fate.await.unwrap_or_else(|_| Outcome::Unknown(ended()))
+    pub async fn fate(mut self) -> Outcome<Placed> {
+        self.poll_fate().await
+    }
+}
+
+impl Deliveries {
+    /// Waits for the outcomes of all records, and returns them in order. The future may be dropped
+    /// and this method called again, until it has returned once.
+    pub async fn fates(&mut self) -> Vec<Outcome<Placed>> {
+        (&mut self.fates).await.unwrap_or_else(|_| vec![Outcome::Unknown(ended()); self.count])
     }
 }
 
 impl Producer {
     /// Queues a record for sending. Waits while the buffer is full.
     pub async fn send(&self, record: NewRecord) -> Delivery {
-        let (answer, fate) = oneshot::channel();
-        let room = self.take_room(&record).await;
-        self.kafka.order(Order::Produce { record, room, answer }).await;
-        Delivery { fate }
+        let bytes = room_for(&record);
+        Delivery { one: self.queue(vec![record], bytes).await }
+    }
+
+    /// Queues records for sending, at a much lower cost than one by one. Waits while the buffer is
+    /// full. Returns their deliveries in order: several, if they do not fit into the buffer at once.
+    pub async fn send_many(&self, mut records: Vec<NewRecord>) -> Vec<Deliveries> {
+        let mut deliveries = Vec::new();
+        while !records.is_empty() {
+            let (count, bytes) = self.fitting(&records);
+            let rest = records.split_off(count);
+            deliveries.push(self.queue(records, bytes).await);
+            records = rest;
+        }
+
+        deliveries
     }
 
     /// Sends lingering batches at once.
@@ -170,14 +197,37 @@ impl Producer {
         self.kafka.tell(Command::Flush).await;
     }
 
-    async fn take_room(&self, record: &NewRecord) -> Option<OwnedSemaphorePermit> {
-        let headers: Vec<(&[u8], Option<&[u8]>)> =
-            record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect();
-        let size = record_bytes_bound(record.key.as_deref(), record.value.as_deref(), &headers);
-        // A record larger than the whole buffer waits until the buffer is empty.
-        let wanted = u32::try_from(size).unwrap_or(u32::MAX).min(self.room_bytes);
-        self.room.clone().acquire_many_owned(wanted).await.ok()
+    /// Returns how many of the first records fit into the buffer, at least one, and their bytes.
+    fn fitting(&self, records: &[NewRecord]) -> (usize, usize) {
+        let mut bytes = 0;
+        for (count, record) in records.iter().enumerate() {
+            let more = bytes + room_for(record);
+            if count > 0 && more > self.room_bytes as usize {
+                return (count, bytes);
+            }
+            bytes = more;
+        }
+
+        (records.len(), bytes)
     }
+
+    async fn queue(&self, records: Vec<NewRecord>, bytes: usize) -> Deliveries {
+        // A record larger than the whole buffer waits until the buffer is empty.
+        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.room_bytes);
+        let room = self.room.clone().acquire_many_owned(wanted).await.ok();
+
+        let (answer, fates) = oneshot::channel();
+        let count = records.len();
+        self.kafka.order(Order::Produce { records, room, answer }).await;
+        Deliveries { fates, count }
+    }
+}
+
+/// Returns the bytes that a record takes in the buffer.
+fn room_for(record: &NewRecord) -> usize {
+    let headers: Vec<(&[u8], Option<&[u8]>)> =
+        record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect();
+    record_bytes_bound(record.key.as_deref(), record.value.as_deref(), &headers)
 }
 
 /// Opens a connection and closes it again. Returns how long it took to connect, or why it failed.

@@ -128,9 +128,13 @@ impl Producer {
         }
 
         self.buffered += size;
-        let topic: Arc<str> = record.topic.as_str().into();
-        cluster.want(net, &topic);
         let pending = Pending { tag, record, timestamp, taken: net.now.mono, size };
+        if let Some(waiting) = self.unplaced.get_mut(pending.record.topic.as_str()) {
+            return waiting.push_back(pending);
+        }
+
+        let topic: Arc<str> = pending.record.topic.as_str().into();
+        cluster.want(net, &topic);
         self.unplaced.entry(topic).or_default().push_back(pending);
     }
 
