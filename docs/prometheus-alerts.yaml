@@ -39,7 +39,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} brokers are fenced."
+          summary: "Fenced brokers: {{ $value }}."
           action: >-
             Run `quipu cluster health` to find the brokers, and check their processes, disks and links. If a
             broker is gone for good, reassign its replicas and unregister it.
