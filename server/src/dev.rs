@@ -45,6 +45,11 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     pub(crate) listen: String,
 
+    /// The first broker's address for /metrics, /health/live and /health/ready; the other brokers
+    /// use the ports after it [default: none]
+    #[arg(long, value_name = "HOST:PORT", env = "QUIPU_HTTP_LISTEN")]
+    pub(crate) http_listen: Option<String>,
+
     /// Set one config of all brokers; may be given more than once. Topics have three replicas
     /// unless default.replication.factor is set
     #[arg(long, value_name = "NAME=VALUE")]

@@ -26,6 +26,10 @@ pub(super) enum DevError {
         "--listen {listen}: brokers meet {distance} ports above, so choose a port up to {max_port}"
     )]
     PortTooHigh { listen: String, max_port: u16, distance: u16 },
+    #[error("--http-listen: {cause}")]
+    InvalidHttpListen { cause: EndpointError },
+    #[error("--http-listen {listen}: each broker takes a port, so choose one from 1 to {max_port}")]
+    HttpPortOutOfRange { listen: String, max_port: u16 },
     #[error("--data-dir must be UTF-8")]
     DataDirNotUtf8,
     #[error(

@@ -16,6 +16,9 @@ const PEERS_ABOVE: u16 = 10_000;
 /// be unavailable.
 const REPLICAS: u16 = 3;
 
+/// The config behind `--http-listen`.
+const HTTP_LISTEN: &str = "quipu.http.listen";
+
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) members: Vec<Member>,
@@ -30,6 +33,8 @@ pub(super) struct Member {
     clients: String,
     /// The address that other brokers connect to. `None` if there is only one broker.
     peers: Option<String>,
+    /// The address of its metrics and health checks.
+    http: Option<String>,
     /// The arguments with which `quipu` is started.
     pub(super) arguments: Vec<String>,
 }
@@ -61,12 +66,18 @@ impl Layout {
         let voters: Vec<String> =
             ids.clone().map(|id| format!("{id}@{}", at(id, PEERS_ABOVE))).collect();
         let voters = (!is_alone).then(|| voters.join(","));
+        let first_http = first_http(args)?;
+
         let member = |id: u16| {
+            let http = first_http.as_ref().map(|first| {
+                Endpoint { port: first.port + (id - 1), ..first.clone() }.bind_address()
+            });
             let clients = at(id, 0);
             let peers = (!is_alone).then(|| at(id, PEERS_ABOVE));
             let own_dir = Path::new(data_dir).join(id.to_string()).to_string_lossy().into_owned();
-            let arguments = arguments(args, id, &clients, voters.as_deref(), own_dir);
-            Member { id, clients, peers, arguments }
+            let arguments =
+                arguments(args, id, &clients, voters.as_deref(), http.as_deref(), own_dir);
+            Member { id, clients, peers, http, arguments }
         };
 
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
@@ -106,11 +117,17 @@ impl Layout {
     pub(super) fn summary(&self) -> String {
         let clients: Vec<&str> =
             self.members.iter().map(|member| member.clients.as_str()).collect();
-        format!(
+        let mut summary = format!(
             "brokers     {} (bootstrap.servers)\ndata        {}",
             clients.join(","),
             self.data_dir
-        )
+        );
+
+        let http: Vec<&str> = self.members.iter().filter_map(|m| m.http.as_deref()).collect();
+        if !http.is_empty() {
+            summary += &format!("\nmetrics     {} (/metrics)", http.join(","));
+        }
+        summary
     }
 }
 
@@ -131,6 +148,27 @@ impl Member {
     }
 }
 
+/// Returns the first broker's HTTP address, from the flag or from `--set`.
+fn first_http(args: &DevArgs) -> Result<Option<Endpoint>, DevError> {
+    let set = args.set.iter().rev().find_map(|set| http_address(set));
+    let Some(listen) = set.or(args.http_listen.as_deref()).filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
+
+    let first = Endpoint::parse(listen).map_err(|cause| DevError::InvalidHttpListen { cause })?;
+    let max_port = u16::MAX - (args.nodes - 1);
+    if !(1..=max_port).contains(&first.port) {
+        return Err(DevError::HttpPortOutOfRange { listen: listen.into(), max_port });
+    }
+    Ok(Some(first))
+}
+
+/// Returns the value of a `--set` if it is the HTTP address.
+fn http_address(set: &str) -> Option<&str> {
+    let (name, value) = set.split_once('=')?;
+    (name.trim() == HTTP_LISTEN).then(|| value.trim())
+}
+
 /// Returns the arguments of a broker. Everything that differs between brokers is a flag, because
 /// flags override the environment.
 fn arguments(
@@ -138,6 +176,7 @@ fn arguments(
     id: u16,
     clients: &str,
     voters: Option<&str>,
+    http: Option<&str>,
     data_dir: String,
 ) -> Vec<String> {
     let id = id.to_string();
@@ -147,6 +186,7 @@ fn arguments(
         ("--advertise", Some(clients)),
         ("--data-dir", Some(data_dir.as_str())),
         ("--voters", voters),
+        ("--http-listen", http),
         ("--log-level", Some(args.log_level.as_str())),
     ];
 
@@ -154,7 +194,8 @@ fn arguments(
     let replicas = format!("default.replication.factor={}", args.nodes.min(REPLICAS));
 
     // If a config is set twice, the last value counts.
-    let sets = std::iter::once(&replicas).chain(&args.set).map(|set| ["--set", set.as_str()]);
+    let shared = args.set.iter().filter(|set| http_address(set).is_none());
+    let sets = std::iter::once(&replicas).chain(shared).map(|set| ["--set", set.as_str()]);
     std::iter::once("serve").chain(own.chain(sets).flatten()).map(str::to_string).collect()
 }
 
@@ -185,6 +226,19 @@ mod tests {
              --log-level info --set default.replication.factor=3 --set num.partitions=3"
         );
         assert!(layout.summary().contains("127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"));
+    }
+
+    #[test]
+    fn dev_brokers_get_consecutive_http_ports() {
+        for flags in
+            [["--http-listen", "127.0.0.1:9404"], ["--set", "quipu.http.listen=127.0.0.1:9404"]]
+        {
+            let command = layout(&flags).unwrap().members[2].command();
+            assert!(command.contains("--http-listen 127.0.0.1:9406"), "{command}");
+            assert!(!command.contains(":9404"), "{command}");
+        }
+
+        assert!(layout(&["--http-listen", ":65534"]).unwrap_err().contains("from 1 to 65533"));
     }
 
     #[test]
