@@ -8,15 +8,22 @@ mod advice;
 mod alter;
 mod arguments;
 mod cells;
+mod client_file;
+mod client_file_error;
 mod cluster;
 
 mod check_status;
+mod config_changes;
+mod confirm;
 mod consume;
+mod delete_records;
 mod doctor;
 mod doctor_local;
 mod elect;
+mod envelope;
 mod error;
 mod group;
+mod group_config;
 mod group_output;
 
 mod lines;
@@ -24,7 +31,9 @@ mod moment;
 mod names;
 
 mod output_format;
+mod positions_file;
 mod produce;
+mod progress_line;
 mod quota;
 mod reading;
 mod reassign;
@@ -37,12 +46,14 @@ mod stdout_closed;
 mod table;
 mod tools;
 mod topic;
+mod topic_output;
 mod txn;
 mod txn_abort;
 mod unregister;
 mod user;
 mod visibility;
 mod voters;
+mod warning;
 
 use std::path::PathBuf;
 

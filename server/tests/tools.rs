@@ -1,6 +1,8 @@
 //! Tests of the commands that talk to a cluster, as processes with a broker for each test.
 
 mod broker;
+#[path = "tools/records.rs"]
+mod records;
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
@@ -216,7 +218,9 @@ fn offsets_are_reset_by_shift_and_from_a_file() {
     let directory = tempfile::tempdir().unwrap();
     let file = format!("{}/offsets.csv", directory.path().display());
     let from_file = ["group", "reset-offsets", "g", "--from-file", &file];
-    std::fs::write(&file, "t,0,1\n").unwrap();
+    let of_powershell = "\u{feff}\"Topic\";\"Partition\";\"Offset\"\r\n\"t\";\"0\";\"1\"\r\n";
+    let utf16: Vec<u8> = of_powershell.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&file, utf16).unwrap();
     broker.said(&from_file);
     assert_eq!(rest(), "b\nc\nd\n");
     broker.said(&["group", "reset-offsets", "g", "-t", "t", "--shift-by", "-1"]);
@@ -238,6 +242,10 @@ fn failed_commands_print_a_reason_and_return_an_error_code() {
     let (_socket, address) = refusing_address();
     let unreachable = broker.complained(&["topic", "list", "-b", &address, "--timeout", "0.5"]);
     assert!(unreachable.contains(&format!("{address}: connection refused")), "{unreachable}");
+
+    let without_timeout = broker.complained(&["produce", "t", "-b", &address]);
+    assert!(without_timeout.contains("--timeout waits for a broker"), "{without_timeout}");
+    assert!(!unreachable.contains("--timeout waits"), "{unreachable}");
 }
 
 #[test]
@@ -271,7 +279,7 @@ fn cluster_describe_and_health_work() {
             && me["end_offset"] == printed["quorum"]["high_watermark"]
     );
 
-    assert_eq!(broker.said(&["cluster", "health"]), "healthy: 1 brokers, 2 partitions\n");
+    assert_eq!(broker.said(&["cluster", "health"]), "healthy: 1 broker, 2 partitions\n");
     broker.said(&["topic", "create", "few", "-c", "min.insync.replicas=2"]);
     let output = broker.run_with(&["cluster", "health", "--format", "json"], "");
     let printed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();

@@ -26,6 +26,7 @@ answers! {
     Metadata: metadata::MetadataResponse,
     CreateTopics: create_topics::CreateTopicsResponse,
     DeleteTopics: delete_topics::DeleteTopicsResponse,
+    DeleteRecords: delete_records::DeleteRecordsResponse,
     CreatePartitions: create_partitions::CreatePartitionsResponse,
     IncrementalAlterConfigs: incremental_alter_configs::IncrementalAlterConfigsResponse,
     AlterPartitionReassignments: alter_partition_reassignments::AlterPartitionReassignmentsResponse,

@@ -11,8 +11,9 @@ use quipu_core::wire::{ErrorCode, Response};
 
 use crate::brokers::BrokerView;
 use crate::connection::Connection;
-use crate::direct::{Call, PATIENCE, call_at, call_each};
+use crate::direct::{Call, PATIENCE, call_each};
 use crate::error::is_denial;
+use crate::probe::call_at;
 
 /// The configs that `BrokerReport` is read from.
 const QUORUM_VOTERS: &str = "quipu.quorum.voters";

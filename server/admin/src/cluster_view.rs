@@ -17,11 +17,9 @@ use tokio::task::JoinSet;
 use crate::broker_reports::{BrokerReport, request_reports};
 use crate::brokers::BrokerView;
 use crate::connection::Connection;
-use crate::direct::{MAX_CONCURRENT_REQUESTS, call_any, call_at};
+use crate::direct::call_any;
 use crate::error::{BrokerError, QuorumError};
-
-/// The longest wait for an answer once the command's timeout is over.
-const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::probe::{LAST_REQUEST_TIMEOUT, MAX_CONCURRENT_REQUESTS, call_at};
 
 /// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
 /// (`broker.session.timeout.ms`).

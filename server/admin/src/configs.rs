@@ -1,15 +1,16 @@
-//! Describes and alters the configs of topics and brokers.
+//! Describes and alters the configs of topics, brokers and groups.
 
 use quipu_client::Target;
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult,
 };
 use quipu_core::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use quipu_core::wire::resource_type::{BROKER, TOPIC};
+use quipu_core::wire::resource_type::{BROKER, GROUP, TOPIC};
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing};
@@ -35,6 +36,8 @@ pub enum ResourceKind {
     Topic,
     /// A broker, by its id. An empty name stands for the defaults of all brokers.
     Broker,
+    /// A group of any kind, by its id.
+    Group,
 }
 
 impl ResourceKind {
@@ -42,6 +45,16 @@ impl ResourceKind {
         match self {
             ResourceKind::Topic => TOPIC,
             ResourceKind::Broker => BROKER,
+            ResourceKind::Group => GROUP,
+        }
+    }
+
+    /// Returns the source that DescribeConfigs gives a config that was set for one such resource.
+    pub fn own_source(self) -> i8 {
+        match self {
+            ResourceKind::Topic => 1,
+            ResourceKind::Broker => 2,
+            ResourceKind::Group => 8,
         }
     }
 }
@@ -97,6 +110,20 @@ pub async fn describe(
         DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
     let target = named_broker(resource_type, first).unwrap_or(Target::Any);
     Ok(cluster.send::<DescribeConfigsResponse>(target, request).await?.results)
+}
+
+/// Returns all configs of one resource, sorted by name.
+pub async fn describe_one(
+    cluster: &Connection,
+    kind: ResourceKind,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
+    let result = describe(cluster, kind, &[name.into()]).await?.pop();
+    let mut result = result.ok_or(AdminError::Incomplete(Missing::Configs))?;
+    BrokerError::check(result.error_code, result.error_message.as_deref())?;
+
+    result.configs.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(result.configs)
 }
 
 /// Returns the operations that set and delete these configs.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_client::{ClientSettings, Target};
+use quipu_client::{Address, CallError, ClientSettings, Target};
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use quipu_core::wire::{ErrorCode, Request, Response};
@@ -11,6 +11,7 @@ use quipu_net::security::Security;
 
 use crate::answer::Answer;
 use crate::error::{AdminError, BrokerError, Partial};
+use crate::probe::first_waiting;
 
 /// A client of a cluster, logged in as one user. Clones share its sockets.
 #[derive(Clone, Debug)]
@@ -21,6 +22,7 @@ pub struct Connection {
     pub timeout: Duration,
     /// TLS and the login, for the requests that need a client of their own.
     pub(crate) security: Security,
+    bootstrap: Vec<Address>,
 }
 
 impl Connection {
@@ -33,8 +35,9 @@ impl Connection {
         security: Security,
         timeout: Duration,
     ) -> (Connection, Events) {
+        let bootstrap = settings.bootstrap.clone();
         let (kafka, events) = Kafka::open_secured(settings, security.clone());
-        (Connection { kafka, timeout, security }, events)
+        (Connection { kafka, timeout, security, bootstrap }, events)
     }
 
     /// Sends a request, and returns its response.
@@ -46,9 +49,29 @@ impl Connection {
     where
         Response: Answer<R>,
     {
-        let response = self.kafka.call(target, request, self.timeout).await?;
+        let request = request.into();
+        let needs_quorum = target == Target::Controller
+            || matches!(request, Request::ApiVersions(_) | Request::Metadata(_));
+        let response = match self.kafka.call(target, request, self.timeout).await {
+            Err(error) if needs_quorum => return Err(self.explain(error).await),
+            response => response?,
+        };
+
         let api = response.key();
         response.into_answer().ok_or(AdminError::UnexpectedResponse { api })
+    }
+
+    /// Tells a broker that holds requests back from a wrong address.
+    async fn explain(&self, error: CallError) -> AdminError {
+        let is_silence = matches!(
+            &error,
+            CallError::Failed(failure) if failure.code.is_none() && failure.connection.is_none()
+        );
+
+        if is_silence && let Some(address) = first_waiting(&self.security, &self.bootstrap).await {
+            return AdminError::NotServing { address };
+        }
+        error.into()
     }
 
     /// Requests the metadata of these topics, or of all topics.

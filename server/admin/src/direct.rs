@@ -4,21 +4,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_client::{Address, CallError, ClientSettings, Failure, Target};
+use quipu_client::{Address, CallError, Failure};
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use quipu_core::wire::{Request, Response};
-use quipu_net::client::{Kafka, dial};
-use quipu_net::security::Security;
 use tokio::task::JoinSet;
 
 use crate::connection::Connection;
+use crate::probe::{MAX_CONCURRENT_REQUESTS, call_at};
 
 /// The longest wait for an answer once any broker has answered. A quorum without a leader sends
 /// none.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
-
-/// The most brokers that are sent the same request at once.
-pub(crate) const MAX_CONCURRENT_REQUESTS: usize = 5;
 
 /// Sends a request to several brokers at once, so that one that hangs does not delay the others.
 /// Returns the first good response. Without one, it prefers a response with an error to none.
@@ -52,22 +48,6 @@ pub(crate) async fn call_any(
     }
 
     best
-}
-
-/// Sends a request to the broker at this address only. The client is new, so it knows no other
-/// broker that might hang. If the address does not accept connections, it does not retry.
-pub(crate) async fn call_at(
-    security: Security,
-    addr: Address,
-    request: Request,
-    limit: Duration,
-) -> Result<Response, CallError> {
-    dial(&addr, limit).await.map_err(|why| CallError::Failed(Failure::local(why.to_string())))?;
-    let usual = ClientSettings::new(vec![addr]);
-    let settings =
-        ClientSettings { client_id: "quipu-cli".into(), auto_create_topics: false, ..usual };
-    let (kafka, _events) = Kafka::open_secured(settings, security);
-    kafka.call(Target::Any, request, limit).await
 }
 
 /// A request for one broker.

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use quipu_client::ConnectionFailure;
-use quipu_client::{CallError, Failure, TopicPartition};
+use quipu_client::{Address, CallError, Failure, TopicPartition};
 use quipu_core::cluster::topic_names::TRANSACTION_STATE;
 use quipu_core::wire::messages::describe_producers::ProducerState;
 use quipu_core::wire::{ApiKey, ErrorCode};
 
-use crate::text::list;
+use crate::text::{counted, list};
 
 /// An error code in a broker's response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -81,6 +81,17 @@ pub enum AdminError {
     /// A request has got no response.
     #[error("{}{}", .0, hint(.0))]
     Unanswered(CallError),
+
+    /// A broker seems to run, but holds its requests back.
+    #[error(
+        "{address} accepts connections, but has not answered in time. A broker does that while it \
+         waits for the metadata quorum, which needs a majority of the voters: start those that \
+         are down. It may also be reading its logs, or be overloaded; its own log says which"
+    )]
+    NotServing {
+        /// The address of the broker.
+        address: Address,
+    },
 
     /// The broker has refused a whole request.
     #[error(transparent)]
@@ -189,6 +200,17 @@ pub enum AdminError {
         cause: BrokerError,
     },
 
+    /// Records cannot be deleted up to an offset that the partition has not reached.
+    #[error("{partition} ends at offset {end}, before {offset}; nothing was deleted")]
+    BeyondEnd {
+        /// The partition.
+        partition: TopicPartition,
+        /// The offset that was asked for.
+        offset: i64,
+        /// The high watermark.
+        end: i64,
+    },
+
     /// A group has neither members nor offsets.
     #[error("group {group} does not exist; `quipu group list` lists all groups")]
     GroupNotFound {
@@ -225,8 +247,8 @@ pub enum AdminError {
 
     /// The offsets of a group with members cannot be reset.
     #[error(
-        "group {group} has {members} members, which would overwrite the new offsets: stop them \
-         first"
+        "group {group} has {}, which would overwrite the new offsets: stop all members first",
+        counted(.members, "member")
     )]
     GroupActive {
         /// The id of the group.
@@ -285,8 +307,9 @@ pub enum AdminError {
 
     /// There are fewer brokers than replicas.
     #[error(
-        "{topic}-{partition} cannot have {wanted} replicas on these brokers: {}. Name more \
+        "{topic}-{partition} cannot have {} on these brokers: {}. Name more \
          brokers with --to, or fewer replicas with --replication-factor",
+        counted(.wanted, "replica"),
         list(.brokers)
     )]
     TooFewBrokers {
@@ -342,8 +365,8 @@ pub enum AdminError {
 
     /// Some transactions have no coordinator now.
     #[error(
-        "{count} partitions of {TRANSACTION_STATE} have no leader, so their transactions are \
-         unknown"
+        "there is no leader for {} of {TRANSACTION_STATE}, so some transactions are unknown",
+        counted(.count, "partition")
     )]
     TransactionsUnknown {
         /// The number of partitions without a leader.
@@ -528,6 +551,12 @@ impl fmt::Display for Missing {
 }
 
 impl AdminError {
+    /// Returns whether a broker has refused the user or the password.
+    pub fn is_login_refused(&self) -> bool {
+        let AdminError::Unanswered(CallError::Failed(failure)) = self else { return false };
+        failure.connection == Some(ConnectionFailure::LoginRefused)
+    }
+
     /// Fails with all of these errors, if there are any.
     pub(crate) fn check_all(errors: Vec<AdminError>) -> Result<(), AdminError> {
         if errors.is_empty() { Ok(()) } else { Err(AdminError::Several(errors)) }

@@ -100,6 +100,13 @@ impl GroupView {
             .or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
     }
 
+    /// Returns the sum of the lags in all partitions with a committed offset. `None` if there is no
+    /// such partition, or the lag in one of them is not known.
+    pub fn total_lag(&self) -> Option<i64> {
+        let total: Option<i64> = self.committed.keys().map(|of| self.lag(of)).sum();
+        total.filter(|_| !self.committed.is_empty())
+    }
+
     /// Returns an error for each topic whose end offsets the user may not see.
     pub fn denials(&self) -> Vec<AdminError> {
         let denial = |topic: &String| AdminError::Topic {
@@ -141,7 +148,7 @@ async fn describe(cluster: &Connection, group: &str) -> Result<DescribedGroup, A
 }
 
 /// Returns the committed offsets of a group.
-async fn committed(
+pub async fn committed(
     cluster: &Connection,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {

@@ -18,13 +18,15 @@ use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_core::wire::resource_type::TOPIC;
 
-use self::finding::{Expectations, Finding, MIN_INSYNC, bad, note};
+use self::finding::{AddedReplicas, Expectations, Finding, MIN_INSYNC, bad, note};
 use super::cluster_view::{ClusterView, QuorumView};
 use crate::answer::Answer;
 use crate::cluster_view::why_no_quorum;
 use crate::connection::Connection;
-use crate::direct::call_any;
+use crate::direct::{PATIENCE, call_any};
 use crate::error::{AdminError, QuorumError, is_denial};
+use crate::reassignments::progress::list_all;
+use crate::text::counted;
 
 /// A voter that has not fetched for this long, or has not caught up with the leader for this long,
 /// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.
@@ -81,6 +83,19 @@ async fn expectations(
     Ok(expected)
 }
 
+/// Requests the replicas that reassignments are adding, if any replica is out of sync. If the
+/// controller does not say, they count as missing.
+async fn added_replicas(cluster: &Connection, metadata: &MetadataResponse) -> AddedReplicas {
+    if finding::partitions(metadata).all(|(_, p)| p.isr_nodes.len() >= p.replica_nodes.len()) {
+        return AddedReplicas::new();
+    }
+
+    let mut hurried = cluster.clone();
+    hurried.timeout = cluster.timeout.min(PATIENCE);
+    let ongoing = list_all(&hurried).await.unwrap_or_default();
+    ongoing.into_iter().map(|(partition, state)| (partition, state.adding)).collect()
+}
+
 impl Health {
     /// Examines a cluster. If no broker sends metadata, the `bootstrap` brokers may still say why.
     pub async fn examine(
@@ -104,7 +119,11 @@ impl Health {
         view: &ClusterView,
         metadata: &MetadataResponse,
     ) -> Result<Health, AdminError> {
-        let expected = expectations(cluster, metadata).await?;
+        let mut expected = expectations(cluster, metadata).await?;
+        if view.quorum.is_ok() {
+            expected.adding = added_replicas(cluster, metadata).await;
+        }
+
         Ok(Health::of(view, metadata, &expected))
     }
 
@@ -135,13 +154,12 @@ impl Health {
         let partitions: usize = metadata.topics.iter().map(|t| t.partitions.len()).sum();
         let there =
             view.brokers.iter().filter(|b| !b.fenced && !view.silent.contains_key(&b.id)).count();
-        let seen = format!("{there} brokers, {partitions} partitions");
+        let seen = format!("{}, {}", counted(there, "broker"), counted(partitions, "partition"));
         let is_denied = view.quorum.as_ref().is_err_and(QuorumError::is_denial);
         let verdict = match problems {
             0 if is_denied => format!("unknown: this user may not describe the cluster; {seen}"),
             0 => format!("healthy: {seen}"),
-            1 => format!("unhealthy: 1 problem; {seen}"),
-            _ => format!("unhealthy: {problems} problems; {seen}"),
+            _ => format!("unhealthy: {}; {seen}", counted(problems, "problem")),
         };
 
         Health { findings, verdict, is_denied }
@@ -190,8 +208,9 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
     if let Some(ms) = long_ago(voter.last_fetch_timestamp) {
         let text = format!(
             "voter {id} has not fetched from {leader} for {} s: it is down or cut off; it lacks \
-             {lag} records of metadata",
-            ms / 1000
+             {} of metadata",
+            ms / 1000,
+            counted(lag, "record")
         );
         return Some(bad("voter_silent", vec![id], text));
     }
@@ -206,7 +225,8 @@ fn of_voter(quorum: &QuorumView, voter: &ReplicaState) -> Option<Finding> {
 
     let since = since.unwrap_or_else(|| " since it is back".into());
     let text = format!(
-        "voter {id} has not caught up with {leader}{since}: it lacks {lag} records of metadata"
+        "voter {id} has not caught up with {leader}{since}: it lacks {} of metadata",
+        counted(lag, "record")
     );
     Some(bad("voter_lags", vec![id], text))
 }

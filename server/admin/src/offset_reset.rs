@@ -12,10 +12,9 @@ use quipu_core::wire::messages::offset_commit::{
 };
 
 use super::group_view::GroupView;
-use super::offsets::{END, Offsets, START, queries};
+use super::offsets::{END, START, chosen, offsets_at};
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing};
-use crate::offsets::list_offsets;
+use crate::error::{AdminError, BrokerError};
 use crate::share_groups::{SHARE, set_share_offsets};
 use crate::topics;
 
@@ -186,23 +185,19 @@ impl OffsetReset {
         clamped: &mut Vec<Clamped>,
     ) -> Result<Vec<OffsetChange>, AdminError> {
         let name = topic.name.as_deref().unwrap_or_default();
-        let (of_starts, leaderless) = queries(topic, START);
-        if let Some(&partition) = leaderless.first() {
-            return Err(AdminError::NoLeader { topic: name.into(), partition });
-        }
-
-        let starts = list_offsets(cluster, &of_starts).await?;
-        let ends = list_offsets(cluster, &queries(topic, END).0).await?;
+        let partitions = chosen(topic, &position.partitions)?;
+        let starts = offsets_at(cluster, topic, &partitions, START).await?;
+        let ends = offsets_at(cluster, topic, &partitions, END).await?;
         let times = match position.to {
-            ResetTarget::Time(at) => list_offsets(cluster, &queries(topic, at).0).await?,
-            _ => Offsets::new(),
+            ResetTarget::Time(at) => offsets_at(cluster, topic, &partitions, at).await?,
+            _ => BTreeMap::new(),
         };
 
         let mut changes = Vec::new();
-        for partition in chosen(topic, &position.partitions)? {
+        for partition in partitions {
             let of = TopicPartition::new(name, partition);
-            let start = found(&starts, &of)?;
-            let end = found(&ends, &of)?;
+            let start = starts[&partition];
+            let end = ends[&partition];
             let from = self.committed.get(&of).copied();
 
             let to = match position.to {
@@ -215,7 +210,7 @@ impl OffsetReset {
                         from.ok_or_else(|| AdminError::NothingToShift { partition: of.clone() })?;
                     within(&of, from.saturating_add(by), start..=end, clamped)
                 }
-                ResetTarget::Time(_) => match found(&times, &of)? {
+                ResetTarget::Time(_) => match times[&partition] {
                     offset @ 0.. => offset,
                     _ => end,
                 },
@@ -225,29 +220,6 @@ impl OffsetReset {
         }
 
         Ok(changes)
-    }
-}
-
-/// Returns the wanted partitions in order, or all if none is named.
-fn chosen(topic: &MetadataResponseTopic, wanted: &[i32]) -> Result<Vec<i32>, AdminError> {
-    let mut chosen: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
-    chosen.sort_unstable();
-    if let Some(&partition) = wanted.iter().find(|p| !chosen.contains(p)) {
-        let topic = topic.name.clone().unwrap_or_default();
-        return Err(AdminError::PartitionNotFound { topic, partition });
-    }
-
-    chosen.retain(|p| wanted.is_empty() || wanted.contains(p));
-    Ok(chosen)
-}
-
-fn found(offsets: &Offsets, of: &TopicPartition) -> Result<i64, AdminError> {
-    match offsets.get(of) {
-        Some(Ok(offset)) => Ok(*offset),
-        Some(Err(code)) => {
-            Err(AdminError::Offsets { partition: of.clone(), cause: BrokerError::new(*code, None) })
-        }
-        None => Err(AdminError::Incomplete(Missing::Partition(of.clone()))),
     }
 }
 

@@ -11,7 +11,7 @@ use quipu_core::wire::messages::list_offsets::{
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 
 use crate::connection::Connection;
-use crate::error::AdminError;
+use crate::error::{AdminError, BrokerError, Missing};
 
 /// ListOffsets' timestamp for the end of a log.
 pub const END: i64 = -1;
@@ -55,6 +55,48 @@ pub async fn list_offsets(
     }
 
     Ok(found)
+}
+
+/// Requests one offset of each of these partitions, by partition. Fails unless all are known.
+pub async fn offsets_at(
+    cluster: &Connection,
+    topic: &MetadataResponseTopic,
+    partitions: &[i32],
+    timestamp: i64,
+) -> Result<BTreeMap<i32, i64>, AdminError> {
+    let name = topic.name.as_deref().unwrap_or_default();
+    let (mut wanted, leaderless) = queries(topic, timestamp);
+    if let Some(&partition) = leaderless.iter().find(|p| partitions.contains(p)) {
+        return Err(AdminError::NoLeader { topic: name.into(), partition });
+    }
+
+    wanted.retain(|(of, ..)| partitions.contains(&of.partition));
+    let offsets = list_offsets(cluster, &wanted).await?;
+    let offset = |p: &i32| Ok((*p, found(&offsets, &TopicPartition::new(name, *p))?));
+    partitions.iter().map(offset).collect()
+}
+
+/// Returns the wanted partitions in order, or all if none is named.
+pub fn chosen(topic: &MetadataResponseTopic, wanted: &[i32]) -> Result<Vec<i32>, AdminError> {
+    let mut chosen: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
+    chosen.sort_unstable();
+    if let Some(&partition) = wanted.iter().find(|p| !chosen.contains(p)) {
+        let topic = topic.name.clone().unwrap_or_default();
+        return Err(AdminError::PartitionNotFound { topic, partition });
+    }
+
+    chosen.retain(|p| wanted.is_empty() || wanted.contains(p));
+    Ok(chosen)
+}
+
+fn found(offsets: &Offsets, of: &TopicPartition) -> Result<i64, AdminError> {
+    match offsets.get(of) {
+        Some(Ok(offset)) => Ok(*offset),
+        Some(Err(code)) => {
+            Err(AdminError::Offsets { partition: of.clone(), cause: BrokerError::new(*code, None) })
+        }
+        None => Err(AdminError::Incomplete(Missing::Partition(of.clone()))),
+    }
 }
 
 fn by_topic(parts: &[(&TopicPartition, i64)]) -> Vec<ListOffsetsTopic> {

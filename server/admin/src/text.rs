@@ -1,4 +1,21 @@
-//! Lists of brokers and partitions, as messages name them.
+//! Counts, sizes, and lists of brokers and partitions, as messages name them.
+
+/// Formats a number with a noun whose plural ends in s: `1 partition`, `3 partitions`.
+pub fn counted(number: impl ToString, noun: &str) -> String {
+    match number.to_string().as_str() {
+        "1" => format!("1 {noun}"),
+        number => format!("{number} {noun}s"),
+    }
+}
+
+/// Formats a number of bytes: `512 B`, `1.5 MiB`.
+pub fn size(bytes: i64) -> String {
+    let units = [("TiB", 1_i64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+    match units.into_iter().find(|(_, unit)| bytes >= *unit) {
+        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
+        None => format!("{bytes} B"),
+    }
+}
 
 /// Joins numbers with commas: `1,2,3`.
 pub fn list(numbers: &[i32]) -> String {

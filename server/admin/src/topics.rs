@@ -27,9 +27,6 @@ use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial, is_denial};
 use crate::offsets::{END, START, list_offsets, queries};
 
-/// The source that DescribeConfigs returns for a config that was set for the topic.
-const SET_FOR_TOPIC: i8 = 1;
-
 /// A topic to create. The broker's defaults apply to what is not given.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
@@ -341,7 +338,10 @@ async fn changed_configs(
     let mut changed = BTreeMap::new();
     for result in configs::describe(cluster, ResourceKind::Topic, &names).await? {
         let checked = BrokerError::check(result.error_code, result.error_message.as_deref());
-        let set = result.configs.into_iter().filter(|c| c.config_source == SET_FOR_TOPIC);
+        let set = result
+            .configs
+            .into_iter()
+            .filter(|c| c.config_source == ResourceKind::Topic.own_source());
         let configs = checked.map(|()| set.map(|c| (c.name, c.value)).collect());
         changed.insert(result.resource_name, configs);
     }

@@ -33,9 +33,12 @@ pub(crate) struct AclArgs {
 impl AclCommand {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         let (AclCommand::List(args) | AclCommand::Add(args) | AclCommand::Remove(args)) = &self;
-        let cluster = args.remote.open();
+        let cluster = args.remote.reach().await?;
         let acls = match self {
-            AclCommand::List(_) => acls::list(&cluster, &args.flags.to_list()).await?,
+            AclCommand::List(_) => {
+                args.flags.warn_for_list();
+                acls::list(&cluster, &args.flags.to_list()).await?
+            }
             AclCommand::Add(_) => acls::add(&cluster, args.flags.to_add()?).await?,
             AclCommand::Remove(_) => match acls::list(&cluster, &args.flags.to_remove()?).await? {
                 none if none.is_empty() => {

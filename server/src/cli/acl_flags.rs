@@ -8,6 +8,7 @@ use quipu_core::wire::messages::create_acls::AclCreation;
 use quipu_core::wire::messages::delete_acls::DeleteAclsFilter;
 
 use super::error::ArgumentError;
+use super::warning::without_effect;
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Debug)]
@@ -217,6 +218,21 @@ impl AclFlags {
         if self.principals().is_empty() { filters.clone() } else { narrowed.collect() }
     }
 
+    /// Warns of flags by which a list is not filtered.
+    pub(super) fn warn_for_list(&self) {
+        let flags = [
+            ("--operation", !self.operation.is_empty()),
+            ("--producer", self.producer),
+            ("--consumer", self.consumer),
+            ("--allow-host", self.allow_host != [WILDCARD]),
+            ("--deny-host", self.deny_host != [WILDCARD]),
+        ];
+
+        for (flag, _) in flags.into_iter().filter(|(_, is_given)| *is_given) {
+            without_effect(flag, "ACLs are listed by resource and user only");
+        }
+    }
+
     pub(super) fn to_remove(&self) -> Result<Vec<DeleteAclsFilter>, ArgumentError> {
         if self.resources().is_empty() {
             return Err(ArgumentError::MissingResource);
@@ -228,7 +244,14 @@ impl AclFlags {
 
         let mut filters = Vec::new();
         for (resource, of) in self.resources() {
-            for operation in self.operations(resource)? {
+            let operations = self.operations(resource)?;
+            if operations.is_empty() {
+                let name = of.resource_name_filter.as_deref().unwrap_or_default();
+                let reason = "--producer or --consumer, as given, needs no ACL for it";
+                without_effect(format_args!("{resource:?} {name}"), reason);
+            }
+
+            for operation in operations {
                 for (who, permission_type, hosts) in self.principals() {
                     let entry = DeleteAclsFilter {
                         principal_filter: Some(who.clone()),

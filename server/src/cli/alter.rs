@@ -1,11 +1,13 @@
 //! `quipu topic alter`: changes a topic's configs and adds partitions.
 
 use clap::Args;
-use quipu_admin::configs::{ConfigChanges, Mode};
+use quipu_admin::configs::{ConfigChanges, Mode, ResourceKind};
+use quipu_admin::text::counted;
 use quipu_admin::topics;
 use serde_json::{Map, json};
 
 use super::arguments::pair;
+use super::config_changes::effective_deletions;
 use super::error::CommandError;
 use super::names::TopicName;
 use super::remote::{Format, Remote, put};
@@ -45,17 +47,19 @@ pub(crate) struct AlterArgs {
 impl AlterArgs {
     /// Makes all requested changes, or none if the broker refuses any of them.
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let changes =
             ConfigChanges { set: self.config.clone(), delete: self.delete_config.clone() };
         let mode = if self.dry_run { Mode::Validate } else { Mode::Apply };
+        let deleted =
+            effective_deletions(&cluster, ResourceKind::Topic, &self.topic, &changes.delete).await;
         let before = topics::alter(&cluster, &self.topic, &changes, self.partitions, mode).await?;
 
-        self.print(before);
+        self.print(before, &deleted);
         Ok(())
     }
 
-    fn print(&self, before: usize) {
+    fn print(&self, before: usize, deleted: &[String]) {
         if self.remote.format == Format::Json {
             let set: Map<String, _> =
                 self.config.iter().map(|(n, v)| (n.clone(), json!(v))).collect();
@@ -63,19 +67,23 @@ impl AlterArgs {
                 "topic": *self.topic,
                 "partitions": self.partitions,
                 "set": set,
-                "deleted": self.delete_config,
+                "deleted": deleted,
                 "dry_run": self.dry_run,
             }));
         }
 
         let mut done: Vec<String> =
             self.config.iter().map(|(name, value)| format!("{name} is {value}")).collect();
+        done.extend(deleted.iter().map(|name| format!("{name} follows the broker's default")));
         done.extend(
-            self.delete_config.iter().map(|name| format!("{name} follows the broker's default")),
+            self.partitions.map(|now| format!("{} instead of {before}", counted(now, "partition"))),
         );
-        done.extend(self.partitions.map(|now| format!("{now} partitions instead of {before}")));
 
         let topic = &self.topic;
+        if done.is_empty() {
+            return put(format!("topic {topic} is unchanged"));
+        }
+
         let done = done.join(", ");
         match self.dry_run {
             true => put(format!(

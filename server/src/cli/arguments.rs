@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quipu_client::Address;
+
 use super::error::ArgumentError;
 
 /// Parses `NAME=VALUE`.
@@ -20,6 +22,17 @@ pub(crate) fn seconds(text: &str) -> Result<Duration, ArgumentError> {
         .ok()
         .filter(|d| *d >= Duration::from_millis(1) && *d <= Duration::from_secs(86_400))
         .ok_or_else(|| ArgumentError::SecondsOutOfRange { text: text.to_string() })
+}
+
+/// Parses an address, which may begin with the name of a listener: `INTERNAL://kafka:9092`.
+pub(crate) fn address(text: &str) -> Result<Address, ArgumentError> {
+    let address = match text.split_once("://") {
+        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => rest,
+        _ => text,
+    };
+    address
+        .parse::<Address>()
+        .map_err(|why| ArgumentError::InvalidAddress { reason: why.to_string() })
 }
 
 #[cfg(test)]

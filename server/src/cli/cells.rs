@@ -24,8 +24,11 @@ impl Cells {
         if self.quoted && line.starts_with(b"\"") {
             let (cell, rest) = unquoted(line)?;
             return match separator.and_then(|separator| rest.strip_prefix(separator)) {
-                Some(value) => Ok((Some(cell), self.value(value)?)),
+                Some(value) => Ok((Some(cell), self.value(value, separator)?)),
                 None if rest.is_empty() => Ok((None, cell)),
+                None if separator.is_none() && begins_with_delimiter(rest) => {
+                    Ok((None, Bytes::copy_from_slice(line)))
+                }
                 None => Err(LineError::TextBeforeSeparator),
             };
         }
@@ -33,22 +36,56 @@ impl Cells {
         let at = separator
             .and_then(|of| Some((line.windows(of.len()).position(|some| some == of)?, of.len())));
         match at {
-            Some((at, len)) => {
-                Ok((Some(Bytes::copy_from_slice(&line[..at])), self.value(&line[at + len..])?))
-            }
+            Some((at, len)) => Ok((
+                Some(Bytes::copy_from_slice(&line[..at])),
+                self.value(&line[at + len..], separator)?,
+            )),
             None => Ok((None, Bytes::copy_from_slice(line))),
         }
     }
 
-    fn value(&self, cell: &[u8]) -> Result<Bytes, LineError> {
+    /// Returns the value of a line. If it has several columns, they keep their quotes: without them,
+    /// a separator in a cell could not be told from one between cells.
+    fn value(&self, cell: &[u8], separator: Option<&[u8]>) -> Result<Bytes, LineError> {
         if !self.quoted || !cell.starts_with(b"\"") {
             return Ok(Bytes::copy_from_slice(cell));
         }
         match unquoted(cell)? {
             (value, []) => Ok(value),
+            (_, rest) if separator.is_some_and(|separator| rest.starts_with(separator)) => {
+                Ok(Bytes::copy_from_slice(cell))
+            }
             _ => Err(LineError::TextAfterQuote),
         }
     }
+}
+
+/// The characters that spreadsheets put between cells.
+const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
+
+fn begins_with_delimiter(bytes: &[u8]) -> bool {
+    bytes.first().is_some_and(|byte| DELIMITERS.contains(&char::from(*byte)))
+}
+
+/// Splits a row of a table at the first kind of delimiter that it has outside of quotes. Returns
+/// its cells without quotes and surrounding spaces.
+pub(crate) fn row(line: &str) -> Vec<String> {
+    let mut cells = vec![String::new()];
+    let mut delimiter = None;
+    let mut is_quoted = false;
+
+    for character in line.chars() {
+        let may_delimit = !is_quoted && DELIMITERS.contains(&character);
+        if character == '"' {
+            is_quoted = !is_quoted;
+        } else if may_delimit && *delimiter.get_or_insert(character) == character {
+            cells.push(String::new());
+        } else if let Some(cell) = cells.last_mut() {
+            cell.push(character);
+        }
+    }
+
+    cells.iter().map(|cell| cell.trim().to_owned()).collect()
 }
 
 /// Returns the text of a cell that begins with a quote, and the bytes after its closing quote.
@@ -115,6 +152,7 @@ mod tests {
             ("k\t\"{\"\"a\"\": 1}\"", both("k", "{\"a\": 1}")),
             ("\"k\t1\"\t\"v\tw\"", both("k\t1", "v\tw")),
             ("k\tsays \"no\"", both("k", "says \"no\"")),
+            ("\"k\"\t\"a\"\t\"b\tc\"", both("k", "\"a\"\t\"b\tc\"")),
             ("\"alone\"", Ok((None, "alone".into()))),
             ("\"\"\t\"\"", both("", "")),
         ] {

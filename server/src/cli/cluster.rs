@@ -78,7 +78,7 @@ impl ClusterCommand {
 }
 
 async fn info(args: OverviewArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
 
     let metadata = cluster.metadata(Some(&[])).await?;
     let view = ClusterView::describe(&cluster, &metadata).await;
@@ -90,7 +90,7 @@ async fn info(args: OverviewArgs) -> Result<(), CommandError> {
 }
 
 async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
-    let health = Health::examine(&args.remote.open(), &args.remote.bootstrap).await?;
+    let health = Health::examine(&args.remote.reach().await?, &args.remote.bootstrap).await?;
     match args.remote.format {
         Format::Json => put(health_json(&health)),
         Format::Text => {

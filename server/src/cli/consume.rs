@@ -6,15 +6,17 @@ use std::future::Future;
 
 use clap::Args;
 use quipu_admin::connection::Connection;
-use quipu_admin::error::BrokerError;
-use quipu_admin::offsets::{END, Offsets, START, list_offsets, queries};
-use quipu_admin::topics;
+use quipu_admin::offsets::{END, START, offsets_at, queries};
+use quipu_admin::text::named;
+use quipu_admin::{group_view, topics};
 use quipu_client::{
     ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start,
     TopicPartition,
 };
 use quipu_core::ids::Offset;
-use quipu_net::client::{Events, Kafka};
+use quipu_core::time::Timestamp;
+use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_net::client::Events;
 
 use super::error::{ArgumentError, CommandError};
 use super::moment;
@@ -23,6 +25,7 @@ use super::output_format::{self, OutputFormat};
 use super::reading::{Print, Reading, ReadingSettings};
 use super::remote::{Format, Remote, complain_once};
 use super::share::Worker;
+use super::warning::{warn, without_effect};
 
 /// Flags of `quipu consume`.
 #[derive(Args, Debug)]
@@ -30,9 +33,9 @@ use super::share::Worker;
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicName,
-    /// Where to start: beginning, end, an offset, -N (N offsets before the end of each partition),
-    /// @TIME (milliseconds or 2026-11-22T01:30:00Z), or stored (the group's committed offsets) [default:
-    /// beginning; stored with --group]
+    /// Where to start: beginning, end, an offset, -N (N offsets before the end of each partition), a
+    /// time (2026-11-22T01:30:00Z, -2h, @MILLISECONDS), or stored (the group's committed offsets)
+    /// [default: beginning; stored with --group]
     #[arg(
         short = 'o',
         long,
@@ -45,6 +48,15 @@ pub(crate) struct ConsumeArgs {
     /// The same as --from beginning
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
+    /// Read each partition up to its first record of this time or later, or to its end, then stop
+    #[arg(
+        long,
+        value_name = "TIME",
+        allow_hyphen_values = true,
+        value_parser = until,
+        conflicts_with = "share"
+    )]
+    until: Option<Timestamp>,
     /// Read only this partition; may be given more than once
     #[arg(
         short,
@@ -100,8 +112,9 @@ fn from(text: &str) -> Result<From, ArgumentError> {
     }
 
     // kcat writes s@TIME.
-    if let Some(time) = text.strip_prefix("s@").or(text.strip_prefix('@')) {
-        return moment::parse(time).map(|at| From::Start(Start::Time(at)));
+    let position = text.strip_prefix('s').filter(|rest| rest.starts_with('@')).unwrap_or(text);
+    if let Some(time) = moment::parse_position(position) {
+        return time.map(|at| From::Start(Start::Time(at)));
     }
 
     match text.parse::<i64>() {
@@ -111,8 +124,13 @@ fn from(text: &str) -> Result<From, ArgumentError> {
     }
 }
 
+fn until(text: &str) -> Result<Timestamp, ArgumentError> {
+    moment::parse(text.strip_prefix('@').unwrap_or(text))
+}
+
 impl ConsumeArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
+        self.warn_of_flags();
         if let Some(group) = self.share.clone() {
             return self.work(group).await;
         }
@@ -134,29 +152,64 @@ impl ConsumeArgs {
             output_format.write(out, of, fetched, number);
             Ok(())
         });
-        let count = self.count;
-        let exit_at_end = self.exit_at_end;
-        let grouped = self.group.is_some();
-        let settings =
-            ReadingSettings { print, count, exit_at_end, grouped, shows_rebalances: true };
+        let settings = ReadingSettings {
+            print,
+            count: self.count,
+            exit_at_end: self.exit_at_end || self.until.is_some(),
+            until: self.until,
+            grouped: self.group.is_some(),
+            shows_rebalances: true,
+        };
         let mut reading = Reading::new(kafka.clone(), settings);
-
-        match &self.group {
-            Some(group) => {
-                // A group assigns nothing of a topic that is missing or denied, without an error.
-                with_complaints(topics::find(&cluster, &self.topic), &mut events).await?;
-                self.join(kafka, group).await?
-            }
-            None => {
-                let starts = self.starts(&cluster, &mut events).await?;
-                reading.assign(starts.iter().map(|(of, _)| of.clone()));
-                kafka.tell(Command::Assign(starts)).await;
-            }
-        }
+        with_complaints(self.begin(&cluster, &mut reading), &mut events).await?;
 
         let ended = reading.run(&mut events, self.remote.timeout).await;
         reading.leave(&mut events).await;
         ended.and(reading.outcome())
+    }
+
+    fn warn_of_flags(&self) {
+        if self.print.is_some() && self.remote.format == Format::Json {
+            without_effect("--format json", "--print gives the format of records");
+        }
+
+        if let Some(From::Start(Start::Time(from))) = self.from {
+            moment::warn_if_implausible(from);
+            if self.until.is_some_and(|until| until <= from) {
+                warn("--until is not after --from, so no record is read");
+            }
+        }
+
+        if let Some(until) = self.until {
+            moment::warn_if_implausible(until);
+            if until > moment::now() {
+                warn("--until lies in the future; reading stops at the present end");
+            }
+        }
+
+        self.remote.warn_of_properties(&[
+            ("auto.offset.reset", "--from"),
+            ("group.id", "--group"),
+            ("isolation.level", "--committed"),
+        ]);
+    }
+
+    /// Joins the group, or assigns the partitions.
+    async fn begin(&self, cluster: &Connection, reading: &mut Reading) -> Result<(), CommandError> {
+        self.remote.greet(cluster).await?;
+
+        // A group assigns nothing of a topic that is missing or denied, without an error.
+        let topic = topics::find(cluster, &self.topic).await?;
+        let partitions = self.partitions(&topic)?;
+        self.warn_of_missing_leaders(&topic, &partitions);
+        if let Some(group) = &self.group {
+            return self.join(cluster, group).await;
+        }
+
+        let starts = self.starts(cluster, &topic, &partitions).await?;
+        reading.assign(starts.iter().map(|(of, _)| of.clone()));
+        cluster.kafka.tell(Command::Assign(starts)).await;
+        Ok(())
     }
 
     async fn work(self, group: String) -> Result<(), CommandError> {
@@ -168,7 +221,7 @@ impl ConsumeArgs {
             }
         };
 
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let topic = self.topic.clone();
         let count = self.count.unwrap_or(u64::MAX);
         Worker {
@@ -178,6 +231,7 @@ impl ConsumeArgs {
             output_format: self.output_format(),
             count,
             exit_at_end: self.exit_at_end,
+            has_start_flag: matches!(self.start(), Some(From::Start(_))),
         }
         .run(from_beginning)
         .await
@@ -196,7 +250,7 @@ impl ConsumeArgs {
         if self.from_beginning { Some(From::Start(Start::Beginning)) } else { self.from }
     }
 
-    async fn join(&self, kafka: &Kafka, group: &str) -> Result<(), CommandError> {
+    async fn join(&self, cluster: &Connection, group: &str) -> Result<(), CommandError> {
         match self.start() {
             None | Some(From::Stored | From::Start(Start::Beginning | Start::End)) => {}
             Some(_) => {
@@ -207,20 +261,28 @@ impl ConsumeArgs {
             }
         }
 
+        // This also finds a coordinator that does not answer: joining may take much longer.
+        let committed = group_view::committed(cluster, group).await?;
+        let has_offsets = committed.keys().any(|of| *of.topic == **self.topic);
+        if has_offsets && matches!(self.start(), Some(From::Start(_))) {
+            without_effect(
+                "--from",
+                format_args!(
+                    "group {group} resumes at its committed offsets where it has any; `quipu \
+                     group reset-offsets` moves them"
+                ),
+            );
+        }
+
         let mut settings = MemberSettings::new(group, vec![self.topic.clone()]);
         settings.auto_commit_ms = Some(1_000);
-        kafka.tell(Command::Join(settings)).await;
+        cluster.kafka.tell(Command::Join(settings)).await;
         Ok(())
     }
 
-    /// Returns the partitions to read, each with its start position.
-    async fn starts(
-        &self,
-        cluster: &Connection,
-        events: &mut Events,
-    ) -> Result<Vec<(TopicPartition, Start)>, CommandError> {
-        let topic = &with_complaints(topics::find(cluster, &self.topic), events).await?;
-        let all: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
+    /// Returns the partitions to read, in order.
+    fn partitions(&self, topic: &MetadataResponseTopic) -> Result<Vec<i32>, CommandError> {
+        let mut all: Vec<i32> = topic.partitions.iter().map(|p| p.partition_index).collect();
         if let Some(missing) = self.partition.iter().find(|p| !all.contains(p)) {
             return Err(CommandError::NoSuchPartition {
                 topic: self.topic.to_string(),
@@ -229,46 +291,62 @@ impl ConsumeArgs {
             });
         }
 
-        let chosen = if self.partition.is_empty() { &all } else { &self.partition };
-        let name: std::sync::Arc<str> = self.topic.as_str().into();
-        let of = |p: &i32| TopicPartition::new(name.clone(), *p);
-        let start = match self.start() {
-            None => Start::Beginning,
-            Some(From::Start(start)) => start,
-            Some(From::Stored) => {
-                return Err(CommandError::StoredWithoutGroup);
-            }
+        all.retain(|p| self.partition.is_empty() || self.partition.contains(p));
+        all.sort_unstable();
+        Ok(all)
+    }
+
+    fn warn_of_missing_leaders(&self, topic: &MetadataResponseTopic, partitions: &[i32]) {
+        let (_, mut leaderless) = queries(topic, END);
+        leaderless.retain(|partition| partitions.contains(partition));
+        leaderless.sort_unstable();
+
+        if !leaderless.is_empty() {
+            let names = self.named(&leaderless);
+            warn(format_args!("{names}: no leader; waiting. `quipu cluster health` tells why"));
+        }
+    }
+
+    fn named(&self, partitions: &[i32]) -> String {
+        named(&partitions.iter().map(|p| (self.topic.clone(), *p)).collect::<Vec<_>>())
+    }
+
+    /// Returns each partition with its start position.
+    async fn starts(
+        &self,
+        cluster: &Connection,
+        topic: &MetadataResponseTopic,
+        partitions: &[i32],
+    ) -> Result<Vec<(TopicPartition, Start)>, CommandError> {
+        let at = |offset: i64| Start::Offset(Offset(offset));
+        let starts: Vec<Start> = match self.start() {
+            None => vec![Start::Beginning; partitions.len()],
+            Some(From::Stored) => return Err(CommandError::StoredWithoutGroup),
             Some(From::Last(back)) => {
-                let starts = list_offsets(cluster, &queries(topic, START).0).await?;
-                let ends = list_offsets(cluster, &queries(topic, END).0).await?;
-                return chosen
-                    .iter()
-                    .map(|p| Ok((of(p), before_end(&of(p), &starts, &ends, back)?)))
-                    .collect();
+                let starts = offsets_at(cluster, topic, partitions, START).await?;
+                let ends = offsets_at(cluster, topic, partitions, END).await?;
+                partitions.iter().map(|p| at((ends[p] - back).max(starts[p]))).collect()
             }
+            // The client would reset an offset beyond the end to the first record.
+            Some(From::Start(Start::Offset(Offset(offset)))) => {
+                let ends = offsets_at(cluster, topic, partitions, END).await?;
+                let short: Vec<i32> =
+                    partitions.iter().copied().filter(|p| ends[p] < offset).collect();
+                if !short.is_empty() {
+                    let names = self.named(&short);
+                    warn(format_args!(
+                        "{names}: offset {offset} is beyond the end; starting at the end"
+                    ));
+                }
+
+                partitions.iter().map(|p| at(offset.min(ends[p]))).collect()
+            }
+            Some(From::Start(start)) => vec![start; partitions.len()],
         };
 
-        Ok(chosen.iter().map(|p| (of(p), start)).collect())
+        let of = |partition: &i32| TopicPartition::new(self.topic.as_str(), *partition);
+        Ok(partitions.iter().map(of).zip(starts).collect())
     }
-}
-
-/// Returns the position `back` offsets before a partition's end.
-fn before_end(
-    of: &TopicPartition,
-    starts: &Offsets,
-    ends: &Offsets,
-    back: i64,
-) -> Result<Start, CommandError> {
-    let known = |found: &Offsets| match found.get(of) {
-        Some(Ok(offset)) => Ok(*offset),
-        Some(Err(code)) => Err(CommandError::OffsetsRefused {
-            partition: of.clone(),
-            cause: BrokerError::new(*code, None),
-        }),
-        None => Err(CommandError::OffsetsUnknown { partition: of.clone() }),
-    };
-
-    Ok(Start::Offset(Offset((known(ends)? - back).max(known(starts)?))))
 }
 
 /// Waits for a result, and meanwhile reports unreachable brokers.
@@ -286,8 +364,6 @@ async fn with_complaints<T>(wanted: impl Future<Output = T>, events: &mut Events
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::time::Timestamp;
-
     use super::*;
 
     #[test]

@@ -11,8 +11,10 @@ use quipu_admin::broker_reports::is_another_broker;
 use quipu_admin::brokers;
 use quipu_admin::cluster_view::ClusterView;
 use quipu_admin::connection::Connection;
+use quipu_admin::error::AdminError;
 use quipu_admin::health::Health;
 use quipu_admin::health::finding::UNREACHABLE;
+use quipu_admin::text::counted;
 use quipu_client::{Address, ClientSettings, Target};
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use quipu_net::client::dial;
@@ -21,6 +23,7 @@ use serde_json::{Value, json};
 use super::check_status::Status;
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
+use super::warning::without_effect;
 use super::{advice, doctor_local};
 
 /// Flags of `quipu doctor`.
@@ -57,6 +60,11 @@ impl DoctorArgs {
             exam.headline("this broker");
             doctor_local::check(self.config, |status, check, text| exam.note(status, check, text));
             return exam.verdict("the settings and the data directory fit together");
+        }
+
+        // The variable is meant for `quipu serve`, and may be set wherever a broker runs.
+        if self.config.is_some() && std::env::var_os("QUIPU_CONFIG").is_none() {
+            without_effect("--config", "it is for --local; a client's file is --command-config");
         }
 
         let mut seen: Option<(Address, MetadataResponse)> = None;
@@ -142,6 +150,14 @@ impl Examination {
         let ping = || brokers::api_versions(&cluster, Target::Any, "quipu-doctor");
         let versions = match ping().await {
             Ok(versions) => versions,
+            Err(why @ AdminError::NotServing { .. }) => {
+                self.note(Status::Bad, "protocol", why.to_string());
+                return None;
+            }
+            Err(why) if why.is_login_refused() => {
+                self.note(Status::Bad, "login", why.to_string());
+                return None;
+            }
             Err(why) => {
                 self.note(Status::Bad, "protocol", advice::mute(addr, broker, &why));
                 return None;
@@ -169,7 +185,7 @@ impl Examination {
             format!("it speaks Kafka's protocol: {count} APIs, round trip {trip}"),
         );
 
-        match cluster.send(Target::Any, quipu_client::metadata_of(None)).await {
+        match cluster.metadata(None).await {
             Ok(metadata) => Some(metadata),
             Err(why) => {
                 self.note(
@@ -227,7 +243,10 @@ impl Examination {
         }
 
         if health.findings.iter().all(|finding| finding.kind != "no_leader") {
-            let text = format!("all partitions of {} topics have a leader", metadata.topics.len());
+            let text = format!(
+                "all partitions of {} have a leader",
+                counted(metadata.topics.len(), "topic")
+            );
             self.note(Status::Good, "leaders", text);
         }
 

@@ -37,7 +37,7 @@ const HELP: &str = "Examples:
 
 impl ElectArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let election = if self.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
         let elected =
             elections::elect(&cluster, election, self.topic.as_deref(), &self.partition).await?;

@@ -4,10 +4,12 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_admin::error::{AdminError, BrokerError, QuorumError};
+use quipu_admin::text::counted;
 use quipu_client::{Failure, TopicPartition};
 use quipu_core::ids::Offset;
 use quipu_core::security::acl::{Operation, ResourceType};
 
+use super::client_file_error::ClientFileError;
 use super::scripts::error::ScriptError;
 use crate::entropy::EntropyError;
 use crate::plan::error::PlanError;
@@ -27,8 +29,8 @@ pub(crate) enum ArgumentError {
     #[error("'{text}' lies before 1970")]
     BeforeEpoch { text: String },
     #[error(
-        "'{text}' is not a time: write seconds or milliseconds since 1970, or a date and time in \
-         UTC as 2026-11-22T01:30:00Z"
+        "'{text}' is not a time: write 2026-11-22, 2026-11-22T01:30:00Z, 2026-11-22T02:30+01:00, \
+         -2h, or seconds or milliseconds since 1970"
     )]
     NotATime { text: String },
     #[error("the name is empty")]
@@ -41,12 +43,18 @@ pub(crate) enum ArgumentError {
     MissingResource,
     #[error("the pattern of a new ACL is literal or prefixed")]
     PatternOfFilter,
-    #[error("'{text}' is none of beginning, end, OFFSET, -N, @TIME, stored")]
+    #[error(
+        "'{text}' is none of beginning, end, OFFSET, -N, stored, or a time such as 2026-11-22 or -2h"
+    )]
     InvalidStart { text: String },
     #[error("'{text}' is none of 0, 1, all")]
     InvalidAcks { text: String },
-    #[error("'{text}' is none of earliest, latest, OFFSET, @TIME")]
+    #[error("'{text}' is none of earliest, latest, OFFSET, or a time such as 2026-11-22 or -2h")]
     InvalidResetTarget { text: String },
+    #[error("'{text}' is none of end, OFFSET, or a time such as 2026-11-22 or -7d")]
+    InvalidDeletionEnd { text: String },
+    #[error("'{text}' lies in the future; `end` deletes all records")]
+    DeletionInFuture { text: String },
     #[error("'{text}' is none of {known}")]
     UnknownState { text: String, known: String },
     #[error("write SCRAM-SHA-256 or SCRAM-SHA-512")]
@@ -105,6 +113,25 @@ pub(crate) enum LineError {
     HeaderWithoutValue { text: String },
     #[error("has the null.marker as the name of a header")]
     NullHeaderName,
+    #[error("is not a JSON object: {reason}")]
+    NotJson { reason: String },
+    #[error("has neither payload nor payload_base64; `quipu consume --json` shows the form")]
+    MissingPayload,
+    #[error("has an invalid {field}: expected {expected}")]
+    InvalidField { field: String, expected: &'static str },
+}
+
+/// The reason why a line of a file of offsets is wrong. The message continues "line 7 of FILE".
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PositionError {
+    #[error("is not TOPIC,PARTITION,WHERE")]
+    WrongCells,
+    #[error("has '{text}' where a partition belongs")]
+    NotAPartition { text: String },
+    #[error("has no position: {0}; write numbers with digits only")]
+    NotAPosition(ArgumentError),
+    #[error("gives {partition} another position than line {first}")]
+    Contradiction { partition: TopicPartition, first: usize },
 }
 
 /// The reason why a record cannot be written in the requested form.
@@ -129,14 +156,34 @@ pub(crate) enum CommandError {
          stored; `quipu group reset-offsets {group} --topic {topic}` sets other offsets"
     )]
     StartOfGroup { group: String, topic: String },
-    #[error("topic {topic} has {partitions} partitions; there is no partition {missing}")]
+    #[error("topic {topic} has {}; there is no partition {missing}", counted(.partitions, "partition"))]
     NoSuchPartition { topic: String, partitions: usize, missing: i32 },
     #[error("stored needs --group, the group whose committed offsets to start at")]
     StoredWithoutGroup,
-    #[error("the offsets of {partition} are not known: {cause}")]
-    OffsetsRefused { partition: TopicPartition, cause: BrokerError },
-    #[error("no broker knows the offsets of {partition}: it may have no leader now")]
-    OffsetsUnknown { partition: TopicPartition },
+    #[error(
+        "{addresses}: connection refused: nobody listens there (is --bootstrap right? --timeout \
+         waits for a broker that is starting)"
+    )]
+    ConnectionRefused { addresses: String },
+    #[error("nothing was deleted")]
+    NotConfirmed,
+    #[error(
+        "{partitions}: not read to the end, and nothing has arrived for {seconds} s. `quipu \
+         cluster health` tells whether a leader is missing"
+    )]
+    ReadingStalled { partitions: String, seconds: f64 },
+    #[error(
+        "topic {topic} does not exist, and the broker has not created it \
+         (auto.create.topics.enable); `quipu topic create {topic}` creates it"
+    )]
+    TopicNotCreated { topic: String },
+    #[error(
+        "topic '{topic}' cannot be written: a name has 1 to 249 of the characters a-z, A-Z, 0-9, \
+         '.', '_' and '-', and only brokers write to internal topics"
+    )]
+    TopicNotWritable { topic: String },
+    #[error("this user needs an ACL for Write on topic {topic}, and for Create if it is new")]
+    WriteDenied { topic: String },
     #[error("one check failed")]
     OneCheckFailed,
     #[error("{count} checks failed")]
@@ -147,7 +194,7 @@ pub(crate) enum CommandError {
     ReadInput { cause: io::Error },
     #[error("record {number} {cause}")]
     InvalidLine { number: u64, cause: LineError },
-    #[error("and {count} more records")]
+    #[error("and {}", counted(.count, "more record"))]
     MoreRecords { count: u64 },
     #[error("record {number} was not written: {cause}")]
     NotWritten { number: u64, cause: Failure },
@@ -170,8 +217,8 @@ pub(crate) enum CommandError {
     ReassignmentStalled { summary: String, seconds: f64 },
     #[error("{path}: {cause}")]
     ReadPositions { path: PathBuf, cause: io::Error },
-    #[error("line {line} of {path} is not TOPIC,PARTITION,WHERE")]
-    InvalidPosition { line: usize, path: PathBuf },
+    #[error("line {line} of {path} {cause}")]
+    InvalidPosition { line: usize, path: PathBuf, cause: PositionError },
     #[error("{path} names no partition")]
     NoPositions { path: PathBuf },
     #[error("group {group}: {cause}")]
@@ -190,6 +237,8 @@ pub(crate) enum CommandError {
     Quorum(#[from] QuorumError),
     #[error(transparent)]
     Argument(#[from] ArgumentError),
+    #[error(transparent)]
+    ClientFile(#[from] ClientFileError),
     #[error(transparent)]
     Script(#[from] ScriptError),
     #[error(transparent)]

@@ -8,6 +8,7 @@ use quipu_core::wire::messages::list_groups::ListedGroup;
 use serde_json::{Value, json};
 
 use super::error::CommandError;
+use super::group_config::GroupConfigArgs;
 use super::names::GroupName;
 use super::remote::{Format, Remote, put};
 use super::reset::ResetArgs;
@@ -26,6 +27,8 @@ pub(crate) enum GroupCommand {
     Delete(ManyArgs),
     /// Move the committed offsets of a group without members
     ResetOffsets(ResetArgs),
+    /// Show or change the configs of a group
+    Config(GroupConfigArgs),
 }
 
 /// Flags of `quipu group list`.
@@ -67,12 +70,13 @@ impl GroupCommand {
             GroupCommand::Describe(args) => describe(args).await,
             GroupCommand::Delete(args) => delete(args).await,
             GroupCommand::ResetOffsets(args) => args.run().await,
+            GroupCommand::Config(args) => args.run().await,
         }
     }
 }
 
 async fn list(args: ListArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let Partial { values: groups, failures } = groups::list(&cluster).await?;
     if groups.is_empty() {
         note_hidden(&cluster, "groups").await;
@@ -110,7 +114,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
 }
 
 async fn describe(args: OneArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let view = GroupView::describe(&cluster, &args.group).await?;
     if args.history {
         print_history(&groups::history(&cluster, &args.group).await?, args.remote.format);
@@ -129,7 +133,7 @@ async fn describe(args: OneArgs) -> Result<(), CommandError> {
 }
 
 async fn delete(args: ManyArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let Partial { values: gone, failures } =
         groups::delete(&cluster, &[args.groups, args.group].concat()).await?;
 

@@ -12,14 +12,15 @@ pub(crate) fn text(view: &GroupView) -> String {
     let group = &view.group;
     let protocol =
         if group.protocol_data.is_empty() { "-".into() } else { printable(&group.protocol_data) };
+    let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let mut out = format!(
-        "group {}  state {}  members {}  assignor {protocol}\n",
+        "group {}  state {}  members {}  assignor {protocol}  total lag {}\n",
         printable(&group.group_id),
         group.group_state,
-        group.members.len()
+        group.members.len(),
+        number(view.total_lag())
     );
 
-    let number = |n: Option<i64>| n.map_or("-".to_string(), |n| n.to_string());
     let row = |of: &TopicPartition| {
         let reader = view.reader(of);
         let said = |text: fn(&DescribedGroupMember) -> &String| {
@@ -75,6 +76,7 @@ pub(crate) fn json(view: &GroupView) -> Value {
         "group": view.group.group_id,
         "state": view.group.group_state,
         "assignor": view.group.protocol_data,
+        "total_lag": view.total_lag(),
         "members": view.group.members.iter().map(member).collect::<Vec<_>>(),
         "partitions": view.partitions().into_iter().map(partition).collect::<Vec<_>>(),
     })

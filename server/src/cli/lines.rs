@@ -4,6 +4,8 @@
 
 use std::io::{self, BufRead, Cursor, ErrorKind, Read};
 
+use bytes::Bytes;
+
 /// Converts the two bytes of a UTF-16 code unit.
 type Unit = fn([u8; 2]) -> u16;
 
@@ -20,6 +22,25 @@ impl Lines {
     /// Creates a reader. Reads nothing yet.
     pub(crate) fn new(input: Box<dyn BufRead + Send>, limit: u64) -> Lines {
         Lines { input, limit, wide: None, is_begun: false }
+    }
+
+    /// Returns all lines that have arrived, and waits only if there is none. The list is empty after
+    /// the last line. A line that is longer than the limit may be returned whole.
+    pub(crate) fn next_many(&mut self) -> io::Result<Vec<Bytes>> {
+        if self.is_begun && self.wide.is_none() {
+            let buffered = self.input.fill_buf()?;
+            if buffered.is_empty() {
+                return Ok(Vec::new());
+            }
+
+            if let Some(last) = buffered.iter().rposition(|byte| *byte == b'\n') {
+                let block = Bytes::copy_from_slice(&buffered[..=last]);
+                self.input.consume(block.len());
+                return split_lines(&block);
+            }
+        }
+
+        Ok(self.next()?.map(Bytes::from).into_iter().collect())
     }
 
     /// Returns the next line without its line ending, or `None` after the last line.
@@ -93,6 +114,19 @@ impl Lines {
     }
 }
 
+/// Splits whole lines, without copying them.
+fn split_lines(block: &Bytes) -> io::Result<Vec<Bytes>> {
+    let mut lines = Vec::new();
+    let mut rest = &block[..];
+    while !rest.is_empty() {
+        let from = rest;
+        let line = &from[..rest.skip_until(b'\n')? - 1];
+        lines.push(block.slice_ref(line.strip_suffix(b"\r").unwrap_or(line)));
+    }
+
+    Ok(lines)
+}
+
 fn without_end(mut line: Vec<u8>) -> Vec<u8> {
     if line.last() == Some(&b'\n') {
         line.pop();
@@ -109,7 +143,14 @@ mod tests {
 
     fn lines(bytes: &[u8]) -> io::Result<Vec<Vec<u8>>> {
         let mut lines = Lines::new(Box::new(Cursor::new(bytes.to_vec())), 100);
-        std::iter::from_fn(|| lines.next().transpose()).collect()
+        let mut all = Vec::new();
+        loop {
+            let some = lines.next_many()?;
+            if some.is_empty() {
+                return Ok(all);
+            }
+            all.extend(some.into_iter().map(Vec::from));
+        }
     }
 
     #[test]

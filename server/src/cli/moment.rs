@@ -1,34 +1,56 @@
-//! Times as users write them: milliseconds or seconds since 1970, or a date and time in UTC.
+//! Times as users write them: a date, a time with or without a zone, a time ago, or milliseconds or
+//! seconds since 1970.
 
-use std::str::FromStr;
-
-use jiff::SignedDuration;
 use jiff::civil::DateTime;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 use quipu_core::time::Timestamp;
 
 use super::error::ArgumentError;
+use super::warning::warn;
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// The period of the Gregorian calendar.
 const CYCLE_YEARS: i64 = 400;
 const CYCLE_MS: i64 = 146_097 * 86_400_000;
-/// A number with this many digits is in seconds, from 2001 to 2286. In milliseconds it would be a
-/// day in the first months of 1970.
-const SECONDS_DIGITS: usize = 10;
+/// A later time than this, in 1973, is hardly a year or a date that was taken for milliseconds.
+const PLAUSIBLE_MS: i64 = 100_000_000_000;
 
-/// Parses `1700000000000`, `1700000000`, `2026-11-22`, `2026-11-22T01:30` or
-/// `2026-11-22T01:30:05.250Z` (UTC, as RFC 3339).
+/// Parses `2026-11-22`, `2026-11-22T01:30:05.250Z`, `2026-11-22 02:30 +01:00`, `-2h`, `now`,
+/// `20261122`, `1700000000` or `1700000000000`. A time without a zone is in UTC.
 pub(crate) fn parse(text: &str) -> Result<Timestamp, ArgumentError> {
-    if let Ok(number) = text.parse::<i64>() {
-        let ms = if text.len() == SECONDS_DIGITS { number.saturating_mul(1000) } else { number };
-        return if ms >= 0 {
-            Ok(Timestamp(ms))
-        } else {
-            Err(ArgumentError::BeforeEpoch { text: text.to_string() })
-        };
-    }
+    let trimmed = text.trim();
+    let ms = match trimmed.parse::<i64>() {
+        Ok(number) => of_digits(trimmed, number),
+        Err(_) => dated(trimmed).or_else(|| ago(trimmed)),
+    };
 
-    dated(text).map(Timestamp).ok_or_else(|| ArgumentError::NotATime { text: text.to_string() })
+    match ms {
+        Some(ms @ 0..) => Ok(Timestamp(ms)),
+        Some(_) => Err(ArgumentError::BeforeEpoch { text: text.to_string() }),
+        None => Err(ArgumentError::NotATime { text: text.to_string() }),
+    }
+}
+
+/// Parses a time where an offset may stand too: there, a time that is a number needs an `@`.
+/// Returns `None` if the text has no `@` and is no time.
+pub(crate) fn parse_position(text: &str) -> Option<Result<Timestamp, ArgumentError>> {
+    match text.strip_prefix('@') {
+        Some(time) => Some(parse(time)),
+        None if text.trim().parse::<f64>().is_ok() => None,
+        None => parse(text).ok().map(Ok),
+    }
+}
+
+/// Returns the present time.
+pub(crate) fn now() -> Timestamp {
+    Timestamp(jiff::Timestamp::now().as_millisecond())
+}
+
+/// Warns of a time that the user has probably not meant.
+pub(crate) fn warn_if_implausible(time: Timestamp) {
+    if (1..PLAUSIBLE_MS).contains(&time.0) {
+        warn(format_args!("the time is {}; a date is written as 2026-11-22", text(time)));
+    }
 }
 
 /// Formats a time in UTC, as `2026-11-22T01:30:05.250Z`.
@@ -41,40 +63,46 @@ pub(crate) fn text(time: Timestamp) -> String {
     format!("{year:04}-{}Z", at.strftime("%m-%dT%H:%M:%S%.3f"))
 }
 
-/// Returns the milliseconds since 1970. The text is split here, because jiff's parsers accept more
-/// forms, and would ignore a zone.
+/// Reads a number by its length. As milliseconds, the shorter ones would lie in the 1970s.
+fn of_digits(digits: &str, number: i64) -> Option<i64> {
+    let compact = || dated(&format!("{}T{}", &digits[..8], &digits[8..]));
+    match digits.len() {
+        _ if number < 0 => Some(number),
+        8 => dated(digits),
+        10 => Some(number * 1000),
+        12 if digits.starts_with("20") => compact(),
+        14 => compact(),
+        // Microseconds or nanoseconds: as milliseconds, they would lie after all records.
+        15.. => None,
+        _ => Some(number),
+    }
+}
+
+/// Reads a date, or a date and time. Returns the milliseconds since 1970.
 fn dated(text: &str) -> Option<i64> {
-    let text = text.strip_suffix('Z').unwrap_or(text);
-    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
-    let mut date = date.split('-');
-    let year = number(date.next()?, 4)?;
-    let month = number(date.next()?, 2)?;
-    let day = number(date.next()?, 2)?;
-    let (clock, fraction) = time.split_once('.').unwrap_or((time, "0"));
-    let mut clock = clock.split(':');
-    let hour = number(clock.next()?, 2)?;
-    let minute = number(clock.next()?, 2)?;
-    let second = clock.next().map_or(Some(0), |s| number(s, 2))?;
-    if date.next().is_some() || clock.next().is_some() {
-        return None;
+    let text = text.replace(" +", "+").replace(" -", "-");
+    if let Ok(zoned) = text.parse::<jiff::Timestamp>() {
+        return Some(zoned.as_millisecond());
     }
 
-    let at = DateTime::new(year, month, day, hour, minute, second, 0).ok()?;
-    let seconds = at.duration_since(EPOCH).as_secs();
-    let ms = thousandths(fraction)?;
-    (seconds >= 0).then_some(seconds * 1000 + ms)
+    // jiff would ignore the name of a zone in brackets.
+    let in_utc = ["Z", "UTC", "GMT"].iter().find_map(|zone| text.strip_suffix(zone));
+    let at: DateTime = Some(in_utc.unwrap_or(&text).trim_end())
+        .filter(|text| !text.contains('['))?
+        .parse()
+        .ok()?;
+    i64::try_from(at.duration_since(EPOCH).as_millis()).ok()
 }
 
-fn number<T: FromStr>(digits: &str, width: usize) -> Option<T> {
-    let whole = digits.len() == width && digits.bytes().all(|b| b.is_ascii_digit());
-    if whole { digits.parse().ok() } else { None }
-}
-
-fn thousandths(fraction: &str) -> Option<i64> {
-    if fraction.is_empty() || fraction.len() > 9 || !fraction.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
+/// Reads `now`, or a time ago such as `-2h`, `-1d12h` or `30m ago`. A day has 24 hours.
+fn ago(text: &str) -> Option<i64> {
+    if text == "now" {
+        return Some(now().0);
     }
-    format!("{fraction:0<3}")[..3].parse().ok()
+
+    let span = text.parse::<Span>().ok().filter(|span| span.is_negative())?;
+    let back = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    Some(now().0 + i64::try_from(back.as_millis()).ok()?)
 }
 
 #[cfg(test)]
@@ -82,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_utc() {
+    fn times_are_read_in_their_zone_or_in_utc() {
         for (text, ms) in [
             ("0", 0),
             ("1700000000123", 1_700_000_000_123),
@@ -92,8 +120,25 @@ mod tests {
             ("2000-02-29T00:00:01Z", 951_782_401_000),
             ("2026-11-22T01:30", 1_795_311_000_000),
             ("2026-11-22 01:30:05.25", 1_795_311_005_250),
+            ("2026-11-22T02:30+01:00", 1_795_311_000_000),
+            ("2026-11-21 20:30:00 -0500", 1_795_311_000_000),
+            ("2026-11-22 01:30 UTC", 1_795_311_000_000),
+            ("20261122", 1_795_305_600_000),
+            ("202611220130", 1_795_311_000_000),
+            ("20261122013000", 1_795_311_000_000),
         ] {
             assert_eq!(parse(text), Ok(Timestamp(ms)), "{text}");
+        }
+    }
+
+    #[test]
+    fn relative_times_lie_before_now() {
+        for (text, back_ms) in
+            [("now", 0), ("-2h", 7_200_000), ("-1d12h", 129_600_000), ("5m ago", 300_000)]
+        {
+            let before = now().0;
+            let time = parse(text).unwrap().0 + back_ms;
+            assert!((before..=now().0).contains(&time), "{text}");
         }
     }
 
@@ -119,8 +164,13 @@ mod tests {
             "1969-12-31",
             "2026-1-1",
             "2026-11-22T25:00",
-            "2026-11-22T23:59:60",
-            "2026-11-22T01:30+01:00",
+            "2026-11-22T23:59:61",
+            "2026-11-22T01:30[Europe/Berlin]",
+            "2026-11-22 01:30 CET",
+            "01/02/2026",
+            "20261322",
+            "1700000000000000",
+            "2h",
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }

@@ -1,9 +1,10 @@
 //! Formats consumed records: with the formats of kcat's `-f`, as kcat's JSON envelope, or as the
 //! bare value.
 
-use base64ct::{Base64, Encoding};
 use quipu_client::{Fetched, TopicPartition};
-use serde_json::{Map, Value, json};
+
+use super::envelope::envelope;
+use super::moment;
 
 /// The output format of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub(crate) enum Piece {
     ValueLength,
     /// `%T`: milliseconds since 1970, or -1 if there is no timestamp.
     Timestamp,
+    /// `%d`: the date and time in UTC, or nothing if there is no timestamp.
+    Date,
     /// `%h`: `name=value,name=value`.
     Headers,
     /// `%n`: the number of records written so far, including this one.
@@ -43,9 +46,9 @@ pub(crate) enum Piece {
 
 /// The help text about formats.
 pub(crate) const HELP: &str = "Formats (-f) as in kcat: %t topic, %p partition, %o offset, %T \
-                               timestamp in ms, %k key, %s value, %h headers, %K and %S lengths \
-                               of key and value (-1 for none), %n how many so far, %% a percent \
-                               sign; \\n \\r \\t \\\\ \\0 \\xHH";
+                               timestamp in ms, %d date and time, %k key, %s value, %h headers, \
+                               %K and %S lengths of key and value (-1 for none), %n how many so \
+                               far, %% a percent sign; \\n \\r \\t \\\\ \\0 \\xHH";
 
 /// Parses a format string.
 pub(crate) fn parse(text: &str) -> Result<OutputFormat, FormatError> {
@@ -89,6 +92,7 @@ fn piece(name: char) -> Option<Piece> {
         's' => Piece::Value,
         'S' => Piece::ValueLength,
         'T' => Piece::Timestamp,
+        'd' => Piece::Date,
         'h' => Piece::Headers,
         'n' => Piece::Number,
         _ => return None,
@@ -174,6 +178,8 @@ impl Piece {
             Piece::Value => out.extend_from_slice(record.value.as_deref().unwrap_or_default()),
             Piece::ValueLength => out.extend_from_slice(length(&record.value).as_bytes()),
             Piece::Timestamp => out.extend_from_slice(record.timestamp.0.to_string().as_bytes()),
+            Piece::Date if record.timestamp.0 < 0 => {}
+            Piece::Date => out.extend_from_slice(moment::text(record.timestamp).as_bytes()),
             Piece::Number => out.extend_from_slice(number.to_string().as_bytes()),
             Piece::Headers => {
                 for (i, header) in record.headers.iter().enumerate() {
@@ -185,41 +191,6 @@ impl Piece {
             }
         }
     }
-}
-
-/// Returns kcat's JSON envelope. Bytes that are not UTF-8 are written as base64 under another name,
-/// so that nothing is lost.
-fn envelope(of: &TopicPartition, fetched: &Fetched) -> Value {
-    let record = &fetched.record;
-    let kind = if fetched.append_time { "logappend" } else { "create" };
-    let mut object = Map::new();
-    object.insert("topic".into(), json!(&*of.topic));
-    object.insert("partition".into(), json!(of.partition));
-    object.insert("offset".into(), json!(record.offset.0));
-    object.insert("tstype".into(), json!(if record.timestamp.0 < 0 { "unknown" } else { kind }));
-    object.insert("ts".into(), json!(record.timestamp.0));
-    object.insert("leader_epoch".into(), json!(fetched.leader_epoch.0));
-
-    let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let headers = record
-        .headers
-        .iter()
-        .flat_map(|h| [json!(lossy(&h.key)), json!(h.value.as_deref().map(lossy))]);
-
-    object.insert("headers".into(), Value::from(headers.collect::<Vec<_>>()));
-    field(&mut object, "key", record.key.as_deref());
-    field(&mut object, "payload", record.value.as_deref());
-    Value::from(object)
-}
-
-fn field(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
-    match bytes.map(|b| (std::str::from_utf8(b), b)) {
-        None => object.insert(name.into(), Value::Null),
-        Some((Ok(text), _)) => object.insert(name.into(), json!(text)),
-        Some((Err(_), bytes)) => {
-            object.insert(format!("{name}_base64"), json!(Base64::encode_string(bytes)))
-        }
-    };
 }
 
 /// The mistake in the format of `--print`.
@@ -239,10 +210,12 @@ pub(crate) enum FormatError {
 
 #[cfg(test)]
 mod tests {
+    use base64ct::{Base64, Encoding};
     use bytes::Bytes;
     use quipu_core::ids::{LeaderEpoch, Offset};
     use quipu_core::record::{Record, RecordHeader};
     use quipu_core::time::Timestamp;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -278,6 +251,7 @@ mod tests {
             shown("%t[%p] at %o, %T: key %k (%K) value %s (%S) %h #%n"),
             "t[2] at 7, 1000: key  (-1) value vé (3) a=1,a=2 #5"
         );
+        assert_eq!(shown("%d"), "1970-01-01T00:00:01.000Z");
         assert_eq!(shown("100%%\\t\\x41é\\n"), "100%\tAé\n");
     }
 

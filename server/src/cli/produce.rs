@@ -1,32 +1,32 @@
 //! `quipu produce`: writes the lines of standard input or a file as records, and waits for all
 //! acknowledgements.
 
-use std::collections::{BTreeMap, VecDeque};
+pub(crate) mod report;
+pub(crate) mod sending;
+
 use std::convert::Infallible;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, IsTerminal};
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use quipu_admin::connection::Connection;
-use quipu_client::{
-    Acks, NewRecord, Outcome, Partitioner, Placed, ProducerSettings, Target, TopicPartition,
-};
+use quipu_admin::text::counted;
+use quipu_client::{Acks, ClientSettings, NewRecord, Partitioner, ProducerSettings};
 use quipu_core::record::{Codec, RecordHeader};
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_net::client::Delivery;
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
 
+use self::report::Report;
+use self::sending::{Input, read_lines, read_whole, send_lines};
 use super::arguments::pair;
-use super::cells::{Cells, is_of_a_spreadsheet};
+use super::cells::Cells;
+use super::envelope;
 use super::error::{ArgumentError, CommandError, LineError};
-use super::lines::Lines;
 use super::names::TopicName;
 use super::output_format::unescaped;
+use super::progress_line::ProgressLine;
 use super::remote::{Format, Remote, put};
 use super::table::printable;
+use super::warning::{warn, without_effect};
 
 /// Flags of `quipu produce`.
 #[derive(Args, Debug)]
@@ -50,6 +50,12 @@ pub(crate) struct ProduceArgs {
     /// Accept quoted keys and values, with inner quotes doubled, as spreadsheets write cells
     #[arg(long, conflicts_with = "whole")]
     quoted: bool,
+    /// Read each line as `quipu consume --json` writes it, with key, value, headers and timestamp
+    #[arg(short = 'J', long, conflicts_with_all = ["whole", "key_separator", "quoted"])]
+    json: bool,
+    /// With --json, write each record to the partition that its line names
+    #[arg(long, requires = "json", conflicts_with_all = ["partition", "round_robin"])]
+    keep_partitions: bool,
     /// The key of every record whose line has none
     #[arg(short, long)]
     key: Option<String>,
@@ -129,47 +135,42 @@ fn separator(text: &str) -> Result<Bytes, Infallible> {
     Ok(unescaped(text).into())
 }
 
-/// The number of records written to one partition, and their offsets.
-#[derive(Clone, Copy, Debug, Default)]
-struct Tally {
-    records: u64,
-    /// The first and the last offset, if the broker returns offsets.
-    offsets: Option<(i64, i64)>,
-}
-
-/// The outcome of the records so far.
-#[derive(Debug, Default)]
-pub(crate) struct Report {
-    written: u64,
-    partitions: BTreeMap<i32, Tally>,
-    wrong: Vec<CommandError>,
-    failed: u64,
-    unknown: u64,
-    keyless: u64,
-    quoted: u64,
-}
-
-/// The most errors that are shown one by one.
-const ERRORS_SHOWN: usize = 5;
-/// The most partitions that the report lists one by one.
-const PARTITIONS_SHOWN: usize = 10;
-/// The most lines that are read in advance.
-const LINES_AHEAD: usize = 1024;
-/// The most records that wait for an acknowledgement. The client's buffer limits their bytes.
-const UNDER_WAY: usize = 100_000;
+/// The most bytes of JSON for one byte of a record, as in `\u0000`.
+const JSON_GROWTH: usize = 6;
+/// Room for the names and numbers of an envelope, in bytes.
+const ENVELOPE_BYTES: usize = 4096;
 
 impl ProduceArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let settings =
-            quipu_client::ClientSettings { auto_create_topics: true, ..self.remote.settings() };
+        self.warn_of_flags();
+        let input = self.input()?;
+        let settings = ClientSettings { auto_create_topics: true, ..self.remote.settings() };
         let cluster = self.remote.open_with(settings);
-        let report =
-            send_lines(&cluster, self.settings(), self.input()?, |line| self.record(line)).await?;
+        self.remote.greet(&cluster).await?;
+
+        let is_typed = self.file.is_none() && io::stdin().is_terminal();
+        let progress = ProgressLine::new("wrote").filter(|_| !is_typed);
+        let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
+        let to_record = |line: &[u8]| self.record(&cells, line);
+        let report = send_lines(&cluster, self.settings(), input, to_record, progress).await;
 
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
         self.print(report)
+    }
+
+    fn warn_of_flags(&self) {
+        if self.round_robin && self.partition.is_some() {
+            without_effect("--round-robin", "--partition names the partition of all records");
+        }
+
+        self.remote.warn_of_properties(&[
+            ("acks", "--acks"),
+            ("compression.type", "--codec"),
+            ("linger.ms", "--linger-ms"),
+            ("max.request.size", "--max-bytes"),
+        ]);
     }
 
     fn settings(&self) -> ProducerSettings {
@@ -191,7 +192,7 @@ impl ProduceArgs {
         }
     }
 
-    fn input(&self) -> Result<mpsc::Receiver<io::Result<Vec<u8>>>, CommandError> {
+    fn input(&self) -> Result<Input, CommandError> {
         let input: Box<dyn BufRead + Send> = match &self.file {
             Some(path) => match File::open(path) {
                 Ok(file) => Box::new(BufReader::with_capacity(1 << 16, file)),
@@ -203,292 +204,64 @@ impl ProduceArgs {
         };
 
         let read = if self.whole { read_whole } else { read_lines };
-        Ok(read(input, self.max_bytes))
+        Ok(read(input, self.max_line_bytes()))
+    }
+
+    fn max_line_bytes(&self) -> usize {
+        match self.json {
+            true => self.max_bytes.saturating_mul(JSON_GROWTH).saturating_add(ENVELOPE_BYTES),
+            false => self.max_bytes,
+        }
     }
 
     /// Converts a line to a record, or returns what is wrong with it.
-    fn record(&self, line: &[u8]) -> Result<NewRecord, LineError> {
-        if line.len() > self.max_bytes {
-            return Err(LineError::AboveMaxBytes { max_bytes: self.max_bytes });
+    fn record(&self, cells: &Cells, line: &[u8]) -> Result<NewRecord, LineError> {
+        let too_long = LineError::AboveMaxBytes { max_bytes: self.max_bytes };
+        if line.len() > self.max_line_bytes() {
+            return Err(too_long);
         }
 
-        let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
-        let (key, value) = cells.split(line)?;
-        let key = key.or_else(|| self.key.as_ref().map(|k| Bytes::from(k.clone())));
+        let mut record = if self.json {
+            envelope::read(line)?
+        } else {
+            let (key, value) = cells.split(line)?;
+            NewRecord { key, value: Some(value), ..NewRecord::default() }
+        };
+
+        if record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>() > self.max_bytes {
+            return Err(too_long);
+        }
+
         let header = |(name, value): &(String, String)| RecordHeader {
             key: Bytes::from(name.clone()),
             value: Some(Bytes::from(value.clone())),
         };
+        record.headers.extend(self.header.iter().map(header));
 
         Ok(NewRecord {
             topic: self.topic.clone(),
-            partition: self.partition,
-            key,
-            value: (!(self.tombstones && value.is_empty())).then_some(value),
-            headers: self.header.iter().map(header).collect(),
-            timestamp: None,
+            partition: record.partition.filter(|_| self.keep_partitions).or(self.partition),
+            key: record.key.or_else(|| self.key.clone().map(Bytes::from)),
+            value: record.value.filter(|value| !(self.tombstones && value.is_empty())),
+            ..record
         })
     }
 
     fn print(&self, report: Report) -> Result<(), CommandError> {
         if self.key_separator.is_some() && report.keyless > 0 {
-            eprintln!(
-                "warning: {} records have no key: their lines have no separator (-K)",
-                report.keyless
-            );
+            let lines = counted(report.keyless, "line");
+            warn(format_args!("no key in {lines}: the separator (-K) is missing there"));
         }
 
-        if !self.quoted && report.quoted > 0 {
-            let quoted = report.quoted;
-            eprintln!(
-                "warning: {quoted} records were written with the quotes of a spreadsheet; \
-                 --quoted removes them"
-            );
+        if !self.quoted && !self.json && report.quoted > 0 {
+            let records = counted(report.quoted, "record");
+            warn(format_args!("{records} kept the quotes of a spreadsheet; --quoted removes them"));
         }
 
         match self.remote.format {
             Format::Json => put(report.json(&self.topic)),
             Format::Text => eprintln!("{}", printable(&report.text(&self.topic))),
         }
-        report.outcome()
-    }
-}
-
-/// Reads the input on a thread that may block. Returns all of it as one record.
-fn read_whole(
-    input: Box<dyn BufRead + Send>,
-    max_bytes: usize,
-) -> mpsc::Receiver<io::Result<Vec<u8>>> {
-    let (send, whole) = mpsc::channel(1);
-
-    std::thread::spawn(move || {
-        let mut all = Vec::new();
-        let read = input.take(read_limit(max_bytes)).read_to_end(&mut all);
-        if !matches!(read, Ok(0)) {
-            // After an error elsewhere, there is no receiver any more.
-            let _ = send.blocking_send(read.map(|_| all));
-        }
-    });
-
-    whole
-}
-
-/// Returns how many bytes to read of a record, so that one that is too long is noticed.
-fn read_limit(max_bytes: usize) -> u64 {
-    (max_bytes as u64).saturating_add(2)
-}
-
-/// Reads the input on a thread that may block. Returns its lines as they arrive.
-pub(crate) fn read_lines(
-    input: Box<dyn BufRead + Send>,
-    max_bytes: usize,
-) -> mpsc::Receiver<io::Result<Vec<u8>>> {
-    let (send, lines) = mpsc::channel(LINES_AHEAD);
-    let limit = read_limit(max_bytes);
-
-    std::thread::spawn(move || {
-        let mut lines = Lines::new(input, limit);
-        while let Some(item) = lines.next().transpose() {
-            let is_last = item.is_err();
-            if send.blocking_send(item).is_err() || is_last {
-                return;
-            }
-        }
-    });
-
-    lines
-}
-
-/// Writes a record for each line, up to the first failure, and waits for the outcome of all.
-pub(crate) async fn send_lines(
-    cluster: &Connection,
-    settings: ProducerSettings,
-    mut lines: mpsc::Receiver<io::Result<Vec<u8>>>,
-    to_record: impl Fn(&[u8]) -> Result<NewRecord, LineError>,
-) -> Result<Report, CommandError> {
-    let producer = cluster.kafka.producer(settings).await;
-    let mut report = Report::default();
-    let mut under_way: VecDeque<(u64, Delivery)> = VecDeque::new();
-    let mut number = 0;
-
-    while let Some(line) = next(&mut lines, &mut under_way, &mut report).await {
-        let line = line.map_err(|cause| CommandError::ReadInput { cause })?;
-        number += 1;
-        match to_record(&line) {
-            Ok(record) => {
-                report.look_at(&record);
-                under_way.push_back((number, producer.send(record).await));
-            }
-            Err(why) => {
-                report.wrong.push(CommandError::InvalidLine { number, cause: why });
-                report.failed += 1;
-            }
-        }
-
-        if report.failed + report.unknown > 0 {
-            break;
-        }
-    }
-
-    producer.flush().await;
-    while let Some((number, delivery)) = under_way.pop_front() {
-        report.note(number, delivery.fate().await);
-    }
-    Ok(report)
-}
-
-/// Returns the next line. Meanwhile, notes the outcome of records sent earlier.
-async fn next(
-    lines: &mut mpsc::Receiver<io::Result<Vec<u8>>>,
-    under_way: &mut VecDeque<(u64, Delivery)>,
-    report: &mut Report,
-) -> Option<io::Result<Vec<u8>>> {
-    loop {
-        let full = under_way.len() >= UNDER_WAY;
-        let Some((number, first)) = under_way.front_mut() else { return lines.recv().await };
-        let number = *number;
-        tokio::select! {
-            biased;
-            fate = first.poll_fate() => {
-                under_way.pop_front();
-                report.note(number, fate);
-                if report.failed + report.unknown > 0 {
-                    return None;
-                }
-            }
-            line = lines.recv(), if !full => return line,
-        }
-    }
-}
-
-impl Report {
-    /// With acks=0 there are no responses. The response to a later request proves that the records
-    /// have arrived.
-    pub(crate) async fn wait_for_brokers(
-        &self,
-        cluster: &Connection,
-        topic: &str,
-    ) -> Result<(), CommandError> {
-        for partition in self.partitions.keys() {
-            let leader = Target::Leader(TopicPartition::new(topic, *partition));
-            let none: Vec<String> = Vec::new();
-            let _: MetadataResponse =
-                cluster.send(leader, quipu_client::metadata_of(Some(&none))).await?;
-        }
-        Ok(())
-    }
-
-    /// Fails with the first errors, unless all records were written.
-    pub(crate) fn outcome(self) -> Result<(), CommandError> {
-        let more = (self.failed + self.unknown).saturating_sub(ERRORS_SHOWN as u64);
-        let mut wrong = self.wrong;
-        wrong.truncate(ERRORS_SHOWN);
-        if more > 0 {
-            wrong.push(CommandError::MoreRecords { count: more });
-        }
-        CommandError::check_all(wrong)
-    }
-
-    /// Counts records that the user may not have meant this way.
-    fn look_at(&mut self, record: &NewRecord) {
-        self.keyless += u64::from(record.key.is_none());
-        self.quoted += u64::from(record.value.as_deref().is_some_and(is_of_a_spreadsheet));
-    }
-
-    fn note(&mut self, number: u64, fate: Outcome<Placed>) {
-        match fate {
-            Outcome::Done(placed) => {
-                self.written += 1;
-                let tally = self.partitions.entry(placed.partition.partition).or_default();
-                tally.records += 1;
-                if let Some(offset) = placed.offset {
-                    let (first, last) = tally.offsets.unwrap_or((offset.0, offset.0));
-                    tally.offsets = Some((first.min(offset.0), last.max(offset.0)));
-                }
-            }
-            Outcome::Failed(why) => {
-                self.failed += 1;
-                self.complain(CommandError::NotWritten { number, cause: why });
-            }
-            Outcome::Unknown(why) => {
-                self.unknown += 1;
-                self.complain(CommandError::PerhapsWritten { number, cause: why });
-            }
-        }
-    }
-
-    fn complain(&mut self, error: CommandError) {
-        if self.wrong.len() < ERRORS_SHOWN {
-            self.wrong.push(error);
-        }
-    }
-
-    fn text(&self, topic: &str) -> String {
-        let range = |(partition, tally): (&i32, &Tally)| match tally.offsets {
-            Some((first, last)) => {
-                format!("partition {partition}: {} at offsets {first} to {last}", tally.records)
-            }
-            None => format!("partition {partition}: {}", tally.records),
-        };
-
-        let where_to: Vec<String> = self.partitions.iter().map(range).collect();
-        let records = if self.written == 1 { "record" } else { "records" };
-        let wrote = format!("wrote {} {records} to {topic}", self.written);
-
-        match where_to.len() {
-            0 => wrote,
-            1..=PARTITIONS_SHOWN => format!("{wrote} ({})", where_to.join("; ")),
-            many => format!("{wrote} ({many} partitions; --format json tells the offsets)"),
-        }
-    }
-
-    fn json(&self, topic: &str) -> Value {
-        let partition = |(partition, tally): (&i32, &Tally)| {
-            json!({
-                "partition": partition,
-                "records": tally.records,
-                "first_offset": tally.offsets.map(|o| o.0),
-                "last_offset": tally.offsets.map(|o| o.1),
-            })
-        };
-
-        let partitions: Vec<Value> = self.partitions.iter().map(partition).collect();
-        json!({
-            "topic": topic,
-            "written": self.written,
-            "failed": self.failed,
-            "unknown": self.unknown,
-            "partitions": partitions,
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn report_has_counts_and_offsets() {
-        let mut report = Report::default();
-        for offset in [7, 5, 6] {
-            let partition = TopicPartition::new("t", 1);
-            let offset = Some(quipu_core::ids::Offset(offset));
-            let timestamp = Default::default();
-            report.note(1, Outcome::Done(Placed { partition, offset, timestamp }));
-        }
-        assert_eq!(report.text("t"), "wrote 3 records to t (partition 1: 3 at offsets 5 to 7)");
-        for partition in 2..12 {
-            let partition = TopicPartition::new("t", partition);
-            report.note(
-                1,
-                Outcome::Done(Placed { partition, offset: None, timestamp: Default::default() }),
-            );
-        }
-        assert_eq!(
-            report.text("t"),
-            "wrote 13 records to t (11 partitions; --format json tells the offsets)"
-        );
-        report.note(4, Outcome::Failed(quipu_client::Failure::local("no")));
-        assert_eq!((report.json("t")["failed"].clone(), report.wrong.len()), (json!(1), 1));
+        report.outcome(&self.topic)
     }
 }

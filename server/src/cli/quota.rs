@@ -87,7 +87,7 @@ impl QuotaCommand {
         };
 
         let entity = quotas::entity(entity.parts())?;
-        quotas::alter(&remote.open(), &entity, &set, &deleted).await?;
+        quotas::alter(&remote.reach().await?, &entity, &set, &deleted).await?;
         match remote.format {
             Format::Json => put(json!({"changed": entity.parts().collect::<Value>()})),
             Format::Text => put(format!("changed the quotas of {entity}")),
@@ -98,7 +98,7 @@ impl QuotaCommand {
 }
 
 async fn list(remote: &Remote) -> Result<(), CommandError> {
-    let all = quotas::describe(&remote.open()).await?;
+    let all = quotas::describe(&remote.reach().await?).await?;
     let all = all.iter().flat_map(|(entity, values)| values.iter().map(move |v| (entity, v)));
     if remote.format == Format::Json {
         put(all

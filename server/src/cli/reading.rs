@@ -2,18 +2,29 @@
 //! problems.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use quipu_admin::text::named;
-use quipu_client::{Command, Event, Fetched, Outcome, TopicPartition};
+use quipu_client::{Command, Event, Fetched, Outcome, Start, TopicPartition};
 use quipu_core::ids::Offset;
+use quipu_core::time::Timestamp;
 use quipu_net::client::{Events, Kafka};
 
 use super::error::{CommandError, DeserializeError};
+use super::progress_line::ProgressLine;
 use super::remote::{self, complain_once};
 use super::stdout_closed::unread;
 use super::table::printable;
+use crate::signals::Signals;
+
+/// How long a group may take to assign partitions, beyond the command's timeout. It waits for a dead
+/// member's session to end, and for a busy member up to `max.poll.interval.ms`.
+const REBALANCE_PATIENCE: Duration = Duration::from_secs(300);
+/// The wait for an assignment after which the user is told why it may take long.
+const SLOW_REBALANCE: Duration = Duration::from_secs(8);
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
 pub(crate) type Print =
@@ -24,6 +35,8 @@ pub(crate) struct ReadingSettings {
     pub(crate) print: Print,
     pub(crate) count: Option<u64>,
     pub(crate) exit_at_end: bool,
+    /// A partition is read up to its first record with this timestamp or a later one.
+    pub(crate) until: Option<Timestamp>,
     pub(crate) grouped: bool,
     pub(crate) shows_rebalances: bool,
 }
@@ -35,11 +48,14 @@ pub(crate) struct Reading {
     pub(crate) written: u64,
     /// The partitions being read. True for those whose end has been reached.
     ends: BTreeMap<TopicPartition, bool>,
+    /// The partitions in which a record of the end time has been reached.
+    finished: BTreeSet<TopicPartition>,
     /// True once the partitions to read are known. With a group, the assignment may take a while.
     assigned: bool,
     wrong: Vec<CommandError>,
     said: BTreeSet<String>,
     out: Vec<u8>,
+    progress: Option<ProgressLine>,
 }
 
 /// Whether to continue after an event.
@@ -56,10 +72,12 @@ impl Reading {
             settings,
             written: 0,
             ends: BTreeMap::new(),
+            finished: BTreeSet::new(),
             assigned: false,
             wrong: Vec::new(),
             said: BTreeSet::new(),
             out: Vec::new(),
+            progress: None,
         }
     }
 
@@ -68,45 +86,79 @@ impl Reading {
         CommandError::check_all(self.wrong)
     }
 
-    /// Reads until there is a reason to stop. Fails if no broker has answered within `patience`.
+    /// Reads until there is a reason to stop. Fails if it has waited for the end of its partitions,
+    /// and nothing has arrived within `patience`.
     pub(crate) async fn run(
         &mut self,
         events: &mut Events,
         patience: Duration,
     ) -> Result<(), CommandError> {
-        let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
+        let mut stop = std::pin::pin!(stop_requested(self.settings.grouped)?);
         let mut unread = std::pin::pin!(unread());
-        let mut heard = Instant::now();
-        let mut silent = true;
+        let mut slow = std::pin::pin!(tokio::time::sleep(SLOW_REBALANCE));
+        let mut may_be_slow = true;
+        let mut advanced = Instant::now();
+
+        self.progress = ProgressLine::new("read").filter(|_| writes_to_a_file());
         self.kafka.tell(Command::Poll).await;
 
         while self.settings.count != Some(0) {
-            let left = patience.saturating_sub(heard.elapsed());
+            let limit = if self.assigned { patience } else { patience + REBALANCE_PATIENCE };
+            let left = limit.saturating_sub(advanced.elapsed());
+            let has_limit = self.settings.exit_at_end || !self.assigned;
+            may_be_slow &= !self.assigned;
+
             let event = tokio::select! {
                 biased;
-                _ = &mut interrupt => return Ok(()),
+                () = &mut stop => return Ok(()),
                 () = &mut unread => return Ok(()),
-                event = events.next() => event,
-                () = tokio::time::sleep(left), if silent => {
-                    return Err(CommandError::NoAnswer { seconds: patience.as_secs_f64() });
+                () = tokio::time::sleep(left), if has_limit => return Err(self.stalled(limit)),
+                event = events.next() => event.ok_or(CommandError::ClientEnded)?,
+                () = &mut slow, if may_be_slow => {
+                    self.note("waiting for the group: a killed member stays until its session ends");
+                    may_be_slow = false;
+                    continue;
                 }
             };
-            let Some(event) = event else { return Err(CommandError::ClientEnded) };
 
-            if !matches!(event, Event::Unreachable { .. } | Event::Astray { .. }) {
-                (silent, heard) = (false, Instant::now());
-            }
-
+            let advances = self.advances(&event);
             if self.take(event).await == Then::Stop {
                 return Ok(());
+            }
+
+            if advances {
+                advanced = Instant::now();
             }
         }
 
         Ok(())
     }
 
+    /// Returns whether an event shows that the consumer is not stuck.
+    fn advances(&self, event: &Event) -> bool {
+        match event {
+            Event::Records { partition, records, .. } => {
+                !records.is_empty() || self.ends.get(partition) == Some(&false)
+            }
+            Event::Assigned(_) | Event::Revoked { .. } => true,
+            _ => false,
+        }
+    }
+
+    fn stalled(&self, waited: Duration) -> CommandError {
+        let seconds = waited.as_secs_f64();
+        let unfinished = self.ends.iter().filter(|(_, reached)| !**reached);
+        let unfinished: Vec<TopicPartition> = unfinished.map(|(of, _)| of.clone()).collect();
+
+        match self.assigned {
+            true => CommandError::ReadingStalled { partitions: describe(&unfinished), seconds },
+            false => CommandError::NoAnswer { seconds },
+        }
+    }
+
     pub(crate) fn assign(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
         self.ends = partitions.map(|of| (of, false)).collect();
+        self.finished.clear();
         self.assigned = true;
     }
 
@@ -176,14 +228,32 @@ impl Reading {
         next: Offset,
         end: Option<Offset>,
     ) -> Then {
-        let stopped_at = self.print(&of, &records);
-        let processed = stopped_at.unwrap_or(next);
+        if self.finished.contains(&of) {
+            self.kafka.tell(Command::Poll).await;
+            return self.at_end();
+        }
+
+        let is_late = |fetched: &Fetched| {
+            self.settings.until.is_some_and(|until| fetched.record.timestamp >= until)
+        };
+        let (wanted, late) =
+            records.split_at(records.iter().position(is_late).unwrap_or(records.len()));
+        let first_late = late.first().map(|fetched| fetched.record.offset);
+
+        let stopped_at = self.print(&of, wanted);
+        let processed = stopped_at.or(first_late).unwrap_or(next);
         if let Err(error) = self.flush() {
             self.wrong.extend(remote::unwritten(error));
             return Then::Stop;
         }
 
-        if end.is_some_and(|end| processed >= end)
+        if first_late.is_some() {
+            // The rest of the partition is not fetched.
+            self.kafka.tell(Command::Seek(of.clone(), Start::End)).await;
+            self.finished.insert(of.clone());
+        }
+
+        if (first_late.is_some() || end.is_some_and(|end| processed >= end))
             && let Some(reached) = self.ends.get_mut(&of)
         {
             *reached = true;
@@ -236,6 +306,10 @@ impl Reading {
         let mut stdout = io::stdout().lock();
         let written = stdout.write_all(&self.out).and_then(|()| stdout.flush());
         self.out.clear();
+
+        if let Some(progress) = &mut self.progress {
+            progress.update(self.written);
+        }
         written
     }
 
@@ -259,6 +333,24 @@ impl Reading {
             self.aside(event);
         }
     }
+}
+
+/// Returns a future that ends at Ctrl-C. For a member of a group it also ends at SIGTERM and SIGHUP,
+/// so that the member leaves.
+fn stop_requested(is_member: bool) -> Result<impl Future<Output = ()>, CommandError> {
+    let signals = is_member.then(Signals::listen).transpose()?;
+    Ok(async move {
+        match signals {
+            Some(mut signals) => _ = signals.next().await,
+            None => drop(tokio::signal::ctrl_c().await),
+        }
+    })
+}
+
+/// Returns whether standard output is a file. Through a pipe, records may reach the terminal.
+fn writes_to_a_file() -> bool {
+    let output = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    output.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
 }
 
 fn describe(partitions: &[TopicPartition]) -> String {

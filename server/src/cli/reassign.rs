@@ -88,7 +88,7 @@ const HELP: &str = "Examples:
 
 impl ReassignArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let filter =
             PartitionFilter { topics: self.topic.clone(), partitions: self.partition.clone() };
         if self.cancel {

@@ -5,24 +5,41 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use clap::{Args, ValueEnum, ValueHint};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, ValueHint};
+use quipu_admin::brokers::api_versions;
 use quipu_admin::connection::Connection;
-use quipu_client::{Address, ClientSettings, Event};
-use quipu_net::client::Events;
+use quipu_client::{Address, ClientSettings, Event, Target};
+use quipu_net::client::{ConnectError, Events, dial};
 use quipu_net::security::Security;
 
 use super::arguments::seconds;
+use super::client_file::ClientFile;
 use super::error::CommandError;
-use super::table::{printable, printable_lines};
-use crate::security::of_client;
-use crate::security::settings::SecuritySettings;
-use crate::settings::{from_file, resolve_for_client};
+use super::table::printable_lines;
+use super::warning::{warn, without_effect};
 
-/// The flags of every command that talks to a cluster. They work with any Kafka cluster, not only
-/// with Quipu.
-#[derive(Args, Clone, Debug)]
+/// How long refused connections are retried without `--timeout`. A broker that was started a moment
+/// before the command opens its port within that time.
+const REFUSED_PATIENCE: Duration = Duration::from_secs(2);
+
+/// The cluster of a command, and how to talk to it. It may be any Kafka cluster, not only Quipu.
+#[derive(Clone, Debug)]
 pub(crate) struct Remote {
-    /// The brokers to connect to first; the other brokers are found through them
+    pub(crate) bootstrap: Vec<Address>,
+    pub(crate) format: Format,
+    pub(crate) timeout: Duration,
+    /// True if the user has chosen the timeout. It then applies to refused connections too.
+    has_own_timeout: bool,
+    file: ClientFile,
+}
+
+// No doc comment: clap would show it as the description of each command.
+#[derive(Args, Debug)]
+struct RemoteFlags {
+    /// The brokers to connect to first; the other brokers are found through them. Overrides
+    /// bootstrap.servers of --command-config
     #[arg(
         short = 'b',
         long,
@@ -33,13 +50,13 @@ pub(crate) struct Remote {
         default_value = "127.0.0.1:9092",
         value_delimiter = ','
     )]
-    pub(crate) bootstrap: Vec<Address>,
+    bootstrap: Vec<Address>,
 
     /// The output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
-    pub(crate) format: Format,
+    format: Format,
 
-    /// How long to try, in seconds
+    /// How long to try, in seconds; unless it is given, a refused connection is tried for 2 s
     #[arg(
         long,
         short_alias = 'm',
@@ -47,25 +64,73 @@ pub(crate) struct Remote {
         default_value = "30",
         value_parser = seconds
     )]
-    pub(crate) timeout: Duration,
+    timeout: Duration,
 
-    /// A file with the settings of Kafka's Java client for TLS and SASL: security.protocol, ssl.*,
-    /// sasl.*
+    /// A file with properties of Kafka's Java client or of kcat: bootstrap.servers, client.id,
+    /// security.protocol, ssl.*, sasl.*
     #[arg(
         long,
         value_name = "FILE",
         value_hint = ValueHint::AnyPath,
         env = "QUIPU_COMMAND_CONFIG",
-        value_parser = read_security
+        value_parser = ClientFile::read
     )]
-    pub(crate) command_config: Option<Security>,
+    command_config: Option<ClientFile>,
 }
 
-/// Loads the certificates and the login of `--command-config`.
-fn read_security(path: &str) -> Result<Security, CommandError> {
-    let given = resolve_for_client(from_file(path.as_ref())?)?;
-    let settings = SecuritySettings::new(given.iter().map(|given| (&given.name, &given.value)));
-    Ok(of_client(&settings)?)
+impl Args for Remote {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        RemoteFlags::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        RemoteFlags::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for Remote {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Remote, clap::Error> {
+        let flags = RemoteFlags::from_arg_matches(matches)?;
+        let file = flags.command_config.unwrap_or_default();
+
+        Ok(Remote {
+            bootstrap: choose_bootstrap(matches, flags.bootstrap, &file.bootstrap)?,
+            format: flags.format,
+            timeout: flags.timeout,
+            has_own_timeout: matches.value_source("timeout") == Some(ValueSource::CommandLine),
+            file,
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Remote::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+/// Chooses between the brokers of the flag or its variable, and those of the file. Fails if either
+/// may be meant: a wrong guess could change another cluster.
+fn choose_bootstrap(
+    matches: &ArgMatches,
+    of_flag: Vec<Address>,
+    of_file: &[Address],
+) -> Result<Vec<Address>, clap::Error> {
+    let is_file_named = matches.value_source("command_config") == Some(ValueSource::CommandLine);
+    let is_same = of_flag.iter().any(|address| of_file.contains(address));
+
+    match matches.value_source("bootstrap") {
+        _ if of_file.is_empty() => Ok(of_flag),
+        Some(ValueSource::DefaultValue) => Ok(of_file.to_vec()),
+        Some(ValueSource::EnvVariable) if is_file_named && !is_same => {
+            let text = format!(
+                "QUIPU_BOOTSTRAP names {}, but bootstrap.servers of --command-config names {}; \
+                 choose one with --bootstrap",
+                of_flag[0], of_file[0]
+            );
+            Err(clap::Error::raw(ErrorKind::ArgumentConflict, printable_lines(&text)))
+        }
+        _ => Ok(of_flag),
+    }
 }
 
 /// The output format.
@@ -94,12 +159,32 @@ pub(crate) fn unwritten(error: io::Error) -> Option<CommandError> {
 }
 
 impl Remote {
+    /// Returns the cluster of one of Kafka's scripts, which has read its properties itself.
+    pub(crate) fn of_script(
+        bootstrap: Vec<Address>,
+        timeout: Duration,
+        security: Security,
+    ) -> Remote {
+        let file = ClientFile { security, ..ClientFile::default() };
+        Remote { bootstrap, format: Format::Text, timeout, has_own_timeout: true, file }
+    }
+
+    /// Warns of properties in the file for which the command has a flag instead.
+    pub(crate) fn warn_of_properties(&self, flags: &[(&str, &str)]) {
+        for (property, flag) in flags {
+            if self.file.names.iter().any(|name| name == property) {
+                let name = format_args!("{property} in --command-config");
+                without_effect(name, format_args!("this command takes {flag} instead"));
+            }
+        }
+    }
+
     /// Returns the settings for a client of this cluster.
     pub(crate) fn settings(&self) -> ClientSettings {
         let timeout_ms = i64::try_from(self.timeout.as_millis()).unwrap_or(i64::MAX);
         let usual = ClientSettings::new(self.bootstrap.clone());
         ClientSettings {
-            client_id: "quipu-cli".into(),
+            client_id: self.file.client_id.clone().unwrap_or_else(|| "quipu-cli".into()),
             seed: u64::from(std::process::id()),
             request_timeout_ms: timeout_ms.min(usual.request_timeout_ms),
             connect_timeout_ms: timeout_ms.min(usual.connect_timeout_ms),
@@ -107,6 +192,37 @@ impl Remote {
             auto_create_topics: false,
             ..usual
         }
+    }
+
+    /// Opens a client, and waits until a broker has accepted its connection and its login.
+    pub(crate) async fn reach(&self) -> Result<Connection, CommandError> {
+        let cluster = self.open();
+        self.greet(&cluster).await?;
+        Ok(cluster)
+    }
+
+    /// Waits until a broker has accepted a connection and the login of a client.
+    pub(crate) async fn greet(&self, cluster: &Connection) -> Result<(), CommandError> {
+        tokio::select! {
+            biased;
+            versions = api_versions(cluster, Target::Any, "quipu-cli") => Ok(versions.map(drop)?),
+            true = self.is_refused(), if !self.has_own_timeout => {
+                let addresses: Vec<String> = self.bootstrap.iter().map(Address::to_string).collect();
+                Err(CommandError::ConnectionRefused { addresses: addresses.join(",") })
+            }
+        }
+    }
+
+    /// Returns whether all bootstrap servers refuse connections after a short wait.
+    async fn is_refused(&self) -> bool {
+        tokio::time::sleep(REFUSED_PATIENCE).await;
+        for address in &self.bootstrap {
+            if !matches!(dial(address, self.timeout).await, Err(ConnectError::Refused)) {
+                return false;
+            }
+        }
+
+        true
     }
 
     /// Opens a client of this cluster that reports unreachable brokers on standard error.
@@ -123,7 +239,7 @@ impl Remote {
 
     /// Opens a client, and leaves its events to the caller.
     pub(crate) fn connect(&self, settings: ClientSettings) -> (Connection, Events) {
-        Connection::open(settings, self.command_config.clone().unwrap_or_default(), self.timeout)
+        Connection::open(settings, self.file.security.clone(), self.timeout)
     }
 }
 
@@ -143,6 +259,6 @@ pub(crate) fn complain_once(said: &mut BTreeSet<String>, event: &Event) {
         _ => return,
     };
     if said.insert(line.clone()) {
-        eprintln!("warning: {}; trying again", printable(&line));
+        warn(format_args!("{line}; trying again"));
     }
 }

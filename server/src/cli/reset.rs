@@ -1,17 +1,18 @@
 //! `quipu group reset-offsets`: moves the committed offsets of a group without members.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::offset_reset::{Clamped, OffsetChange, OffsetReset, Position, ResetTarget};
+use quipu_core::time::Timestamp;
 use serde_json::{Value, json};
 
-use super::error::{ArgumentError, CommandError};
+use super::error::CommandError;
 use super::moment;
 use super::names::GroupName;
+use super::positions_file::{self, Wanted, to};
 use super::remote::{Format, Remote, put};
 use super::table::table;
 
@@ -26,12 +27,13 @@ pub(crate) struct ResetArgs {
     /// Only this partition; may be given more than once
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// The new position: earliest, latest, an offset, or @TIME (milliseconds or
-    /// 2026-11-22T01:30:00Z)
+    /// The new position: earliest, latest, an offset, or a time (2026-11-22T01:30:00Z, -2h,
+    /// @MILLISECONDS)
     #[arg(
         long,
         value_name = "WHERE",
         value_parser = to,
+        allow_hyphen_values = true,
         required_unless_present_any = ["shift_by", "from_file"]
     )]
     to: Option<ResetTarget>,
@@ -48,49 +50,9 @@ pub(crate) struct ResetArgs {
     remote: Remote,
 }
 
-fn to(text: &str) -> Result<ResetTarget, ArgumentError> {
-    match (text, text.strip_prefix('@'), text.parse::<i64>()) {
-        ("earliest" | "beginning", ..) => Ok(ResetTarget::Earliest),
-        ("latest" | "end", ..) => Ok(ResetTarget::Latest),
-        (_, Some(time), _) => moment::parse(time).map(|at| ResetTarget::Time(at.0)),
-        (_, None, Ok(offset @ 0..)) => Ok(ResetTarget::Offset(offset)),
-        _ => Err(ArgumentError::InvalidResetTarget { text: text.to_string() }),
-    }
-}
-
-/// For each topic, the partitions that move and where to.
-type Wanted = BTreeMap<String, Vec<Position>>;
-
-/// Reads a file as `kafka-consumer-groups --export` writes it for one group.
-fn read_positions(path: &Path) -> Result<Wanted, CommandError> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|cause| CommandError::ReadPositions { path: path.to_path_buf(), cause })?;
-    let parse = |line: &str| match line
-        .split(',')
-        .map(|cell| cell.trim().trim_matches('"'))
-        .collect::<Vec<_>>()[..]
-    {
-        [topic, partition, at] => Some((topic.to_owned(), partition.parse().ok()?, to(at).ok()?)),
-        _ => None,
-    };
-
-    let mut wanted = Wanted::new();
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
-        let wrong = || CommandError::InvalidPosition { line: number, path: path.to_path_buf() };
-        let (topic, partition, at) = parse(line).ok_or_else(wrong)?;
-        wanted.entry(topic).or_default().push(Position { partitions: vec![partition], to: at });
-    }
-
-    if wanted.is_empty() {
-        Err(CommandError::NoPositions { path: path.to_path_buf() })
-    } else {
-        Ok(wanted)
-    }
-}
-
 impl ResetArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let reset = OffsetReset::prepare(&cluster, &self.group).await?;
 
         // Every position is found before the first is committed, so that a mistake changes nothing.
@@ -114,7 +76,11 @@ impl ResetArgs {
         let named = self.topic.clone().zip(self.to.or(self.shift_by.map(ResetTarget::Shift)));
         let named = named
             .map(|(topic, to)| (topic, vec![Position { partitions: self.partition.clone(), to }]));
-        self.from_file.as_deref().map_or(Ok(named.into_iter().collect()), read_positions)
+
+        match &self.from_file {
+            Some(path) => positions_file::read(path, &self.group),
+            None => Ok(named.into_iter().collect()),
+        }
     }
 
     fn print(&self, topic: &str, moves: &[OffsetChange]) {
@@ -162,6 +128,12 @@ pub(super) async fn preview(
     topic: &str,
     positions: &[Position],
 ) -> Result<Vec<OffsetChange>, AdminError> {
+    for position in positions {
+        if let ResetTarget::Time(ms) = position.to {
+            moment::warn_if_implausible(Timestamp(ms));
+        }
+    }
+
     let mut clamped = Vec::new();
     let changes = reset.preview(cluster, topic, positions, &mut clamped).await;
 
@@ -170,22 +142,4 @@ pub(super) async fn preview(
         eprintln!("warning: {partition} has offsets {start} to {end}: {requested} becomes {used}");
     }
     changes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reset_target_has_four_forms() {
-        assert_eq!(
-            [to("earliest"), to("latest")],
-            [Ok(ResetTarget::Earliest), Ok(ResetTarget::Latest)]
-        );
-        assert_eq!(
-            [to("12"), to("@1000")],
-            [Ok(ResetTarget::Offset(12)), Ok(ResetTarget::Time(1000))]
-        );
-        assert!(to("-3").is_err() && to("@x").is_err() && to("stored").is_err());
-    }
 }

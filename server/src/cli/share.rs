@@ -20,6 +20,8 @@ use super::output_format::OutputFormat;
 use super::remote::unwritten;
 use super::stdout_closed::unread;
 use super::table::printable;
+use super::warning::without_effect;
+use crate::signals::Signals;
 
 /// The most records that a worker holds.
 const MAX_RECORDS: u64 = 500;
@@ -34,6 +36,8 @@ pub(crate) struct Worker {
     pub(crate) output_format: OutputFormat,
     pub(crate) count: u64,
     pub(crate) exit_at_end: bool,
+    /// True if the user has asked for the beginning or the end.
+    pub(crate) has_start_flag: bool,
 }
 
 impl Worker {
@@ -42,12 +46,14 @@ impl Worker {
     pub(crate) async fn run(self, from_beginning: bool) -> Result<(), CommandError> {
         let metadata = self.cluster.metadata(Some(std::slice::from_ref(&self.topic))).await?;
         let partitions = &topic_of(&metadata, &self.topic)?.partitions;
-        if from_beginning
-            && share_offsets(&self.cluster, &self.group)
-                .await?
-                .iter()
-                .all(|known| known.topic_name != self.topic)
-        {
+        let offsets = share_offsets(&self.cluster, &self.group).await?;
+        let is_new = offsets.iter().all(|known| known.topic_name != self.topic);
+        if self.has_start_flag && !is_new {
+            let reason = "the group resumes where it was; `quipu group reset-offsets` moves it";
+            without_effect("--from", reason);
+        }
+
+        if from_beginning && is_new {
             let starts = partitions
                 .iter()
                 .map(|part| (TopicPartition::new(self.topic.as_str(), part.partition_index), 0));
@@ -87,8 +93,9 @@ impl Worker {
 
     async fn work(&self, member: &mut ShareConsumer) -> Result<(), CommandError> {
         // A request is not interrupted: the records in its response would count as delivered.
-        let stop = tokio::spawn(async {
-            tokio::select! { biased; _ = tokio::signal::ctrl_c() => {}, () = unread() => {} }
+        let mut signals = Signals::listen()?;
+        let stop = tokio::spawn(async move {
+            tokio::select! { biased; _ = signals.next() => {}, () = unread() => {} }
         });
         let began = std::time::Instant::now();
         let mut written = 0;

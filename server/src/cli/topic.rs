@@ -1,21 +1,26 @@
 //! `quipu topic`: creates, lists, describes, alters and deletes topics.
 
-use std::collections::BTreeMap;
-
 use clap::{Args, Subcommand};
+use quipu_admin::configs::{ResourceKind, describe_one};
+use quipu_admin::connection::Connection;
 use quipu_admin::error::Partial;
-use quipu_admin::text::list;
-use quipu_admin::topics::{self, NewTopic, PartitionOffsets, TopicDescription};
+use quipu_admin::log_sizes::partition_sizes;
+use quipu_admin::text::counted;
+use quipu_admin::topics::{self, NewTopic, TopicDescription};
 use quipu_core::wire::messages::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 
 use super::alter::AlterArgs;
 use super::arguments::pair;
+use super::confirm;
+use super::delete_records::DeleteRecordsArgs;
 use super::error::CommandError;
 use super::names::TopicName;
 use super::remote::{Format, Remote, put};
-use super::table::{printable, table};
+use super::table::table;
+use super::topic_output::{self, PartitionSizes, size_text, topic_bytes};
 use super::visibility::note_hidden;
+use super::warning::without_effect;
 
 /// The subcommands of `quipu topic`.
 #[derive(Debug, Subcommand)]
@@ -24,12 +29,15 @@ pub(crate) enum TopicCommand {
     Create(CreateArgs),
     /// Show all topics
     List(ListArgs),
-    /// Show partitions, leaders, replicas, offsets and changed configs of one topic, or of all
+    /// Show partitions, leaders, replicas, offsets, sizes and changed configs of one topic, or of all
     Describe(DescribeArgs),
     /// Change a topic's configs, or give it more partitions
     Alter(AlterArgs),
     /// Delete topics and everything in them
     Delete(DeleteArgs),
+    /// Delete the records of a topic before an offset or a time
+    #[command(alias = "trim-prefix")]
+    DeleteRecords(DeleteRecordsArgs),
 }
 
 /// Flags of `quipu topic create`.
@@ -59,6 +67,9 @@ pub(crate) struct ListArgs {
     /// Show internal topics too
     #[arg(long)]
     internal: bool,
+    /// Show the size of each topic on disk, for one replica
+    #[arg(long)]
+    sizes: bool,
     #[command(flatten)]
     remote: Remote,
 }
@@ -97,22 +108,26 @@ impl TopicCommand {
             TopicCommand::Describe(args) => describe(args).await,
             TopicCommand::Alter(args) => args.run().await,
             TopicCommand::Delete(args) => delete(args).await,
+            TopicCommand::DeleteRecords(args) => args.run().await,
         }
     }
 }
 
 async fn create(args: CreateArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let topic = NewTopic {
         name: args.name.clone(),
         partitions: args.partitions,
         replication_factor: args.replication_factor,
         assignments: Vec::new(),
-        configs: args.config,
+        configs: args.config.clone(),
         may_exist: args.if_not_exists,
     };
 
     let made = topics::create(&cluster, topic).await?;
+    if made.existed {
+        warn_of_unapplied_flags(&cluster, &args).await;
+    }
 
     match args.remote.format {
         Format::Json => put(json!({
@@ -124,8 +139,10 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
         })),
         Format::Text if made.existed => put(format!("topic {} exists already", args.name)),
         Format::Text if made.partitions > 0 => put(format!(
-            "created topic {}: {} partitions, replication factor {}",
-            args.name, made.partitions, made.replication_factor
+            "created topic {}: {}, replication factor {}",
+            args.name,
+            counted(made.partitions, "partition"),
+            made.replication_factor
         )),
         Format::Text => put(format!("created topic {}", args.name)),
     }
@@ -133,44 +150,97 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
+/// Warns of flags that a topic which existed before does not agree with.
+async fn warn_of_unapplied_flags(cluster: &Connection, args: &CreateArgs) {
+    // A user who may create the topic need not be allowed to describe it.
+    let Ok(topic) = topics::find(cluster, &args.name).await else { return };
+
+    let partitions = topic.partitions.len();
+    if args.partitions.is_some_and(|wanted| wanted as usize != partitions) {
+        let has = counted(partitions, "partition");
+        without_effect("--partitions", format_args!("the topic exists, with {has}"));
+    }
+
+    if args.replication_factor.is_some_and(|wanted| wanted as usize != replicas(&topic)) {
+        let has = counted(replicas(&topic), "replica");
+        without_effect("--replication-factor", format_args!("the topic exists, with {has}"));
+    }
+
+    let Ok(configs) = describe_one(cluster, ResourceKind::Topic, &args.name).await else { return };
+    for (name, value) in &args.config {
+        if !configs.iter().any(|has| has.name == *name && has.value.as_ref() == Some(value)) {
+            let reason = "the topic exists; `quipu topic alter` changes it";
+            without_effect(format_args!("--config {name}"), reason);
+        }
+    }
+}
+
+fn replicas(topic: &MetadataResponseTopic) -> usize {
+    topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len())
+}
+
+/// Requests the sizes of topics, and tells the user if they are denied.
+async fn sizes(
+    cluster: &Connection,
+    topics: Vec<MetadataResponseTopic>,
+) -> Result<PartitionSizes, CommandError> {
+    let sizes = partition_sizes(cluster, topics).await?;
+    if sizes.is_denied {
+        eprintln!(
+            "note: not authorized to see sizes: they need an ACL for Describe on the cluster"
+        );
+    }
+
+    Ok(sizes.bytes)
+}
+
 async fn show_all(args: ListArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let mut topics = topics::list(&cluster).await?;
     topics.retain(|t| args.internal || !t.is_internal);
     if topics.is_empty() {
         note_hidden(&cluster, "topics").await;
     }
 
-    let replicas =
-        |t: &MetadataResponseTopic| t.partitions.first().map_or(0, |p| p.replica_nodes.len());
+    let sizes = match args.sizes {
+        true => Some(sizes(&cluster, topics.clone()).await?),
+        false => None,
+    };
+
     match args.remote.format {
         Format::Json => {
             let topic = |t: &MetadataResponseTopic| {
-                json!({
+                let mut topic = json!({
                     "topic": t.name,
                     "topic_id": t.topic_id.to_string(),
                     "partitions": t.partitions.len(),
                     "replication_factor": replicas(t),
                     "internal": t.is_internal,
-                })
+                });
+
+                if let Some(sizes) = &sizes {
+                    topic["size_bytes"] = json!(topic_bytes(t, sizes));
+                }
+                topic
             };
 
             put(Value::from(topics.iter().map(topic).collect::<Vec<_>>()));
         }
         Format::Text => {
             let row = |t: &MetadataResponseTopic| {
-                vec![
+                let mut row = vec![
                     t.name.clone().unwrap_or_default(),
                     t.partitions.len().to_string(),
                     replicas(t).to_string(),
-                ]
+                ];
+
+                row.extend(sizes.as_ref().map(|sizes| size_text(topic_bytes(t, sizes))));
+                row
             };
 
-            put(table(
-                &["TOPIC", "PARTITIONS", "REPLICAS"],
-                &topics.iter().map(row).collect::<Vec<_>>(),
-            )
-            .trim_end());
+            let mut head = vec!["TOPIC", "PARTITIONS", "REPLICAS"];
+            head.extend(args.sizes.then_some("SIZE"));
+            put(table(&head, &topics.iter().map(row).collect::<Vec<_>>()).trim_end());
         }
     }
 
@@ -178,101 +248,28 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
 }
 
 async fn describe(args: DescribeArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let name = args.name.or(args.topic);
     let topics = topics::describe(&cluster, name.as_deref()).await?;
     if topics.is_empty() {
         note_hidden(&cluster, "topics").await;
     }
 
+    let sizes = sizes(&cluster, topics.iter().map(|t| t.metadata.clone()).collect()).await?;
     match args.remote.format {
-        Format::Text => topics.iter().for_each(|topic| put(described(topic).trim_end())),
-        Format::Json => put(topics.iter().map(described_json).collect::<Value>()),
+        Format::Text => topics.iter().for_each(|t| put(topic_output::text(t, &sizes).trim_end())),
+        Format::Json => {
+            put(topics.iter().map(|t| topic_output::json(t, &sizes)).collect::<Value>())
+        }
     }
     CommandError::check_all(topics.iter().flat_map(TopicDescription::failures).collect())
 }
 
-fn shown(config_value: &Option<String>) -> &str {
-    config_value.as_deref().unwrap_or("(hidden)")
-}
-
-fn offset_text(found: &PartitionOffsets, partition: i32) -> String {
-    match found.get(&partition) {
-        Some(Ok(offset)) => offset.to_string(),
-        Some(Err(code)) => code.to_string(),
-        None => "-".into(),
-    }
-}
-
-fn described(description: &TopicDescription) -> String {
-    let TopicDescription { metadata: topic, configs, configs_error, starts, ends } = description;
-
-    let name = topic.name.as_deref().unwrap_or_default();
-    let mut partitions: Vec<_> = topic.partitions.iter().collect();
-    partitions.sort_by_key(|p| p.partition_index);
-
-    let row = |p: &&quipu_core::wire::messages::metadata::MetadataResponsePartition| {
-        let leader = if p.leader_id < 0 { "none".to_string() } else { p.leader_id.to_string() };
-        vec![
-            p.partition_index.to_string(),
-            leader,
-            p.leader_epoch.to_string(),
-            list(&p.replica_nodes),
-            list(&p.isr_nodes),
-            offset_text(starts, p.partition_index),
-            offset_text(ends, p.partition_index),
-        ]
-    };
-
-    let rows: Vec<Vec<String>> = partitions.iter().map(row).collect();
-    let head = ["PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"];
-    let mut out = format!("topic {name}  id {}  {} partitions\n", topic.topic_id, rows.len());
-
-    if let Some(cause) = configs_error {
-        out.push_str(&format!("  (configs not known: {})\n", cause.code));
-    }
-
-    for (name, value) in configs {
-        out.push_str(&format!("  {}={}\n", printable(name), printable(shown(value))));
-    }
-    out + &table(&head, &rows)
-}
-
-fn described_json(description: &TopicDescription) -> Value {
-    let TopicDescription { metadata: topic, configs, configs_error, starts, ends } = description;
-
-    let name = topic.name.as_deref().unwrap_or_default();
-    let offset = |found: &PartitionOffsets, partition: i32| match found.get(&partition) {
-        Some(Ok(offset)) => json!(offset),
-        _ => Value::Null,
-    };
-    let partition = |p: &quipu_core::wire::messages::metadata::MetadataResponsePartition| {
-        json!({
-            "partition": p.partition_index,
-            "leader": p.leader_id,
-            "leader_epoch": p.leader_epoch,
-            "replicas": p.replica_nodes,
-            "isr": p.isr_nodes,
-            "start_offset": offset(starts, p.partition_index),
-            "end_offset": offset(ends, p.partition_index),
-        })
-    };
-
-    let configs: BTreeMap<&String, &str> =
-        configs.iter().map(|(name, value)| (name, shown(value))).collect();
-    json!({
-        "topic": name,
-        "topic_id": topic.topic_id.to_string(),
-        "configs": configs_error.is_none().then_some(configs),
-        "configs_error": configs_error.as_ref().map(ToString::to_string),
-        "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>(),
-    })
-}
-
 async fn delete(args: DeleteArgs) -> Result<(), CommandError> {
-    let cluster = args.remote.open();
-    let Partial { values: gone, failures } =
-        topics::delete(&cluster, &[args.names, args.topic].concat()).await?;
+    let cluster = args.remote.reach().await?;
+    let names = [args.names, args.topic].concat();
+    confirm::before_deleting(&cluster, &names).await?;
+    let Partial { values: gone, failures } = topics::delete(&cluster, &names).await?;
 
     match args.remote.format {
         Format::Json => put(json!({ "deleted": gone })),

@@ -84,7 +84,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
         producer_ids: args.producer_id,
         longer_than: args.longer_than,
     };
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let Partial { values: found, failures } = transactions::list(&cluster, filter).await?;
     if found.is_empty() {
         note_hidden(&cluster, "transactions").await;
@@ -122,7 +122,7 @@ async fn list(args: ListArgs) -> Result<(), CommandError> {
 }
 
 async fn show(args: DescribeArgs) -> Result<(), CommandError> {
-    let state = transactions::describe(&args.remote.open(), &args.id).await?;
+    let state = transactions::describe(&args.remote.reach().await?, &args.id).await?;
     match args.remote.format {
         Format::Text => put(text(&state).trim_end()),
         Format::Json => put(json(&state)),

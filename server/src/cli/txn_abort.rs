@@ -34,7 +34,7 @@ pub(crate) struct AbortArgs {
 
 impl AbortArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
-        let cluster = self.remote.open();
+        let cluster = self.remote.reach().await?;
         let of = TopicPartition::new(self.topic.as_str(), self.partition);
         let producer = find_open(&cluster, &of, self.start_offset).await?;
 

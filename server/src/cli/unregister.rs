@@ -2,6 +2,7 @@
 
 use clap::Args;
 use quipu_admin::brokers::{self, Unregistered};
+use quipu_admin::text::counted;
 use serde_json::json;
 
 use super::error::CommandError;
@@ -38,7 +39,7 @@ pub(crate) struct UnregisterArgs {
 
 pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), CommandError> {
     let broker_id = args.broker.or(args.id).expect("one of both is required");
-    let cluster = args.remote.open();
+    let cluster = args.remote.reach().await?;
     let Unregistered { replicas_left: left, note } =
         brokers::unregister(&cluster, broker_id).await?;
 
@@ -50,8 +51,9 @@ pub(crate) async fn unregister(args: UnregisterArgs) -> Result<(), CommandError>
     put(format!("broker {broker_id} is unregistered"));
     if left > 0 {
         eprintln!(
-            "note: replicas of {left} partitions are still assigned to broker {broker_id}; `quipu \
-             cluster reassign --from {broker_id}` gives them to other brokers"
+            "note: replicas of {} are still assigned to broker {broker_id}; `quipu cluster \
+             reassign --from {broker_id}` gives them to other brokers",
+            counted(left, "partition")
         );
     }
 

@@ -51,7 +51,7 @@ impl UserCommand {
             UserCommand::Delete(user) => (user, None),
         };
 
-        let cluster = remote.open();
+        let cluster = remote.reach().await?;
         if password.is_none() {
             let known = users::describe(&cluster, Some(&name)).await?;
             mechanism.retain(|scram| known.iter().any(|has| has.scram == *scram));
@@ -83,7 +83,7 @@ impl UserCommand {
 }
 
 async fn list(remote: &Remote) -> Result<(), CommandError> {
-    let all = users::describe(&remote.open(), None).await?.into_iter();
+    let all = users::describe(&remote.reach().await?, None).await?.into_iter();
     if remote.format == Format::Json {
         put(all
             .map(|UserCredential { user, scram, iterations }| {

@@ -20,7 +20,7 @@ pub(crate) struct VoterArgs {
 /// Gives a broker a vote.
 pub(crate) async fn add(args: VoterArgs) -> Result<(), CommandError> {
     let id = args.broker;
-    voters::add(&args.remote.open(), id).await?;
+    voters::add(&args.remote.reach().await?, id).await?;
 
     match args.remote.format {
         Format::Json => put(json!({"broker": id, "voter": true})),
@@ -34,7 +34,7 @@ pub(crate) async fn add(args: VoterArgs) -> Result<(), CommandError> {
 /// Removes a broker's vote.
 pub(crate) async fn remove(args: VoterArgs) -> Result<(), CommandError> {
     let id = args.broker;
-    voters::remove(&args.remote.open(), id).await?;
+    voters::remove(&args.remote.reach().await?, id).await?;
 
     match args.remote.format {
         Format::Json => put(json!({"broker": id, "voter": false})),

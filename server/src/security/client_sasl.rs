@@ -31,7 +31,8 @@ pub(super) struct Credentials {
 
 impl Credentials {
     pub(super) fn read(settings: &SecuritySettings) -> Result<Credentials, SecurityError> {
-        let mechanism = Mechanism::parse(settings.get("sasl.mechanism").unwrap_or("GSSAPI"))
+        let name = settings.get("sasl.mechanism").ok_or(SecurityError::MissingMechanism)?;
+        let mechanism = Mechanism::parse(name)
             .map_err(|why| SecurityError::ClientMechanism { reason: why.to_string() })?;
         if mechanism == Mechanism::Bearer {
             let file = settings.get(TOKEN_URL).and_then(|url| url.strip_prefix("file:"));
@@ -42,6 +43,13 @@ impl Credentials {
                 secret: file.into(),
                 is_token: false,
             });
+        }
+
+        // librdkafka has no JAAS, and names the login with these two properties.
+        let login = settings.get("sasl.username").zip(settings.get("sasl.password"));
+        if let Some((user, secret)) = login.filter(|_| settings.get("sasl.jaas.config").is_none()) {
+            let user = user.to_owned();
+            return Ok(Credentials { mechanism, user, secret: secret.to_owned(), is_token: false });
         }
 
         let mut options = jaas::of_client(settings, mechanism)?;

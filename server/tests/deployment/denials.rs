@@ -66,6 +66,9 @@ fn missing_acls_are_neither_health_nor_a_lost_quorum() {
         assert!(!printed.contains("no leader") && !printed.contains("healthy"), "{printed}");
     }
 
+    let printed = String::from_utf8(node.output("produce orders", "a\n").stderr).unwrap();
+    assert!(printed.contains("needs an ACL for Write on topic orders"), "{printed}");
+
     for line in ["topic list", "topic describe", "group list", "txn list"] {
         let notes = String::from_utf8(node.output(line, "").stderr).unwrap();
         assert!(notes.contains("not authorized to describe"), "{line}: {notes}");

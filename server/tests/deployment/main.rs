@@ -3,12 +3,14 @@
 
 mod authorization;
 mod certificates;
+mod client_files;
 mod denials;
 mod doctor;
 mod dynamic_stores;
 mod former_spelling;
 mod monitoring;
 mod node;
+mod outages;
 mod quorum;
 mod secrets;
 mod security;

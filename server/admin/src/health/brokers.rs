@@ -10,7 +10,7 @@ use crate::broker_reports::BrokerReport;
 use crate::brokers::BrokerView;
 use crate::cluster_view::ClusterView;
 use crate::error::QuorumError;
-use crate::text::list;
+use crate::text::{counted, list};
 
 /// Describes a metadata quorum without a leader.
 pub(super) fn of_lost_quorum(view: &ClusterView, none: &QuorumError) -> Finding {
@@ -74,7 +74,7 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
                 note(kind, vec![id], format!("{what}. It has no replicas"))
             }
             n => {
-                let text = format!("{what}. It has replicas of {n} partitions");
+                let text = format!("{what}. It has replicas of {}", counted(n, "partition"));
                 Finding { partitions, ..bad(kind, vec![id], text) }
             }
         }

@@ -37,7 +37,12 @@ pub(super) struct Expectations {
     pub(super) min_insync: BTreeMap<String, i32>,
     /// The topics whose configs the user may not describe.
     pub(super) denied_topics: Vec<String>,
+    /// The replicas that are not expected to be in sync yet.
+    pub(super) adding: AddedReplicas,
 }
+
+/// The brokers that a reassignment gives a replica, by topic and partition.
+pub(super) type AddedReplicas = BTreeMap<(String, i32), Vec<i32>>;
 
 pub(super) fn bad(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
     Finding { bad: true, kind, partitions: Vec::new(), nodes, text: text.into() }

@@ -9,7 +9,9 @@ use quipu_core::wire::messages::metadata::{
 use super::finding::{Expectations, Finding, MIN_INSYNC, bad, note, partitions};
 use crate::cluster_view::ClusterView;
 use crate::error::BrokerError;
-use crate::text::{list, named};
+use crate::text::{counted, list, named};
+
+const UNDER_REPLICATED: &str = "under_replicated";
 
 /// Finds the problems of a topic's partitions. Partitions with the same problem share a finding.
 pub(super) fn of_topic(
@@ -32,7 +34,13 @@ pub(super) fn of_topic(
     let needed = expected.min_insync.get(name).map(|needed| possible.min(*needed));
     let mut findings: Vec<Finding> = Vec::new();
 
-    for found in partitions.into_iter().filter_map(|p| of_partition(view, name, p, needed, dead)) {
+    let examine = |p: &MetadataResponsePartition| {
+        let adding = expected.adding.get(&(name.to_string(), p.partition_index));
+        let found = of_partition(view, name, p, needed, dead)?;
+        Some(of_planned_move(view, &found, adding.map_or(&[], Vec::as_slice)).unwrap_or(found))
+    };
+
+    for found in partitions.into_iter().filter_map(examine) {
         match findings.iter_mut().find(|other| other.text == found.text) {
             Some(other) => other.partitions.extend(found.partitions),
             None => findings.push(found),
@@ -41,6 +49,25 @@ pub(super) fn of_topic(
 
     findings.iter_mut().for_each(|f| f.text = format!("{}: {}", named(&f.partitions), f.text));
     findings
+}
+
+/// Returns a note in place of a finding, if the only replicas out of sync are those that a
+/// reassignment is adding on running brokers.
+fn of_planned_move(view: &ClusterView, found: &Finding, adding: &[i32]) -> Option<Finding> {
+    let is_running = |id: &i32| {
+        view.brokers.iter().any(|b| b.id == *id && !b.fenced) && !view.silent.contains_key(id)
+    };
+    let is_planned = found.nodes.iter().all(|id| adding.contains(id) && is_running(id));
+    if found.kind != UNDER_REPLICATED || !is_planned {
+        return None;
+    }
+
+    let text = format!(
+        "being copied to {}; `quipu cluster reassign --list` shows the progress",
+        list(&found.nodes)
+    );
+    let partitions = found.partitions.clone();
+    Some(Finding { partitions, ..note("reassigning", found.nodes.clone(), text) })
 }
 
 /// Returns the worst problem of a partition. Its text is the same for all partitions with the same
@@ -76,10 +103,11 @@ fn of_partition(
         let text = match missing.is_empty() {
             // A broker waits only for the replicas that exist.
             true => format!(
-                "it has {in_sync} replicas, and {MIN_INSYNC} is {needed}: records are \
+                "it has {}, and {MIN_INSYNC} is {needed}: records are \
                  acknowledged with fewer copies than that. Give it more replicas, with `quipu \
                  cluster reassign --topic {topic} --replication-factor {needed}`, or lower \
-                 {MIN_INSYNC} of that topic"
+                 {MIN_INSYNC} of that topic",
+                counted(in_sync, "replica")
             ),
             false => format!(
                 "under {MIN_INSYNC}, {in_sync} of {needed}: writes with acks=all are refused; \
@@ -91,7 +119,7 @@ fn of_partition(
     }
 
     if !missing.is_empty() {
-        return finding("under_replicated", format!("under-replicated; {lacks}"));
+        return finding(UNDER_REPLICATED, format!("under-replicated; {lacks}"));
     }
     None
 }

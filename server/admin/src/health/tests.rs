@@ -99,7 +99,7 @@ fn cluster_without_problems_is_healthy() {
     let health = found(&well(), partition(1, &[1, 2, 3], &[1, 2, 3]), 2);
     assert_eq!(kinds(&health), []);
     assert!(health.is_well());
-    assert_eq!(health.verdict, "healthy: 3 brokers, 1 partitions");
+    assert_eq!(health.verdict, "healthy: 3 brokers, 1 partition");
 }
 
 #[test]
@@ -116,8 +116,29 @@ fn worst_problem_of_a_partition_is_reported() {
         assert_eq!(kinds(&health), [(kind, true, missing)], "{partition:?}");
         assert!(!health.is_well() && health.findings[0].text.starts_with("t-0: "));
         assert_eq!(health.findings[0].partitions, [("t".to_string(), 0)]);
-        assert_eq!(health.verdict, "unhealthy: 1 problem; 3 brokers, 1 partitions");
+        assert_eq!(health.verdict, "unhealthy: 1 problem; 3 brokers, 1 partition");
     }
+}
+
+#[test]
+fn planned_move_to_a_running_broker_is_a_note() {
+    let during_move = |view: &ClusterView, isr: &[i32]| {
+        let topic = MetadataResponseTopic {
+            name: Some("t".into()),
+            partitions: vec![partition(1, &[1, 2, 3], isr)],
+            ..Default::default()
+        };
+        let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
+        let adding = [(("t".to_string(), 0), vec![3])].into();
+        kinds(&Health::of(view, &metadata, &Expectations { adding, ..requiring("t", 1) }))
+    };
+
+    assert_eq!(during_move(&well(), &[1, 2]), [("reassigning", false, vec![3])]);
+    assert_eq!(during_move(&well(), &[1]), [("under_replicated", true, vec![2, 3])]);
+
+    let mut view = well();
+    view.brokers[2].fenced = true;
+    assert!(during_move(&view, &[1, 2]).contains(&("under_replicated", true, vec![3])));
 }
 
 #[test]

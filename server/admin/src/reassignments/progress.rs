@@ -3,18 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::Target;
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest,
-};
 use quipu_core::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
+use quipu_core::wire::messages::metadata::MetadataResponse;
 
 use crate::connection::Connection;
-use crate::direct::{Call, call_each};
 use crate::error::{AdminError, BrokerError};
+use crate::log_sizes::{leaders, replica_sizes};
 
 /// A partition: the name of its topic, and its number.
 pub type Partition = (String, i32);
@@ -74,7 +70,7 @@ pub async fn measure(
         }
     }
 
-    let sizes = sizes(cluster, metadata, wanted).await;
+    let sizes = replica_sizes(cluster, metadata, wanted).await.bytes;
     for (of, state) in ongoing.iter_mut() {
         let size = |id: &i32| sizes.get(&(*id, of.clone())).copied();
         // A replica that has not been created yet has no bytes.
@@ -83,49 +79,4 @@ pub async fn measure(
         state.copied = whole.map(|whole| (copied.min(whole), whole));
         state.lacks_source = !leaders.contains_key(of);
     }
-}
-
-fn leaders(metadata: &MetadataResponse) -> BTreeMap<Partition, i32> {
-    let topics =
-        metadata.topics.iter().filter_map(|topic| Some((topic.name.clone()?, &topic.partitions)));
-    let all = topics.flat_map(|(name, partitions)| {
-        partitions.iter().map(move |p| ((name.clone(), p.partition_index), p.leader_id))
-    });
-    all.filter(|(_, leader)| *leader >= 0).collect()
-}
-
-/// Returns the size of each partition on each broker, in bytes. Brokers that do not answer are
-/// missing.
-async fn sizes(
-    cluster: &Connection,
-    metadata: &MetadataResponse,
-    wanted: BTreeMap<i32, BTreeSet<Partition>>,
-) -> BTreeMap<(i32, Partition), i64> {
-    let call = |broker: &MetadataResponseBroker| {
-        Some(Call::new(broker, log_dirs_request(wanted.get(&broker.node_id)?)))
-    };
-    let calls: Vec<Call> = metadata.brokers.iter().filter_map(call).collect();
-
-    let mut found = BTreeMap::new();
-    for (id, answer) in call_each(cluster, calls).await {
-        let Ok(Response::DescribeLogDirs(r)) = answer else { continue };
-        for topic in r.results.into_iter().flat_map(|dir| dir.topics) {
-            for p in topic.partitions.iter().filter(|p| !p.is_future_key) {
-                found.insert((id, (topic.name.clone(), p.partition_index)), p.partition_size);
-            }
-        }
-    }
-
-    found
-}
-
-fn log_dirs_request(partitions: &BTreeSet<Partition>) -> DescribeLogDirsRequest {
-    let mut topics: Vec<DescribableLogDirTopic> = Vec::new();
-    for (topic, partition) in partitions {
-        if topics.last().is_none_or(|last| last.topic != *topic) {
-            topics.push(DescribableLogDirTopic { topic: topic.clone(), partitions: Vec::new() });
-        }
-        topics.last_mut().expect("a topic was begun").partitions.push(*partition);
-    }
-    DescribeLogDirsRequest { topics: Some(topics) }
 }

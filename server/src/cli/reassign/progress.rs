@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use quipu_admin::reassignments::progress::{Partition, Reassignment};
-use quipu_admin::text::{list, named};
+use quipu_admin::text::{counted, list, named};
 use serde_json::{Value, json};
 
 use crate::cli::table::table;
 
 /// Describes how much of all reassignments is copied.
 pub(super) fn summary(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
-    let partitions = if ongoing.len() == 1 { "partition" } else { "partitions" };
-    let mut summary = format!("{} {partitions} under way", ongoing.len());
+    let mut summary = format!("{} under way", counted(ongoing.len(), "partition"));
 
     // Partitions of unknown size may have anything left to copy.
     let known = ongoing.values().filter_map(|state| state.copied);

@@ -1,9 +1,10 @@
-//! `kafka-configs`: shows and changes the configs of topics, brokers, users, clients and addresses.
+//! `kafka-configs`: shows and changes the configs of topics, brokers, groups, users, clients and
+//! addresses.
 
 use clap::{ArgGroup, Args, ValueEnum};
 use quipu_admin::configs::{self, ConfigChanges, Mode, ResourceKind};
 use quipu_admin::connection::Connection;
-use quipu_admin::error::BrokerError;
+use quipu_admin::groups;
 use quipu_core::wire::messages::describe_configs::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
@@ -13,6 +14,7 @@ use super::connection::ConnectionFlags;
 use super::error::ScriptError;
 use super::pattern::matching;
 use crate::cli::arguments::pair;
+use crate::cli::config_changes::effective_deletions;
 use crate::cli::error::CommandError;
 use crate::cli::quota::EntityFlags;
 use crate::cli::remote::put;
@@ -21,7 +23,7 @@ use crate::cli::table::printable;
 /// The name of the entity that holds the defaults of all brokers.
 const ALL_BROKERS: &str = "";
 
-/// Show and change the configs of topics, brokers, users, clients and addresses
+/// Show and change the configs of topics, brokers, groups, users, clients and addresses
 #[derive(Args, Debug)]
 #[command(
     group(ArgGroup::new("action").required(true)),
@@ -60,6 +62,9 @@ pub(super) struct Configs {
     /// The same as --entity-type brokers --entity-name BROKER
     #[arg(long, group = "kind", conflicts_with = "entity")]
     broker: Option<String>,
+    /// The same as --entity-type groups --entity-name GROUP
+    #[arg(long, group = "kind", conflicts_with = "entity")]
+    group: Option<String>,
     /// The same as --entity-type brokers --entity-default
     #[arg(long, group = "kind", conflicts_with = "entity")]
     broker_defaults: bool,
@@ -76,6 +81,7 @@ pub(super) struct Configs {
 enum EntityType {
     Topics,
     Brokers,
+    Groups,
     Users,
     Clients,
     Ips,
@@ -93,6 +99,8 @@ impl Configs {
         match self.entity_type[..] {
             [EntityType::Topics] => self.of_resource(ResourceKind::Topic).await,
             [EntityType::Brokers] => self.of_resource(ResourceKind::Broker).await,
+            [EntityType::Groups] => self.of_resource(ResourceKind::Group).await,
+            [] if self.group.is_some() => self.of_resource(ResourceKind::Group).await,
             [] if self.topic.is_some() => self.of_resource(ResourceKind::Topic).await,
             [] if self.broker.is_some() || self.broker_defaults => {
                 self.of_resource(ResourceKind::Broker).await
@@ -149,6 +157,7 @@ impl Configs {
             .first()
             .or(self.topic.as_ref())
             .or(self.broker.as_ref())
+            .or(self.group.as_ref())
             .map(String::as_str);
         if kind == ResourceKind::Broker && name.is_some_and(|id| id.parse::<i32>().is_err()) {
             return Err(ScriptError::BrokerNotAnId.into());
@@ -160,9 +169,18 @@ impl Configs {
             return Err(ScriptError::MissingTopic.into());
         }
 
+        if kind == ResourceKind::Group && name == Some(ALL_BROKERS) {
+            return Err(ScriptError::MissingGroup.into());
+        }
+
         let cluster = self.connection.open()?;
         if let Some(name) = name.filter(|_| self.alter) {
             return self.alter(&cluster, kind, name).await;
+        }
+
+        // A group can have configs before it exists.
+        if let Some(name) = name.filter(|_| kind == ResourceKind::Group) {
+            return self.describe(&cluster, kind, name).await;
         }
 
         let mut names = entities(kind, &cluster).await?;
@@ -189,6 +207,9 @@ impl Configs {
         let deleted: Vec<String> =
             self.delete_config.iter().map(|name| name.trim().into()).collect();
         let changes = ConfigChanges { set: pairs(&self.add_config.join(","))?, delete: deleted };
+        if kind != ResourceKind::Broker {
+            effective_deletions(cluster, kind, name, &changes.delete).await;
+        }
         configs::alter(cluster, kind, name, &changes, Mode::Apply).await?;
 
         match name {
@@ -212,27 +233,24 @@ impl Configs {
 
         let own = match (kind, name) {
             (ResourceKind::Topic, _) => "DYNAMIC_TOPIC_CONFIG",
+            (ResourceKind::Group, _) => "DYNAMIC_GROUP_CONFIG",
             (ResourceKind::Broker, ALL_BROKERS) => "DYNAMIC_DEFAULT_BROKER_CONFIG",
             (ResourceKind::Broker, _) => "DYNAMIC_BROKER_CONFIG",
         };
 
-        for mut result in configs::describe(cluster, kind, &[name.into()]).await? {
-            BrokerError::check(result.error_code, result.error_message.as_deref())?;
-            result.configs.sort_by(|a, b| a.name.cmp(&b.name));
-            result
-                .configs
-                .iter()
-                .filter(|c| self.all || source(c.config_source) == own)
-                .map(line)
-                .for_each(put);
-        }
-
+        let configs = configs::describe_one(cluster, kind, name).await?;
+        let shown = configs.iter().filter(|c| self.all || source(c.config_source) == own);
+        shown.map(line).for_each(put);
         Ok(())
     }
 }
 
 fn word(kind: ResourceKind) -> &'static str {
-    if kind == ResourceKind::Topic { "topic" } else { "broker" }
+    match kind {
+        ResourceKind::Topic => "topic",
+        ResourceKind::Broker => "broker",
+        ResourceKind::Group => "group",
+    }
 }
 
 async fn entities(kind: ResourceKind, cluster: &Connection) -> Result<Vec<String>, CommandError> {
@@ -242,6 +260,11 @@ async fn entities(kind: ResourceKind, cluster: &Connection) -> Result<Vec<String
             .into_iter()
             .filter_map(|t| t.name)
             .collect());
+    }
+
+    if kind == ResourceKind::Group {
+        let groups = groups::list(cluster).await?.into_result()?;
+        return Ok(groups.into_iter().map(|group| group.group_id).collect());
     }
 
     let brokers = cluster.metadata(Some(&[])).await?.brokers;
@@ -268,6 +291,7 @@ fn source(code: i8) -> &'static str {
         3 => "DYNAMIC_DEFAULT_BROKER_CONFIG",
         4 => "STATIC_BROKER_CONFIG",
         5 => "DEFAULT_CONFIG",
+        8 => "DYNAMIC_GROUP_CONFIG",
         _ => "UNKNOWN",
     }
 }

@@ -9,8 +9,8 @@ use quipu_client::{Address, ClientSettings};
 
 use super::error::ScriptError;
 use super::properties::Properties;
-use crate::cli::error::ArgumentError;
-use crate::cli::remote::{Format, Remote};
+use crate::cli::arguments::address;
+use crate::cli::remote::Remote;
 
 /// Properties of a shared client.properties that Kafka's scripts also ignore or overwrite. The
 /// scripts for which one of them has a meaning take it before.
@@ -71,12 +71,7 @@ impl ConnectionFlags {
     ) -> Result<(Remote, ClientSettings), ScriptError> {
         let security = properties.security()?;
         let timeout = Duration::from_millis(properties.number("default.api.timeout.ms", 60_000)?);
-        let remote = Remote {
-            bootstrap: self.bootstrap_server.clone(),
-            format: Format::Text,
-            timeout,
-            command_config: Some(security),
-        };
+        let remote = Remote::of_script(self.bootstrap_server.clone(), timeout, security);
 
         let usual = remote.settings();
         let client_id = match role {
@@ -108,15 +103,4 @@ pub(super) enum Role {
     Admin,
     Producer,
     Consumer,
-}
-
-/// Parses an address, which may begin with the name of a listener: `INTERNAL://kafka:9092`.
-pub(super) fn address(text: &str) -> Result<Address, ArgumentError> {
-    let address = match text.split_once("://") {
-        Some((listener, rest)) if !listener.contains("SSL") && !listener.contains("SASL") => rest,
-        _ => text,
-    };
-    address
-        .parse::<Address>()
-        .map_err(|why| ArgumentError::InvalidAddress { reason: why.to_string() })
 }

@@ -208,6 +208,7 @@ impl ConsoleConsumer {
             print: Box::new(move |out, of, fetched, _| formatter.write(out, of.partition, fetched)),
             count: self.max_messages.and_then(|count| u64::try_from(count).ok()),
             exit_at_end: false,
+            until: None,
             grouped,
             shows_rebalances: false,
         })

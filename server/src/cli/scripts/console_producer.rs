@@ -14,7 +14,8 @@ use super::error::ScriptError;
 use super::properties::Properties;
 use crate::cli::arguments::pair;
 use crate::cli::error::{ArgumentError, CommandError, LineError};
-use crate::cli::produce::{CodecName, acks, read_lines, send_lines};
+use crate::cli::produce::sending::{read_lines, send_lines};
+use crate::cli::produce::{CodecName, acks};
 
 /// Write the lines of standard input as records
 #[derive(Args, Debug)]
@@ -84,12 +85,12 @@ impl ConsoleProducer {
         };
 
         let lines = read_lines(Box::new(BufReader::new(io::stdin())), max_bytes);
-        let report = send_lines(&cluster, settings, lines, to_record).await?;
+        let report = send_lines(&cluster, settings, lines, to_record, None).await;
         if acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
         }
 
-        report.outcome()
+        report.outcome(&self.topic)
     }
 }
 

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use super::connection::address;
 use super::error::ScriptError;
 use super::properties::Properties;
-use crate::cli::arguments::seconds;
+use crate::cli::arguments::{address, seconds};
 use crate::cli::error::CommandError;
-use crate::cli::remote::{Format, Remote};
+use crate::cli::remote::Remote;
 
 /// The time between two requests.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -49,9 +48,7 @@ impl Cub {
         let bootstrap = bootstrap.or(properties.text("bootstrap.servers"));
         let bootstrap = bootstrap.ok_or(ScriptError::MissingBootstrap)?;
         let bootstrap = bootstrap.split(',').map(address).collect::<Result<_, _>>()?;
-        let cluster =
-            Remote { bootstrap, format: Format::Text, timeout, command_config: Some(security) }
-                .open();
+        let cluster = Remote::of_script(bootstrap, timeout, security).open();
         let mut found = 0;
         let waiting = async {
             loop {

@@ -4,6 +4,7 @@ use std::io;
 
 use quipu_admin::error::BrokerError;
 
+use crate::cli::client_file_error::ClientFileError;
 use crate::security::error::SecurityError;
 use crate::settings::error::SettingsError;
 
@@ -30,6 +31,8 @@ pub(crate) enum ScriptError {
     BrokerNotAnId,
     #[error("name a topic; the defaults of topics are configs of --entity-type brokers")]
     MissingTopic,
+    #[error("groups have no default entity: name one with --entity-name")]
+    MissingGroup,
     #[error("--add-config: part {part} is not NAME=VALUE; write a value with commas as NAME=[A,B]")]
     InvalidConfigPair { part: usize },
     #[error("--group is {flag}, but group.id is {property}; remove one of both")]
@@ -71,6 +74,8 @@ pub(crate) enum ScriptError {
     NoMatchingTopic { pattern: String },
     #[error("{}", bare_message(.0))]
     Refused(BrokerError),
+    #[error(transparent)]
+    ClientFile(#[from] ClientFileError),
     #[error(transparent)]
     Settings(#[from] SettingsError),
     #[error(transparent)]

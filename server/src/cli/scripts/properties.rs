@@ -9,6 +9,7 @@ use std::str::FromStr;
 use quipu_net::security::Security;
 
 use super::error::ScriptError;
+use crate::cli::client_file::use_java_names;
 use crate::cli::error::ArgumentError;
 use crate::security::of_client;
 use crate::security::settings::SecuritySettings;
@@ -30,8 +31,9 @@ impl Properties {
     ) -> Result<Properties, ScriptError> {
         let given = file.map(settings::from_file).transpose()?.unwrap_or_default();
         let given = settings::resolve_for_client(given)?;
-        let values =
+        let mut values =
             given.into_iter().map(|g| (g.name, g.value)).chain(pairs.iter().cloned()).collect();
+        use_java_names(&mut values)?;
         Ok(Properties { values, supported: Vec::new() })
     }
 

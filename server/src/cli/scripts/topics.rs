@@ -14,6 +14,7 @@ use super::connection::ConnectionFlags;
 use super::error::ScriptError;
 use super::pattern::{Pattern, matching, name_of};
 use crate::cli::arguments::pair;
+use crate::cli::confirm;
 use crate::cli::error::{ArgumentError, CommandError};
 use crate::cli::remote::put;
 
@@ -113,6 +114,7 @@ impl Topics {
             _ if self.describe => self.filters.describe(cluster, &names).await?,
             _ if self.alter => self.alter(cluster, &topics).await?,
             _ => {
+                confirm::before_deleting(cluster, &names).await?;
                 let failures = topics::delete(cluster, &names).await?.failures;
                 if let Some(first) = failures.into_iter().next() {
                     return Err(as_in_kafka(first));

@@ -156,12 +156,7 @@ fn scope(text: &str) -> Result<Scope, ArgumentError> {
 
 /// Parses a time with an optional zone. Returns milliseconds since 1970.
 fn datetime(text: &str) -> Result<i64, ArgumentError> {
-    let zoned = Regex::new(r"^(.+T.+)([+-])(\d\d):?(\d\d)?$").expect("the regex is valid");
-    let Some(parts) = zoned.captures(text) else { return Ok(moment::parse(text)?.0) };
-    let number =
-        |i| parts.get(i).and_then(|digits| digits.as_str().parse::<i64>().ok()).unwrap_or(0);
-    let zone_ms = (number(3) * 60 + number(4)) * 60_000;
-    Ok(moment::parse(&parts[1])?.0 + if &parts[2] == "-" { zone_ms } else { -zone_ms })
+    Ok(moment::parse(text)?.0)
 }
 
 /// Parses a duration of ISO 8601. Returns the time that long ago, in milliseconds since 1970.

@@ -1,0 +1,67 @@
+//! The file of `--command-config`: the cluster that it names, and its logins.
+
+use std::fs;
+
+use crate::authorization::secure;
+use crate::node::{Node, start_all};
+
+#[test]
+fn file_never_leads_to_another_cluster() {
+    let mut nodes = [Node::new(1), Node::new(1)];
+    start_all(&mut nodes);
+    let [local, staging] = &nodes;
+    nodes.iter().for_each(|node| drop(node.run("topic create orders", "")));
+
+    let file = staging.dir.join("staging.properties");
+    fs::write(&file, format!("bootstrap.servers=PLAINTEXT://{}:9092\n", staging.host)).unwrap();
+    let delete = format!("topic delete orders --command-config {}", file.display());
+
+    let refused = local.output(&delete, "");
+    let reason = String::from_utf8(refused.stderr).unwrap();
+    assert!(refused.status.code() == Some(2) && reason.contains("QUIPU_BOOTSTRAP"), "{reason}");
+
+    let mut without_variable = std::process::Command::new(env!("CARGO_BIN_EXE_quipu"));
+    let deleted = without_variable.env_clear().args(delete.split(' ')).output().unwrap();
+    assert!(deleted.status.success(), "{deleted:?}");
+    assert!(!staging.run("topic list", "").contains("orders"));
+
+    let list = format!("topic list -b {} --command-config {}", local.host, file.display());
+    assert!(staging.run(&list, "").contains("orders"));
+}
+
+#[test]
+fn login_errors_name_their_cause() {
+    let mut node = Node::new(1);
+    secure(&mut node);
+    node.set("QUIPU_SCRAM_INITIAL_USERS", "SCRAM-SHA-512=[name=root,password=right]");
+    node.start();
+    node.wait_until_ready();
+
+    let file = node.dir.join("client.properties");
+    let write = |lines: &[&str]| fs::write(&file, lines.join("\n")).unwrap();
+    let protocol = "security.protocol=sasl_plaintext";
+    let mechanism = "sasl.mechanisms=SCRAM-SHA-512";
+    let user = "sasl.username=root";
+
+    write(&[protocol, mechanism, user, "sasl.password=right"]);
+    node.run("topic create orders", "");
+
+    write(&[protocol, mechanism, user, "sasl.password=wrong"]);
+    let script =
+        format!("kafka kafka-topics --create --topic t -b {} -c {}", node.host, file.display());
+    for line in ["produce orders", "doctor", &script] {
+        let printed = node.fails(line);
+        assert!(printed.contains("check the user and the password"), "{line}: {printed}");
+        for blame in ["trying again", "--bootstrap", "Another service"] {
+            assert!(!printed.contains(blame), "{line}: {printed}");
+        }
+    }
+
+    write(&[protocol, user, "sasl.password=right"]);
+    let printed = String::from_utf8(node.output("topic list", "").stderr).unwrap();
+    assert!(printed.contains("sasl.mechanism is not set"), "{printed}");
+
+    write(&[mechanism, user, "sasl.password=right"]);
+    let printed = node.fails("topic list --timeout 0.2");
+    assert!(printed.contains("has no effect: security.protocol is PLAINTEXT"), "{printed}");
+}
