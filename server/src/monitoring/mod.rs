@@ -13,7 +13,9 @@ mod exposition;
 mod group_metrics;
 mod health;
 mod http;
+mod offset_ranges;
 mod sampler;
+mod share_group_metrics;
 mod topic_metrics;
 
 use std::future::Future;

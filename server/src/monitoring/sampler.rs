@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::broker_metrics::{self, RecentRequests};
 use super::exposition::{Page, label};
 use super::health::Health;
-use super::{client_metrics, group_metrics, topic_metrics};
+use super::{client_metrics, group_metrics, offset_ranges, share_group_metrics, topic_metrics};
 
 /// A request for the metrics page.
 pub(super) type Scrape = oneshot::Sender<Bytes>;
@@ -101,19 +101,28 @@ impl Sampler {
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
         client_metrics::write_totals(&mut page, &pushes, summary.refused_pushes);
+        share_group_metrics::write_totals(&mut page, &summary);
         page.allow_only(self.max_series);
         topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
-        group_metrics::write(
-            &mut page,
-            &self.node.groups(self.max_series),
-            &partitions,
-            self.own.as_ref(),
-        )
-        .await;
-
+        self.write_groups(&mut page, &partitions).await;
         topic_metrics::write_partitions(&mut page, &summary, &partitions);
         client_metrics::write_series(&mut page, &pushes);
         page.finish()
+    }
+
+    async fn write_groups(&self, page: &mut Page, partitions: &[PartitionMetrics]) {
+        let groups = self.node.groups(self.max_series);
+        let progress = self.node.share_groups(self.max_series);
+        let shares = share_group_metrics::named(&progress, partitions);
+
+        let committed = groups.iter().flat_map(|group| &group.offsets);
+        let wanted = committed
+            .map(|(topic, index, _)| (topic.as_str(), *index))
+            .chain(shares.iter().map(|share| (share.topic, share.index)));
+        let ranges = offset_ranges::find(wanted, partitions, self.own.as_ref()).await;
+
+        group_metrics::write(page, &groups, &ranges);
+        share_group_metrics::write(page, &shares, &ranges);
     }
 }
 

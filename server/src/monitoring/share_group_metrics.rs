@@ -8,7 +8,7 @@ use quipu_core::ids::TopicId;
 use quipu_core::share::coordinator::ShareProgress;
 
 use super::exposition::{Page, label};
-use super::group_metrics::Ranges;
+use super::offset_ranges::Ranges;
 
 /// A share group in a partition.
 pub(super) struct SharePartition<'a> {
@@ -50,16 +50,21 @@ pub(super) fn write(page: &mut Page, all: &[SharePartition<'_>], ranges: &Ranges
     let lag_of = |one: &SharePartition<'_>| {
         Some(lag(one.progress, ranges.get(&(one.topic, one.index))?.as_ref()?))
     };
-    let topic_labels =
-        |one: &SharePartition<'_>| format!("{},{}", label("group", one.group), label("topic", one.topic));
-    let labels = |one: &SharePartition<'_>| format!("{},partition=\"{}\"", topic_labels(one), one.index);
+    let topic_labels = |one: &SharePartition<'_>| {
+        format!("{},{}", label("group", one.group), label("topic", one.topic))
+    };
+    let labels =
+        |one: &SharePartition<'_>| format!("{},partition=\"{}\"", topic_labels(one), one.index);
 
     let waiting = all.chunk_by(|a, b| a.group == b.group).map(|of_group| {
         let records: i64 = of_group.iter().map(|one| one.progress.archiving).sum();
         (label("group", of_group[0].group), records)
     });
-    page.gauge("quipu_share_group_dead_letters_waiting", "Records that wait for the dead-letter topic.")
-        .each(waiting);
+    page.gauge(
+        "quipu_share_group_dead_letters_waiting",
+        "Records that wait for the dead-letter topic.",
+    )
+    .each(waiting);
 
     let topics = all.chunk_by(|a, b| a.group == b.group && a.topic == b.topic);
     let sums = topics.filter_map(|of_topic| {
