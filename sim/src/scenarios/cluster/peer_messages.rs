@@ -33,7 +33,9 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Heartbeat(_) | ToController::Report(..) => "heartbeat",
             ToController::ProducerIds(_) => "producer-ids",
             ToController::Isr(..) => "isr",
-            ToController::Topics(_) | ToController::ShapedTopics(..) => "topics",
+            ToController::Topics(_)
+            | ToController::ShapedTopics(..)
+            | ToController::DeadLetterTopic(..) => "topics",
             ToController::Lease(..) => "lease",
             ToController::Damaged(..) => "damaged",
             ToController::Logs(..) => "logs",
@@ -50,6 +52,8 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         | PeerMessage::ForwardFor { .. }
         | PeerMessage::ForwardForRenamed { .. } => "forward",
         PeerMessage::ShareState { .. } => "share-state",
+        PeerMessage::DeadLetters { .. } => "dead-letters",
+        PeerMessage::DeadLettersWait { .. } => "dead-letters-wait",
         PeerMessage::Forwarded { .. } => "forwarded",
         PeerMessage::OlderCopy { .. } => "older-copy",
         PeerMessage::Request { .. } => "request",
@@ -115,6 +119,8 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::ForwardFor { .. }
         | PeerMessage::ForwardForRenamed { .. }
         | PeerMessage::ShareState { .. }
+        | PeerMessage::DeadLetters { .. }
+        | PeerMessage::DeadLettersWait { .. }
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }
         | PeerMessage::Response { .. }
