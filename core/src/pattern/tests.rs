@@ -69,6 +69,7 @@ fn repetitions_count_up_to_a_thousand() {
 fn flags_last_until_their_group_ends() {
     check(&[
         ("(?i)ORDERS-[^a]", "orders-b", "orders-A"),
+        ("(?i)[a-c][X-b][[:upper:]]", "Bxq", "Bcq"),
         ("((?i)a|b)c", "Bc", "BC"),
         ("(?i)a(?-i:b)(?U)c*", "AbC", "AB"),
         ("(?s:.).", "\na", "\n\n"),
@@ -116,7 +117,7 @@ fn counted_repetitions_multiply_the_work() {
 
 proptest! {
     #[test]
-    fn short_pattern_is_compiled_or_has_a_fault_of_its_own(text in r"[]\[()|*+?{},12\\QEwib:^$.é-]{0,9}") {
+    fn short_pattern_is_compiled_or_has_a_fault_of_its_own(text in r"(\(\?i\))?[]\[()|*+?{},12\\QEwib:^$.é-]{0,9}") {
         prop_assert_ne!(Pattern::new(&text).err(), Some(PatternError::TooLarge));
     }
 }

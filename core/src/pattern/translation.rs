@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::classes::{take_bracketed, take_perl_class};
+use super::classes::{Case, range, take_bracketed, take_perl_class};
 use super::cursor::{Cursor, literal};
 use super::error::PatternError;
 
@@ -68,7 +68,7 @@ struct Group {
 /// The flags that change which names match.
 #[derive(Clone, Copy, Default)]
 struct Flags {
-    ignores_case: bool,
+    case: Case,
     is_multi_line: bool,
     dot_matches_new_line: bool,
 }
@@ -83,11 +83,11 @@ impl Translation<'_> {
     /// Translates the next part of the pattern, which is no repetition.
     fn take_item(&mut self) -> Result<(), PatternError> {
         if let Some(contents) = take_perl_class(&mut self.cursor) {
-            self.push_characters(&format!("[{contents}]"), 1);
+            self.push(&format!("[{contents}]"), 1);
             return Ok(());
         }
 
-        let Flags { is_multi_line, dot_matches_new_line, .. } = self.group.flags;
+        let Flags { case, is_multi_line, dot_matches_new_line } = self.group.flags;
         match self.cursor.take().expect("the pattern has not ended") {
             '(' => self.open_group()?,
             ')' => self.close_group()?,
@@ -100,11 +100,11 @@ impl Translation<'_> {
             '$' => self.push(if is_multi_line { "(?m:$)" } else { "$" }, 1),
             '.' => self.push(if dot_matches_new_line { "(?s:.)" } else { "." }, 1),
             '[' => {
-                let (class, parts) = take_bracketed(&mut self.cursor)?;
-                self.push_characters(&class, parts.div_ceil(CLASS_PARTS_AN_ATOM));
+                let (class, parts) = take_bracketed(&mut self.cursor, case)?;
+                self.push(&class, parts.div_ceil(CLASS_PARTS_AN_ATOM));
             }
             '\\' => self.take_escape()?,
-            other => self.push_characters(&literal(other), 1),
+            other => self.push_character(other),
         }
 
         Ok(())
@@ -117,10 +117,10 @@ impl Translation<'_> {
         } else if self.cursor.skip("Q") {
             let quoted = self.cursor.take_until(r"\E");
             let quoted = quoted.unwrap_or_else(|| std::mem::take(&mut self.cursor.0));
-            quoted.chars().for_each(|character| self.push_characters(&literal(character), 1));
+            quoted.chars().for_each(|character| self.push_character(character));
         } else {
             let character = self.cursor.take_escaped()?;
-            self.push_characters(&literal(character), 1);
+            self.push_character(character);
         }
 
         Ok(())
@@ -173,12 +173,12 @@ impl Translation<'_> {
         Ok(())
     }
 
-    /// Adds a character or a class, which may ignore case.
-    fn push_characters(&mut self, atom: &str, size: usize) {
-        if self.group.flags.ignores_case {
-            self.push(&format!("(?i:{atom})"), size);
-        } else {
-            self.push(atom, size);
+    fn push_character(&mut self, character: char) {
+        match self.group.flags.case {
+            Case::Matters => self.push(&literal(character), 1),
+            case @ Case::Ignored => {
+                self.push(&format!("[{}]", range(character, character, case)), 1)
+            }
         }
     }
 
@@ -196,7 +196,7 @@ fn take_flags(cursor: &mut Cursor<'_>, mut flags: Flags) -> Result<Flags, Patter
 
     while !cursor.0.starts_with([':', ')']) {
         match cursor.take() {
-            Some('i') => flags.ignores_case = is_set,
+            Some('i') => flags.case = if is_set { Case::Ignored } else { Case::Matters },
             Some('m') => flags.is_multi_line = is_set,
             Some('s') => flags.dot_matches_new_line = is_set,
             // Greed does not change whether a whole name matches.
