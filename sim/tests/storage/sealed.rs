@@ -1,11 +1,12 @@
-//! Sealing a segment, stopped in the middle: the truncation of its file to its batches, and what
-//! follows the segment.
+//! Sealing a segment, stopped in the middle: what follows the segment, and the truncation of the
+//! zeros that earlier releases wrote after its batches.
+
+use quipu_core::disk::Disk;
 
 use super::*;
 
 /// Returns the disk of a process that was killed `step` operations after it began the round that
-/// sealed its first segment. The truncation of that segment to its batches may be in the cache
-/// only, and so may what follows the segment.
+/// sealed its first segment. What follows that segment may be in the cache only.
 fn killed_as_it_rolled(seed: u64, step: u64) -> SimDisk {
     killed_as_it_wrote_and_rolled(seed, step, 0)
 }
@@ -20,6 +21,21 @@ fn killed_as_it_wrote_and_rolled(seed: u64, step: u64, more: i64) -> SimDisk {
     disk.crash_after(step);
     let round = (3..end).map(|at| append(at, 100)).chain([roll]);
     let _ = store.run(&mut round.map(|op| (WriteSequence(1), op)).collect());
+    disk
+}
+
+/// Returns the disk of an earlier release that was killed after it had truncated the zeros of its
+/// first segment, and before it had synced that.
+fn killed_as_it_truncated_zeros(seed: u64) -> SimDisk {
+    let disk = SimDisk::new(seed);
+    run(&mut filled(&disk, 3), vec![StoreOp::Checkpoint { clean: false }]);
+
+    let segment = disk.open(FIRST).expect("there");
+    let bytes = disk.len(&segment).expect("there");
+    disk.set_len(&segment, bytes + 1000).expect("room");
+    disk.sync(std::slice::from_ref(&segment), &[]).expect("the disk works");
+
+    disk.set_len(&segment, bytes).expect("the disk works");
     disk
 }
 
@@ -75,7 +91,7 @@ fn interrupted_recovery_can_be_repeated() {
 fn truncation_undone_by_a_power_loss_is_no_damage() {
     let mut taken_back = 0;
     for seed in 0..200 {
-        let disk = killed_as_it_rolled(seed, seed % 8);
+        let disk = killed_as_it_truncated_zeros(seed);
         disk.restart();
         let (mut store, found) = open(&disk);
         let end = found.logs[0].end.0;
