@@ -20,7 +20,12 @@ KNOWN = [
     (r"Acls v\d \({'\w+': \d+}\) as root.*(Quipu|'error_code':) 42|(=nan|=inf|=1e\+19|other=None|'ip', 0, 'a').* Quipu (42|None),"
      r"|Quotas v\d \(\[\('',.*Quipu 35,|Credentials v0 \(({'salt|delete  0).*Quipu (93|33),|\(for a group\)",
      "Quipu refuses invalid ACLs, quotas, credentials and token owners; Kafka accepts them, disconnects or has another error"),
+    (r"^CreateAcls v\d \({'host': ''}\).*Quipu 0, Kafka 42$|Acls v\d .*: Quipu \[[^]]*'host': ''[^]]*(\]})?\], Kafka \[\]$",
+     "Quipu accepts an ACL with an empty host, which matches no client; Kafka refuses it"),
     (r"\(as follower\).*Quipu (31|\[\]),", "followers have their own port, so no client may fetch as one"),
+    (r"^DescribeConfigs v\d \(logger\).*(value: Quipu 'INFO', Kafka 'ERROR'|documentation: Quipu None, Kafka '')$",
+     "this Kafka logs only errors, and a logger has no documentation"),
+    (r"^GetTelemetrySubscriptions.*delta_temporality", "Quipu asks clients for totals, which Prometheus wants"),
     (r"^Metadata v\d+ \(creation\).*Quipu 5, Kafka 3$", "a topic that is being created is LEADER_NOT_AVAILABLE"),
     (r"^DescribeQuorum.*(\.name|directory_id): |^RemoveRaftVoter.*Quipu 42, Kafka 35$",
      "this Kafka has a static quorum on a controller listener"),
