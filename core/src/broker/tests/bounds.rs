@@ -13,6 +13,18 @@ use crate::wire::messages::incremental_alter_configs::{
 use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use crate::wire::{ErrorCode, Response};
 
+impl Rig {
+    /// Changes the broker's internal bounds while it runs.
+    pub(super) fn change_bounds(
+        &mut self,
+        change: impl FnOnce(&mut crate::broker::bounds::Bounds),
+    ) {
+        let mut bounds = *self.broker.parts.metadata.bounds();
+        change(&mut bounds);
+        self.broker.parts.metadata.set_bounds(bounds);
+    }
+}
+
 /// So many names that a quadratic search would be noticeable in a test.
 const MANY: usize = 100_000;
 

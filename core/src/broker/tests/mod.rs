@@ -498,15 +498,6 @@ fn idempotent(epoch: i16, sequence: i32, value: &str) -> Batch {
     builder.build()
 }
 
-impl Rig {
-    /// Changes the broker's internal bounds while it runs.
-    fn change_bounds(&mut self, change: impl FnOnce(&mut crate::broker::bounds::Bounds)) {
-        let mut bounds = *self.broker.parts.metadata.bounds();
-        change(&mut bounds);
-        self.broker.parts.metadata.set_bounds(bounds);
-    }
-}
-
 /// Returns the failure of a round whose disk has reported this error.
 fn io_error(message: &str) -> LogDirFailure {
     DiskError { kind: DiskErrorKind::Io, message: message.into() }.into()
