@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 
 PAUSE_S = 0.01
 
-# librdkafka never sends an admin call to another broker. One that has found the dead leader waits for its timeout, 60 s by default.
+# An admin call that has found the dead leader waits for its whole timeout, 60 s by default.
 ADMIN_TIMEOUT_S = 1
 
 
@@ -63,7 +63,12 @@ def main():
     producer = Producer(config)
     committer = Consumer(consumer_config)
     admin = AdminClient(config)
-    calls = {"produce": lambda: produce(producer), "commit": lambda: commit(committer), "listOffsets": lambda: list_offsets(admin)}
+
+    calls = {
+        "produce": lambda: produce(producer),
+        "commit": lambda: commit(committer),
+        "listOffsets": lambda: list_offsets(admin),
+    }
     for kind, call in calls.items():
         threading.Thread(target=repeat, args=[kind, call]).start()
 
