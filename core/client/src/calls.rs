@@ -254,7 +254,12 @@ impl Call {
     }
 
     fn retry(&mut self, net: &Net, why: Failure) {
-        self.last = Some(why);
+        // The last attempt ends at the deadline. That says less than how an earlier one has failed.
+        let points_to_setting = self.last.as_ref().is_some_and(|last| last.connection.is_some());
+        if !(points_to_setting && self.deadline <= net.now.mono) {
+            self.last = Some(why);
+        }
+
         self.not_before = net.retry_at(self.attempts);
         self.attempts = self.attempts.saturating_add(1);
     }

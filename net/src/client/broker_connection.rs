@@ -58,7 +58,10 @@ impl Disconnect {
     /// Returns the kind of this failure, if it points to a security setting.
     fn failure(&self) -> Option<ConnectionFailure> {
         match self {
-            Disconnect::ClosedByBroker => Some(ConnectionFailure::ClosedByBroker),
+            // A broker that closes a connection with unread bytes, or within TLS, breaks it.
+            Disconnect::ClosedByBroker | Disconnect::Broken(_) => {
+                Some(ConnectionFailure::ClosedByBroker)
+            }
             Disconnect::Connect(ConnectError::Io(error)) => {
                 match error.get_ref()?.downcast_ref()? {
                     HandshakeFailure::LoginRefused(_) => Some(ConnectionFailure::LoginRefused),

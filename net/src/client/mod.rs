@@ -179,7 +179,8 @@ impl Producer {
     }
 
     /// Queues records for sending, at a much lower cost than one by one. Waits while the buffer is
-    /// full. Returns their deliveries in order: several, if they do not fit into the buffer at once.
+    /// full. Returns their deliveries in order: several, if they do not fit into the buffer at
+    /// once.
     pub async fn send_many(&self, mut records: Vec<NewRecord>) -> Vec<Deliveries> {
         let mut deliveries = Vec::new();
         while !records.is_empty() {

@@ -156,7 +156,10 @@ pub enum AdminError {
     },
 
     /// The broker has refused to send the configs of a topic.
-    #[error("configs of topic {topic}: {cause}{}", needed_acl(.cause, "DescribeConfigs on the topic"))]
+    #[error(
+        "configs of topic {topic}: {cause}{}",
+        needed_acl(.cause, "DescribeConfigs on the topic")
+    )]
     TopicConfigs {
         /// The name of the topic.
         topic: String,

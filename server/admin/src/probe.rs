@@ -61,6 +61,8 @@ async fn keeps_connection(security: Security, address: &Address) -> bool {
         biased;
         // The only events of this client are about failed connections.
         _ = events.next() => false,
-        _ = kafka.call(Target::Any, metadata_of(Some(&[])), PROBE_TIMEOUT) => true,
+        answer = kafka.call(Target::Any, metadata_of(Some(&[])), PROBE_TIMEOUT) => {
+            !matches!(answer, Err(CallError::Failed(failure)) if failure.connection.is_some())
+        }
     }
 }

@@ -44,8 +44,8 @@ impl Cells {
         }
     }
 
-    /// Returns the value of a line. If it has several columns, they keep their quotes: without them,
-    /// a separator in a cell could not be told from one between cells.
+    /// Returns the value of a line. If it has several columns, they keep their quotes: without
+    /// them, a separator in a cell could not be told from one between cells.
     fn value(&self, cell: &[u8], separator: Option<&[u8]>) -> Result<Bytes, LineError> {
         if !self.quoted || !cell.starts_with(b"\"") {
             return Ok(Bytes::copy_from_slice(cell));

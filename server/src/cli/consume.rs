@@ -33,8 +33,8 @@ use super::warning::{warn, without_effect};
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicName,
-    /// Where to start: beginning, end, an offset, -N (N offsets before the end of each partition), a
-    /// time (2026-11-22T01:30:00Z, -2h, @MILLISECONDS), or stored (the group's committed offsets)
+    /// Where to start: beginning, end, an offset, -N (N offsets before the end of each partition),
+    /// a time (2026-11-22T01:30:00Z, -2h, @MILLISECONDS), or stored (the group's committed offsets)
     /// [default: beginning; stored with --group]
     #[arg(
         short = 'o',

@@ -57,7 +57,8 @@ fn binary_headers(headers: &[RecordHeader]) -> Option<Value> {
     (!is_text).then(|| parts().map(encoded).collect())
 }
 
-/// Reads an envelope. The record has its key, value, headers, timestamp and partition, and no topic.
+/// Reads an envelope. The record has its key, value, headers, timestamp and partition, and no
+/// topic.
 pub(crate) fn read(line: &[u8]) -> Result<NewRecord, LineError> {
     let object: Map<String, Value> = serde_json::from_slice(line)
         .map_err(|error| LineError::NotJson { reason: error.to_string() })?;

@@ -44,7 +44,8 @@ pub(crate) enum ArgumentError {
     #[error("the pattern of a new ACL is literal or prefixed")]
     PatternOfFilter,
     #[error(
-        "'{text}' is none of beginning, end, OFFSET, -N, stored, or a time such as 2026-11-22 or -2h"
+        "'{text}' is none of beginning, end, OFFSET, -N, stored, or a time such as 2026-11-22 or \
+         -2h"
     )]
     InvalidStart { text: String },
     #[error("'{text}' is none of 0, 1, all")]
@@ -156,7 +157,10 @@ pub(crate) enum CommandError {
          stored; `quipu group reset-offsets {group} --topic {topic}` sets other offsets"
     )]
     StartOfGroup { group: String, topic: String },
-    #[error("topic {topic} has {}; there is no partition {missing}", counted(.partitions, "partition"))]
+    #[error(
+        "topic {topic} has {}; there is no partition {missing}",
+        counted(.partitions, "partition")
+    )]
     NoSuchPartition { topic: String, partitions: usize, missing: i32 },
     #[error("stored needs --group, the group whose committed offsets to start at")]
     StoredWithoutGroup,

@@ -24,8 +24,8 @@ impl Lines {
         Lines { input, limit, wide: None, is_begun: false }
     }
 
-    /// Returns all lines that have arrived, and waits only if there is none. The list is empty after
-    /// the last line. A line that is longer than the limit may be returned whole.
+    /// Returns all lines that have arrived, and waits only if there is none. The list is empty
+    /// after the last line. A line that is longer than the limit may be returned whole.
     pub(crate) fn next_many(&mut self) -> io::Result<Vec<Bytes>> {
         if self.is_begun && self.wide.is_none() {
             let buffered = self.input.fill_buf()?;

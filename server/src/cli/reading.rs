@@ -20,8 +20,8 @@ use super::stdout_closed::unread;
 use super::table::printable;
 use crate::signals::Signals;
 
-/// How long a group may take to assign partitions, beyond the command's timeout. It waits for a dead
-/// member's session to end, and for a busy member up to `max.poll.interval.ms`.
+/// How long a group may take to assign partitions, beyond the command's timeout. It waits for a
+/// dead member's session to end, and for a busy member up to `max.poll.interval.ms`.
 const REBALANCE_PATIENCE: Duration = Duration::from_secs(300);
 /// The wait for an assignment after which the user is told why it may take long.
 const SLOW_REBALANCE: Duration = Duration::from_secs(8);
@@ -115,7 +115,7 @@ impl Reading {
                 () = tokio::time::sleep(left), if has_limit => return Err(self.stalled(limit)),
                 event = events.next() => event.ok_or(CommandError::ClientEnded)?,
                 () = &mut slow, if may_be_slow => {
-                    self.note("waiting for the group: a killed member stays until its session ends");
+                    self.note("waiting for the group: a dead member stays until its session ends");
                     may_be_slow = false;
                     continue;
                 }
@@ -335,8 +335,8 @@ impl Reading {
     }
 }
 
-/// Returns a future that ends at Ctrl-C. For a member of a group it also ends at SIGTERM and SIGHUP,
-/// so that the member leaves.
+/// Returns a future that ends at Ctrl-C. For a member of a group it also ends at SIGTERM and
+/// SIGHUP, so that the member leaves.
 fn stop_requested(is_member: bool) -> Result<impl Future<Output = ()>, CommandError> {
     let signals = is_member.then(Signals::listen).transpose()?;
     Ok(async move {

@@ -207,7 +207,7 @@ impl Remote {
             biased;
             versions = api_versions(cluster, Target::Any, "quipu-cli") => Ok(versions.map(drop)?),
             true = self.is_refused(), if !self.has_own_timeout => {
-                let addresses: Vec<String> = self.bootstrap.iter().map(Address::to_string).collect();
+                let addresses: Vec<_> = self.bootstrap.iter().map(Address::to_string).collect();
                 Err(CommandError::ConnectionRefused { addresses: addresses.join(",") })
             }
         }

@@ -29,7 +29,7 @@ pub(crate) enum TopicCommand {
     Create(CreateArgs),
     /// Show all topics
     List(ListArgs),
-    /// Show partitions, leaders, replicas, offsets, sizes and changed configs of one topic, or of all
+    /// Show partitions, leaders, replicas, offsets, sizes and changed configs of a topic, or of all
     Describe(DescribeArgs),
     /// Change a topic's configs, or give it more partitions
     Alter(AlterArgs),

@@ -161,7 +161,7 @@ pub(crate) enum SecurityError {
     AddScram { reason: String },
     #[error("cannot write {path}: {cause}")]
     WriteUsers { path: PathBuf, cause: io::Error },
-    #[error("sasl.mechanism is not set: write PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")]
+    #[error("sasl.mechanism is not set: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")]
     MissingMechanism,
     #[error("sasl.mechanism: {reason}")]
     ClientMechanism { reason: String },

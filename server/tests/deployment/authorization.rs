@@ -5,7 +5,7 @@ use std::fs;
 use crate::node::{Node, cluster, start_all};
 
 /// Requires SCRAM and ACLs. All commands of a node read the file that [`log_in`] writes.
-pub(crate) fn secure(node: &mut Node) {
+fn secure(node: &mut Node) {
     node.set("QUIPU_COMMAND_CONFIG", &node.dir.join("client.properties").display().to_string())
         .set(
             "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
@@ -20,7 +20,20 @@ pub(crate) fn secure(node: &mut Node) {
         .set("KAFKA_SUPER_USERS", "User:root");
 }
 
-pub(crate) fn log_in(node: &Node, user: &str) {
+/// Returns a running broker with ACLs, and the users `root` and `ann` of PLAIN. Unlike SCRAM, that
+/// takes no time in a debug build.
+pub(crate) fn broker_with_plain_users() -> Node {
+    let users = "PlainLoginModule required user_root=root-secret user_ann=ann-secret;";
+    let mut node = Node::new(1);
+    secure(&mut node);
+    node.set("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN").set("KAFKA_SASL_JAAS_CONFIG", users);
+
+    node.start();
+    node.wait_until_ready();
+    node
+}
+
+fn log_in(node: &Node, user: &str) {
     let jaas = format!("ScramLoginModule required username={user} password={user}-secret;");
     let text = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={jaas}"

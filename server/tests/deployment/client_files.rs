@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::authorization::secure;
+use crate::authorization::broker_with_plain_users;
 use crate::node::{Node, start_all};
 
 #[test]
@@ -31,19 +31,14 @@ fn file_never_leads_to_another_cluster() {
 
 #[test]
 fn login_errors_name_their_cause() {
-    let mut node = Node::new(1);
-    secure(&mut node);
-    node.set("QUIPU_SCRAM_INITIAL_USERS", "SCRAM-SHA-512=[name=root,password=right]");
-    node.start();
-    node.wait_until_ready();
-
+    let node = broker_with_plain_users();
     let file = node.dir.join("client.properties");
     let write = |lines: &[&str]| fs::write(&file, lines.join("\n")).unwrap();
     let protocol = "security.protocol=sasl_plaintext";
-    let mechanism = "sasl.mechanisms=SCRAM-SHA-512";
+    let mechanism = "sasl.mechanisms=PLAIN";
     let user = "sasl.username=root";
 
-    write(&[protocol, mechanism, user, "sasl.password=right"]);
+    write(&[protocol, mechanism, user, "sasl.password=root-secret"]);
     node.run("topic create orders", "");
 
     write(&[protocol, mechanism, user, "sasl.password=wrong"]);
@@ -57,11 +52,11 @@ fn login_errors_name_their_cause() {
         }
     }
 
-    write(&[protocol, user, "sasl.password=right"]);
+    write(&[protocol, user, "sasl.password=root-secret"]);
     let printed = String::from_utf8(node.output("topic list", "").stderr).unwrap();
     assert!(printed.contains("sasl.mechanism is not set"), "{printed}");
 
-    write(&[mechanism, user, "sasl.password=right"]);
+    write(&[mechanism, user, "sasl.password=root-secret"]);
     let printed = node.fails("topic list --timeout 0.2");
     assert!(printed.contains("has no effect: security.protocol is PLAINTEXT"), "{printed}");
 }

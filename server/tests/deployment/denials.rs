@@ -2,21 +2,21 @@
 
 use serde_json::Value;
 
-use crate::authorization::{log_in, secure};
+use crate::authorization::broker_with_plain_users;
 use crate::node::Node;
+
+fn log_in(node: &Node, user: &str) {
+    let text = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\n\
+         sasl.password={user}-secret"
+    );
+    std::fs::write(node.dir.join("client.properties"), text).unwrap();
+}
 
 /// Returns a broker with the topics `orders` and `hidden`, whose commands run as a user with these
 /// ACLs.
 fn broker_for_user_with(acls: &[&str]) -> Node {
-    let mut node = Node::new(1);
-    secure(&mut node);
-    node.set(
-        "QUIPU_SCRAM_INITIAL_USERS",
-        "SCRAM-SHA-512=[name=root,password=root-secret];SCRAM-SHA-512=[name=ann,password=ann-secret]",
-    );
-    node.start();
-    node.wait_until_ready();
-
+    let node = broker_with_plain_users();
     log_in(&node, "root");
     node.run("topic create orders -c retention.ms=60000", "");
     node.run("topic create hidden", "");

@@ -62,6 +62,11 @@ fn each_query_of_the_dashboard_has_series() {
             target["expr"].as_str().unwrap().rsplit("{job").skip(1).collect();
         assert!(!selectors.is_empty(), "{target}");
         for name in selectors.iter().map(|before| before.rsplit(['(', ' ']).next()) {
+            // Prometheus makes this metric itself.
+            if name == Some("up") {
+                continue;
+            }
+
             let series = page
                 .lines()
                 .find(|line| line.split(['{', ' ']).next() == name)

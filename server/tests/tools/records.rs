@@ -87,8 +87,20 @@ fn json_is_read_back_without_losing_a_byte() {
     let broker = Broker::start();
     broker.said(&words("topic create t -p 2"));
     let records = [
-        json!({"partition": 1, "ts": 5, "key_base64": "/w==", "payload_base64": "AP8K", "headers_base64": ["YQ==", "/g==", "Yg==", null]}),
-        json!({"partition": 1, "ts": 6, "key": "", "payload": null, "headers": ["a", "1", "a", ""]}),
+        json!({
+            "partition": 1,
+            "ts": 5,
+            "key_base64": "/w==",
+            "payload_base64": "AP8K",
+            "headers_base64": ["YQ==", "/g==", "Yg==", null],
+        }),
+        json!({
+            "partition": 1,
+            "ts": 6,
+            "key": "",
+            "payload": null,
+            "headers": ["a", "1", "a", ""],
+        }),
     ];
     let lines: String = records.iter().map(|record| format!("{record}\n")).collect();
     broker.said_with(&words("produce t --json --keep-partitions"), &lines);

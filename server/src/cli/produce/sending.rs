@@ -17,8 +17,8 @@ use crate::cli::progress_line::ProgressLine;
 
 /// The most blocks of lines that are read in advance.
 const BLOCKS_AHEAD: usize = 4;
-/// The number of unacknowledged records at which no more lines are taken. The client's buffer limits
-/// their bytes.
+/// The number of unacknowledged records at which no more lines are taken. The client's buffer
+/// limits their bytes.
 const UNDER_WAY: u64 = 50_000;
 
 /// Blocks of lines, as they arrive.
@@ -104,8 +104,8 @@ struct Sending {
 }
 
 impl Sending {
-    /// Returns the next block, or `None` after the last one or after a failure. Meanwhile, notes the
-    /// outcome of records sent earlier.
+    /// Returns the next block, or `None` after the last one or after a failure. Meanwhile, notes
+    /// the outcome of records sent earlier.
     async fn next_block(&mut self, input: &mut Input) -> Option<io::Result<Vec<Bytes>>> {
         while !self.report.has_failures() {
             let is_full = self.sent - self.settled >= UNDER_WAY;
