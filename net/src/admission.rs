@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
+use quipu_core::record::check::Rules;
+
 use crate::limits::Limits;
 
 /// The number of open connections, in total and per IP address.
@@ -11,6 +13,7 @@ use crate::limits::Limits;
 pub(crate) struct Admission {
     counted: Mutex<Counted>,
     limit: usize,
+    limit_by_descriptors: usize,
     limit_per_ip: usize,
     overrides: BTreeMap<IpAddr, usize>,
 }
@@ -44,20 +47,30 @@ impl Admission {
         Admission {
             counted: Mutex::default(),
             limit: limits.connections,
+            limit_by_descriptors: limits.connections_by_descriptors,
             limit_per_ip: limits.connections_per_ip,
             overrides: limits.connections_per_ip_overrides.clone(),
         }
     }
 
-    /// Admits a connection, or returns an error that names the config that forbids it.
-    pub(crate) fn admit(self: &Arc<Admission>, ip: IpAddr) -> Result<Ticket, AdmissionError> {
+    /// Admits a connection, or returns an error that names the config that forbids it. The limits in
+    /// `rules` replace those of the start.
+    pub(crate) fn admit(
+        self: &Arc<Admission>,
+        ip: IpAddr,
+        rules: &Rules,
+    ) -> Result<Ticket, AdmissionError> {
+        let limit = rules.max_connections.map_or(self.limit, |altered| altered as usize);
+        let usual_per_ip =
+            rules.max_connections_per_ip.map_or(self.limit_per_ip, |altered| altered as usize);
+
         let mut counted = self.counted.lock().expect("no panic under this lock");
-        if counted.all >= self.limit {
+        if counted.all >= limit.min(self.limit_by_descriptors) {
             return Err(AdmissionError::Total(counted.all));
         }
 
         let from_ip = counted.by_ip.get(&ip).copied().unwrap_or(0);
-        let limit_per_ip = self.overrides.get(&ip).copied().unwrap_or(self.limit_per_ip);
+        let limit_per_ip = self.overrides.get(&ip).copied().unwrap_or(usual_per_ip);
         if from_ip >= limit_per_ip {
             return Err(AdmissionError::PerAddress(from_ip));
         }
@@ -97,18 +110,29 @@ mod tests {
         };
 
         let admission = Arc::new(Admission::new(&limits));
-        let first = admission.admit(one).unwrap();
-        assert!(admission.admit(one).unwrap_err().to_string().contains("max.connections.per.ip"));
+        let admit = |ip| admission.admit(ip, &Rules::default());
+        let first = admit(one).unwrap();
+        assert!(admit(one).unwrap_err().to_string().contains("max.connections.per.ip"));
 
-        let _second = admission.admit(two).unwrap();
-        let _more = [admission.admit(free).unwrap(), admission.admit(free).unwrap()];
-        assert!(admission.admit(free).unwrap_err().to_string().contains("max.connections"));
+        let _second = admit(two).unwrap();
+        let _more = [admit(free).unwrap(), admit(free).unwrap()];
+        assert!(admit(free).unwrap_err().to_string().contains("max.connections"));
         drop(first);
-        assert!(admission.admit(one).is_ok());
+        assert!(admit(one).is_ok());
         assert_eq!(
             admission.counted.lock().unwrap().by_ip.len(),
             2,
             "an address without connections is forgotten"
         );
+    }
+
+    #[test]
+    fn altered_limit_stays_within_the_descriptors() {
+        let limits = Limits { connections: 1, connections_by_descriptors: 2, ..Limits::default() };
+        let admission = Arc::new(Admission::new(&limits));
+        let raised = Rules { max_connections: Some(5), ..Rules::default() };
+
+        let tickets = [(); 3].map(|()| admission.admit(IpAddr::from([10, 0, 0, 1]), &raised));
+        assert_eq!(tickets.each_ref().map(Result::is_ok), [true, true, false]);
     }
 }

@@ -13,6 +13,8 @@ use quipu_core::config::BrokerConfig;
 pub struct Limits {
     /// The most connections (`max.connections`).
     pub connections: usize,
+    /// The most connections that the file descriptors allow, whatever `max.connections` becomes.
+    pub connections_by_descriptors: usize,
     /// The most connections from one IP address (`max.connections.per.ip`).
     pub connections_per_ip: usize,
     /// The most connections from single IP addresses (`max.connections.per.ip.overrides`).
@@ -67,6 +69,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             connections: 10_000,
+            connections_by_descriptors: usize::MAX,
             connections_per_ip: 1_000,
             connections_per_ip_overrides: BTreeMap::new(),
             request_bytes: 100 * MIB,

@@ -63,7 +63,7 @@ impl ClientListener {
 
     fn admit(&self, read: ReadSide, write: WriteSide, peer: SocketAddr) {
         let shell = &self.driver.shell;
-        let ticket = match self.admission.admit(peer.ip()) {
+        let ticket = match self.admission.admit(peer.ip(), &self.driver.rules()) {
             Ok(ticket) => ticket,
             Err(reason) => {
                 add(&shell.stats.connections_refused, 1);

@@ -211,6 +211,7 @@ fn node_options(
 ) -> Result<NodeOptions, ServeError> {
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
+    limits.connections_by_descriptors = descriptors.connections;
     limits.connections_per_ip_overrides =
         connection_overrides::by_address(&plan.config.limits.connections_per_ip_overrides);
     limits.memory_bytes = crate::memory_limit::find();

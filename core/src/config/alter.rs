@@ -84,6 +84,13 @@ pub fn alter_broker(
     }
 
     let def = alterable(name).map_err(Unalterable::Request)?;
+    if def.name == "max.connections.per.ip"
+        && value.parse() == Ok(0)
+        && broker.limits.connections_per_ip_overrides.is_empty()
+    {
+        return Err(Unalterable::Request(ConfigError::NoConnections));
+    }
+
     let refused = if op == AlterOp::Set { Unalterable::Request } else { Unalterable::Config };
     set(broker, dynamic, def, op, value).map_err(refused)
 }

@@ -7,6 +7,11 @@ use crate::quoted::quoted;
 /// The reason why a config cannot be set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
+    /// A dynamic limit would refuse every connection, also the one that could lift it.
+    #[error(
+        "max.connections.per.ip=0 would lock all clients out; it needs max.connections.per.ip.overrides"
+    )]
+    NoConnections,
     /// No broker config or topic config has this name.
     #[error(transparent)]
     Unknown(#[from] UnknownName),

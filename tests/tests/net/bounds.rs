@@ -10,6 +10,10 @@ use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, 
 
 use crate::client::{self, Client};
 use crate::server::Server;
+use quipu_core::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use quipu_core::wire::resource_type;
 
 const MIB: usize = 1 << 20;
 
@@ -25,6 +29,34 @@ fn connections_per_address_are_limited() {
     server.wait_until("the third has gone", |counts| counts.connections_open == 2);
     Client::connect(server.address).call(MetadataRequest::default(), 9);
     assert_eq!(server.counts().connections_refused, 1);
+}
+
+#[test]
+fn connection_limit_changes_at_run_time() {
+    let server = Server::start(|_| {});
+    let mut operator = Client::connect(server.address);
+    let mut set_limit = |value: &str| {
+        let name = "max.connections.per.ip".into();
+        let config = AlterableConfig { name, config_operation: 0, value: Some(value.into()) };
+        let resource = AlterConfigsResource {
+            resource_type: resource_type::BROKER,
+            resource_name: String::new(),
+            configs: vec![config],
+        };
+
+        operator.call(
+            IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false },
+            1,
+        );
+    };
+
+    set_limit("1");
+    assert!(Client::connect(server.address).is_closed());
+
+    // A limit that would lock everybody out is refused.
+    set_limit("2");
+    set_limit("0");
+    Client::connect(server.address).call(MetadataRequest::default(), 9);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::broker::replication::throttled_replicas;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::ConfigOwner;
+use crate::config::Source;
 use crate::config::TopicConfig;
 use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
@@ -55,12 +56,21 @@ impl Metadata {
         let named = by_id
             .iter()
             .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
+
+        let limits = &self.config.limits;
+        let is_altered = |name| {
+            self.config.settings().layers(name).any(|(_, source)| source != Source::StaticBroker)
+        };
+
         let rules = Rules {
             default: self.default_topic_config.rules(self.config.validation),
             topics: named.collect(),
             by_id,
             max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
             max_telemetry_bytes: self.config.limits.telemetry_bytes as usize,
+            max_connections: is_altered("max.connections").then_some(limits.connections),
+            max_connections_per_ip: is_altered("max.connections.per.ip")
+                .then_some(limits.connections_per_ip),
             itself: self.itself(),
             identity: cluster_id
                 .map(|id| NodeIdentity { cluster_id: id.to_owned(), node_id: self.me }),

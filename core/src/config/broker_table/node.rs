@@ -59,11 +59,9 @@ pub(super) const REQUESTS: &[ConfigDef] = &[
         .doc("After this silence a connection is closed; negative is never."),
     def("max.connections", Int, "2147483647")
         .at_least(1)
-        .at_start()
         .doc("The most connections in all; never more than the file descriptors allow."),
     def("max.connections.per.ip", Int, "1000")
         .at_least(0)
-        .at_start()
         .doc("The most connections of one address. Kafka's default is no limit."),
     def("max.connections.per.ip.overrides", String, "")
         .at_start()

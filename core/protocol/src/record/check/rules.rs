@@ -30,6 +30,10 @@ pub struct Rules {
     pub max_decompressed_bytes: usize,
     /// `telemetry.max.bytes`: the size limit of a client's metrics, compressed and decompressed.
     pub max_telemetry_bytes: usize,
+    /// `max.connections`, if it was altered at run time.
+    pub max_connections: Option<u32>,
+    /// `max.connections.per.ip`, if it was altered at run time.
+    pub max_connections_per_ip: Option<u32>,
     /// Facts about the broker that connections report without asking the machine.
     pub itself: Itself,
     /// The broker and its cluster, once it belongs to one.
@@ -80,6 +84,8 @@ impl Default for Rules {
             by_id: BTreeMap::new(),
             max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
             max_telemetry_bytes: 1 << 20,
+            max_connections: None,
+            max_connections_per_ip: None,
             itself: Itself::default(),
             identity: None,
         }
