@@ -31,6 +31,7 @@ KNOWN = [
      "this Kafka has a static quorum on a controller listener"),
     (r"\(after the login\)", "Quipu takes SASL requests after the login for re-authentication"),
     (r"^Share\w+ .*current_leader.\w+: Quipu -1, Kafka 0$|^CreateTopics v\d \(changelog\).*topic_id: Quipu None"
+     r"|^StreamsGroupHeartbeat v\d \(leave.*(task_offset_interval_ms: Quipu 60000, Kafka 0|recovery_lag: Quipu 10000, Kafka -1)$"
      r"|^StreamsGroupHeartbeat.*partitions_by_user_endpoint: Quipu \[\], Kafka None$", "an unused field has another placeholder"),
     (r"^Share\w+ v\d \(.*ours-missing\).*: (error_code: Quipu 0, Kafka -1$|acquisition_lock|responses \(1 and 0.*error_code': 100)",
      "a share session names an unknown topic id: Quipu answers UNKNOWN_TOPIC_ID, Kafka UNKNOWN_SERVER_ERROR"),
