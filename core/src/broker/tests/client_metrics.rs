@@ -157,6 +157,7 @@ fn every_broker_has_the_same_subscription_also_from_a_snapshot() {
     trio.run(1_000);
     trio.crash(at);
     trio.restart(at);
+    greet(&mut trio, 0..3);
     trio.run(15_000);
 
     let told = subscription(&mut trio.rigs[at], "app", INSTANCE);
