@@ -10,6 +10,9 @@ use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use rustix::fs::Mode;
 use rustix::process::umask;
 
+/// The permissions of other users, in the type that `std` has for modes on every platform.
+const OTHERS: u32 = 0o007;
+
 /// Closes the files and directories that this process creates.
 pub(crate) fn close_new_files() {
     umask(umask(Mode::RWXO) | Mode::RWXO);
@@ -34,11 +37,10 @@ pub(crate) fn close_metadata_log(data_dir: &Path) -> io::Result<()> {
 
 fn close(path: &Path) -> io::Result<()> {
     let mode = fs::metadata(path)?.permissions().mode();
-    let others = Mode::RWXO.bits();
 
-    if mode & others == 0 {
+    if mode & OTHERS == 0 {
         Ok(())
     } else {
-        fs::set_permissions(path, Permissions::from_mode(mode & !others))
+        fs::set_permissions(path, Permissions::from_mode(mode & !OTHERS))
     }
 }
