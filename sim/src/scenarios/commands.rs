@@ -98,6 +98,10 @@ impl Stage {
         if let Request::TxnOffsetCommit(commit) = &mut request {
             commit.generation_id = arguments.number("generation", -1);
             commit.member_id = self.member(&arguments.word("member"));
+
+            // Later versions name topics by id.
+            let request = quipu_core::broker::interface::Request::Api(request);
+            return self.ask(request, ApiKey::TxnOffsetCommit, 5);
         }
         self.call(request);
     }

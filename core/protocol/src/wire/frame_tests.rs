@@ -95,10 +95,10 @@ fn an_unknown_key_and_an_unsupported_version_keep_the_correlation_id() {
 
 #[test]
 fn a_newer_api_versions_is_answered_in_version_0_without_reading_its_body() {
-    let mut frame = header(18, 5);
+    let mut frame = header(18, 6);
     frame.extend([0xff; 40]);
     let refused = decode_request(&frame.into()).unwrap_err();
-    assert_eq!(refused, Unreadable::ApiVersions { version: 5, correlation_id: 7 });
+    assert_eq!(refused, Unreadable::ApiVersions { version: 6, correlation_id: 7 });
     let answer = answered(api_versions::unsupported(), 0);
     assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, ApiKey::ALL.len() as u8]);
     let (_, read) = decode_response(ApiKey::ApiVersions, 4, &answer).unwrap();

@@ -97,6 +97,16 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
         ],
     ),
     ("no simulated client expects a refusal by it", &["max.decompressed.message.bytes"]),
+    (
+        "simulated members neither describe their topologies nor report task offsets or tags",
+        &[
+            "group.streams.acceptable.recovery.lag",
+            "group.streams.rack.aware.assignment.tags",
+            "group.streams.task.offset.interval.ms",
+            "group.streams.topology.description.plugin.class",
+        ],
+    ),
+    ("simulated clients push no metrics", &["telemetry.max.bytes"]),
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
     (
         "the claims assume its default",
