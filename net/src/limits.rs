@@ -13,6 +13,8 @@ use quipu_core::config::BrokerConfig;
 pub struct Limits {
     /// The most connections (`max.connections`).
     pub connections: usize,
+    /// The most connections that the file descriptors allow, whatever `max.connections` becomes.
+    pub connections_by_descriptors: usize,
     /// The most connections from one IP address (`max.connections.per.ip`).
     pub connections_per_ip: usize,
     /// The most connections from single IP addresses (`max.connections.per.ip.overrides`).
@@ -67,6 +69,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             connections: 10_000,
+            connections_by_descriptors: usize::MAX,
             connections_per_ip: 1_000,
             connections_per_ip_overrides: BTreeMap::new(),
             request_bytes: 100 * MIB,
@@ -90,8 +93,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the limits that the configs set. An override for a name that is no IP address is
-    /// ignored: no connection can match it.
+    /// Returns the limits that the configs set. Overrides for host names are left out: the caller
+    /// looks them up.
     pub fn of(config: &BrokerConfig) -> Limits {
         let set = &config.limits;
         let overrides = &set.connections_per_ip_overrides;
@@ -101,7 +104,9 @@ impl Limits {
             connections_per_ip: to_usize(set.connections_per_ip),
             connections_per_ip_overrides: overrides
                 .iter()
-                .filter_map(|(ip, limit)| Some((ip.parse().ok()?, to_usize(*limit))))
+                .filter_map(|(ip, limit)| {
+                    Some((ip.parse::<IpAddr>().ok()?.to_canonical(), to_usize(*limit)))
+                })
                 .collect(),
             request_bytes: to_usize(set.request_bytes),
             queued_bytes: set

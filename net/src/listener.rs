@@ -63,7 +63,7 @@ impl ClientListener {
 
     fn admit(&self, read: ReadSide, write: WriteSide, peer: SocketAddr) {
         let shell = &self.driver.shell;
-        let ticket = match self.admission.admit(peer.ip()) {
+        let ticket = match self.admission.admit(peer.ip(), &self.driver.rules()) {
             Ok(ticket) => ticket,
             Err(reason) => {
                 add(&shell.stats.connections_refused, 1);
@@ -97,7 +97,7 @@ impl AcceptedClient {
     /// closed.
     async fn is_within_quota(&self) -> bool {
         let shell = &self.driver.shell;
-        let ip = self.peer.ip().to_canonical();
+        let ip = self.peer.ip();
         let client = Client { host: ip.to_string(), ..Client::default() };
         let wait_ms = shell.quotas.connection(shell.clock.mono(), &client);
         if wait_ms.is_none() {

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::broker::metrics::{PartitionMetrics, Summary};
+use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
 use quipu_core::group::{GroupCursor, GroupOffsets};
+use quipu_core::share::coordinator::ShareProgress;
 
 use crate::driver::Driver;
 use crate::peer::{PeerCounts, Peers};
@@ -55,6 +56,39 @@ impl Monitor {
         let mut all = Vec::new();
         loop {
             let page = self.0.read(|broker| broker.partition_metrics(all.last(), PAGE));
+            if page.is_empty() {
+                return all;
+            }
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
+    }
+
+    /// Reads how far the share groups are whose state this node stores, until about `limit`
+    /// partitions are read.
+    pub fn share_groups(&self, limit: usize) -> Vec<ShareProgress> {
+        let mut all = Vec::<ShareProgress>::new();
+
+        while all.len() < limit {
+            let after = all.last().map(|last| &last.of);
+            let page = self.0.read(|broker| broker.share_progress(after, PAGE));
+            if page.is_empty() {
+                break;
+            }
+
+            all.extend(page);
+            rt::pause(PAUSE);
+        }
+
+        all
+    }
+
+    /// Reads the newest metrics of the clients that push theirs to this node.
+    pub fn client_pushes(&self) -> Vec<Arc<ClientPush>> {
+        let mut all = Vec::new();
+        loop {
+            let page =
+                self.0.read(|broker| broker.client_pushes(all.last().map(Arc::as_ref), PAGE));
             if page.is_empty() {
                 return all;
             }

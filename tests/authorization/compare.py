@@ -20,14 +20,18 @@ KNOWN = [
     (r"Acls v\d \({'\w+': \d+}\) as root.*(Quipu|'error_code':) 42|(=nan|=inf|=1e\+19|other=None|'ip', 0, 'a').* Quipu (42|None),"
      r"|Quotas v\d \(\[\('',.*Quipu 35,|Credentials v0 \(({'salt|delete  0).*Quipu (93|33),|\(for a group\)",
      "Quipu refuses invalid ACLs, quotas, credentials and token owners; Kafka accepts them, disconnects or has another error"),
+    (r"^CreateAcls v\d \({'host': ''}\).*Quipu 0, Kafka 42$|Acls v\d .*: Quipu \[[^]]*'host': ''[^]]*(\]})?\], Kafka \[\]$",
+     "Quipu accepts an ACL with an empty host, which matches no client; Kafka refuses it"),
     (r"\(as follower\).*Quipu (31|\[\]),", "followers have their own port, so no client may fetch as one"),
-    (r"Configs v\d \((group|logger|metrics)\).*(Quipu 42, Kafka 0$|configs \(0 and 1)|accepted_compression_types",
-     "Quipu has fewer configs of groups and none of loggers, and takes no client metrics"),
+    (r"^DescribeConfigs v\d \(logger\).*(value: Quipu 'INFO', Kafka 'ERROR'|documentation: Quipu None, Kafka '')$",
+     "this Kafka logs only errors, and a logger has no documentation"),
+    (r"^GetTelemetrySubscriptions.*delta_temporality", "Quipu asks clients for totals, which Prometheus wants"),
     (r"^Metadata v\d+ \(creation\).*Quipu 5, Kafka 3$", "a topic that is being created is LEADER_NOT_AVAILABLE"),
     (r"^DescribeQuorum.*(\.name|directory_id): |^RemoveRaftVoter.*Quipu 42, Kafka 35$",
      "this Kafka has a static quorum on a controller listener"),
     (r"\(after the login\)", "Quipu takes SASL requests after the login for re-authentication"),
     (r"^Share\w+ .*current_leader.\w+: Quipu -1, Kafka 0$|^CreateTopics v\d \(changelog\).*topic_id: Quipu None"
+     r"|^StreamsGroupHeartbeat v\d \(leave.*(task_offset_interval_ms: Quipu 60000, Kafka 0|recovery_lag: Quipu 10000, Kafka -1)$"
      r"|^StreamsGroupHeartbeat.*partitions_by_user_endpoint: Quipu \[\], Kafka None$", "an unused field has another placeholder"),
     (r"^Share\w+ v\d \(.*ours-missing\).*: (error_code: Quipu 0, Kafka -1$|acquisition_lock|responses \(1 and 0.*error_code': 100)",
      "a share session names an unknown topic id: Quipu answers UNKNOWN_TOPIC_ID, Kafka UNKNOWN_SERVER_ERROR"),

@@ -1,7 +1,7 @@
 //! The connections of a client. Requests are sent to their broker in a suitable version, and their
 //! results are collected.
 
-use crate::interface::Failure;
+use crate::interface::{ConnectionFailure, Failure};
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
@@ -267,7 +267,7 @@ impl Net {
     /// Handles an open connection: versions are negotiated first.
     pub(crate) fn connected(&mut self, conn: ConnId) {
         if self.links.get(&conn).is_some_and(|l| matches!(l.state, State::Connecting(_))) {
-            self.negotiate(conn, *quipu_protocol::wire::ApiKey::ApiVersions.accepted().end());
+            self.negotiate(conn, crate::connection::NEGOTIATION_VERSION);
         }
     }
 
@@ -388,7 +388,9 @@ impl Net {
             self.turn = self.turn.wrapping_add(1);
         }
 
-        if !link.is_ready() {
+        let is_first_login =
+            why.connection == Some(ConnectionFailure::LoginRefused) && self.addresses.is_empty();
+        if !link.is_ready() && !is_first_login {
             self.event(Event::Unreachable { addr: addr.clone(), why: why.to_string() });
         }
 

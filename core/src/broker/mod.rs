@@ -4,6 +4,7 @@ mod api;
 mod audit_log;
 mod authorization;
 pub mod bounds;
+mod client_metrics;
 mod controller;
 mod coordinators;
 mod counters;
@@ -12,6 +13,7 @@ pub mod interface;
 mod lifecycle;
 mod listener_stores;
 pub mod log_line;
+mod loggers;
 mod metadata;
 mod metadata_log;
 pub mod metrics;
@@ -47,13 +49,14 @@ use crate::broker::lifecycle::{handshakes, shutdown};
 use crate::broker::partitions::lanes::Lanes;
 use crate::broker::partitions::{compaction, write_completions};
 use crate::broker::parts::Parts;
-use crate::broker::shares::reads;
+use crate::broker::shares::{dead_letter_writes, reads};
 use crate::broker::startup_checks::StartOptions;
 use crate::broker::step_context::{Outbox, StepContext};
 use crate::broker::waiting::held_request::HeldRequest;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::registered_broker::Endpoint;
 use crate::config::BrokerConfig;
+use crate::config::log_levels::LogLevels;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::Recovered;
@@ -129,6 +132,9 @@ impl Broker {
             Input::Read { load, result } => {
                 let Parts { metadata, lifecycle, logs, shares, .. } = parts;
                 reads::share_read(metadata, lifecycle, logs, shares, step, load, result);
+            }
+            Input::DeadLettersBuilt { load, result } => {
+                dead_letter_writes::dead_letters_built(parts, step, load, result)
             }
             Input::Looked { lookup, result } => {
                 read_completions::looked(parts, step, lookup, result)
@@ -208,6 +214,13 @@ impl Broker {
     #[must_use]
     pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
         self.parts.metadata.set_memory_bytes(limit_bytes);
+        self
+    }
+
+    /// Sets the loggers of the process, with the levels that they have at its start.
+    #[must_use]
+    pub fn with_log_levels(mut self, levels: LogLevels) -> Broker {
+        self.parts.metadata.log_levels = levels;
         self
     }
 

@@ -84,6 +84,13 @@ pub fn alter_broker(
     }
 
     let def = alterable(name).map_err(Unalterable::Request)?;
+    if def.name == "max.connections.per.ip"
+        && value.parse() == Ok(0)
+        && broker.limits.connections_per_ip_overrides.is_empty()
+    {
+        return Err(Unalterable::Request(ConfigError::NoConnections));
+    }
+
     let refused = if op == AlterOp::Set { Unalterable::Request } else { Unalterable::Config };
     set(broker, dynamic, def, op, value).map_err(refused)
 }
@@ -154,7 +161,7 @@ fn set_unknown(
     Ok(())
 }
 
-fn appended(current: &str, value: &str) -> String {
+pub(super) fn appended(current: &str, value: &str) -> String {
     let mut list: Vec<&str> = words(current).collect();
     for word in words(value) {
         if !list.contains(&word) {
@@ -164,7 +171,7 @@ fn appended(current: &str, value: &str) -> String {
     list.join(",")
 }
 
-fn subtracted(current: &str, value: &str) -> String {
+pub(super) fn subtracted(current: &str, value: &str) -> String {
     let gone: Vec<&str> = words(value).collect();
     words(current).filter(|word| !gone.contains(word)).collect::<Vec<_>>().join(",")
 }

@@ -63,7 +63,7 @@ impl QuotaMeter {
             Request::Produce(produce) => {
                 self.count(now, client, ApiKey::Produce, produce.frame_bytes)
             }
-            Request::Api(other) => self.count(now, client, other.key(), 0),
+            other => self.count(now, client, other.key(), 0),
         }
     }
 
@@ -88,7 +88,7 @@ impl QuotaMeter {
         let (min_bytes, max_bytes) = match request {
             Request::Api(wire::Request::Fetch(r)) => (&mut r.min_bytes, &mut r.max_bytes),
             Request::Api(wire::Request::ShareFetch(r)) => (&mut r.min_bytes, &mut r.max_bytes),
-            Request::Api(_) | Request::Produce(_) => return,
+            Request::Api(_) | Request::Produce(_) | Request::Telemetry(_) => return,
         };
         let Some(burst) = self.throttles.burst(QuotaType::Fetch, client) else { return };
 

@@ -1,47 +1,30 @@
 //! The offsets and the lag of the groups that this broker coordinates, with the names of
 //! kafka_exporter.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use quipu_admin::connection::Connection;
-use quipu_admin::offsets::{END, OffsetQuery, list_offsets};
-use quipu_client::{Address, ClientSettings, TopicPartition};
-use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::group::GroupOffsets;
-use quipu_core::ids::{BrokerId, Offset};
-use quipu_net::security::Security;
-use tokio::task::JoinSet;
+use quipu_core::ids::Offset;
 
 use super::exposition::{Page, label};
-
-/// The longest wait for the leaders of partitions that are not on this broker.
-const PATIENCE: Duration = Duration::from_secs(2);
+use super::offset_ranges::Ranges;
 
 /// A topic, a partition and the offset that a group has committed there.
 type Committed = (String, i32, Offset);
-/// The high watermarks by topic and partition.
-type Ends<'a> = BTreeMap<(&'a str, i32), Option<i64>>;
 
 /// Writes the metrics. A lag that is not known is left out, and so is a sum that would lack it.
-pub(super) async fn write(
-    page: &mut Page,
-    groups: &[GroupOffsets],
-    partitions: &[PartitionMetrics],
-    own: Option<&Address>,
-) {
-    let ends = ends(groups, partitions, own).await;
+pub(super) fn write(page: &mut Page, groups: &[GroupOffsets], ranges: &Ranges<'_>) {
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
 
+    // Deleted records are no lag: the group will never read them.
     let lag = |(topic, index, offset): &Committed| {
-        Some((ends[&(topic.as_str(), *index)]? - offset.0).max(0))
+        let range = ranges[&(topic.as_str(), *index)].as_ref()?;
+        Some((range.end - offset.0.max(range.start)).max(0))
     };
     write_offsets(
         page,
         groups,
         "kafka_consumergroup_lag",
-        "Records after the committed offset.",
+        "Records after the committed offset that are not deleted.",
         lag,
     );
 
@@ -86,67 +69,4 @@ fn write_offsets(
             all.filter_map(|one| Some((format!("{labels},partition=\"{}\"", one.1), value(one)?))),
         );
     }
-}
-
-/// Returns the high watermark of each partition with a committed offset: that of an in-sync replica
-/// here, or the leader's.
-async fn ends<'a>(
-    groups: &'a [GroupOffsets],
-    partitions: &'a [PartitionMetrics],
-    own: Option<&Address>,
-) -> Ends<'a> {
-    let mut ends: Ends = groups
-        .iter()
-        .flat_map(|group| &group.offsets)
-        .map(|(topic, index, _)| ((topic.as_str(), *index), None))
-        .collect();
-
-    let mut elsewhere: BTreeMap<BrokerId, Vec<OffsetQuery>> = BTreeMap::new();
-    for partition in partitions {
-        let topic = partition.topic.name.as_str();
-        let index = partition.index;
-        let Some((end, leader)) = ends.get_mut(&(topic, index)).zip(partition.leader) else {
-            continue;
-        };
-
-        match partition.local.filter(|own| own.is_in_sync) {
-            Some(own) => *end = Some(own.high.0),
-            None => elsewhere.entry(leader).or_default().push((
-                TopicPartition::new(topic, index),
-                leader,
-                END,
-            )),
-        }
-    }
-
-    if let Some(own) = own.filter(|_| !elsewhere.is_empty()) {
-        let found = ask_leaders(own, elsewhere).await;
-        for ((topic, index), end) in ends.iter_mut().filter(|(_, end)| end.is_none()) {
-            *end = found.get(&TopicPartition::new(*topic, *index)).copied();
-        }
-    }
-
-    ends
-}
-
-/// Asks all leaders at once, so that one that is down hides only its own partitions.
-async fn ask_leaders(
-    own: &Address,
-    queries: BTreeMap<BrokerId, Vec<OffsetQuery>>,
-) -> BTreeMap<TopicPartition, i64> {
-    let usual = ClientSettings::new(vec![own.clone()]);
-    let settings =
-        ClientSettings { client_id: "quipu-metrics".into(), auto_create_topics: false, ..usual };
-    let (cluster, _events) = Connection::open(settings, Security::default(), PATIENCE);
-    let mut requests = JoinSet::new();
-
-    for of_leader in queries.into_values() {
-        let cluster = cluster.clone();
-        requests.spawn(async move { list_offsets(&cluster, &of_leader).await.unwrap_or_default() });
-    }
-
-    let answers = requests.join_all().await.into_iter().flatten();
-    answers
-        .filter_map(|(partition, end)| Some((partition, end.ok().filter(|end| *end >= 0)?)))
-        .collect()
 }

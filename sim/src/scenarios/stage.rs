@@ -206,6 +206,10 @@ impl Process {
             Effect::Read { load, range } => {
                 self.inputs.push_back(Input::Read { load, result: reader.read(range) })
             }
+            Effect::BuildDeadLetters { load, order } => {
+                let result = order.build(|range| reader.read(range));
+                self.inputs.push_back(Input::DeadLettersBuilt { load, result });
+            }
             Effect::Look { lookup, log, what, below } => {
                 let result = reader.look(log, what, below);
                 self.inputs.push_back(Input::Looked { lookup, result });
@@ -227,6 +231,7 @@ impl Process {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)

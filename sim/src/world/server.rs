@@ -324,6 +324,9 @@ impl Server {
         let input = match read {
             Read::Load(load, range) => Input::Loaded { load, result: reader.batches(range) },
             Read::Share(load, range) => Input::Read { load, result: reader.read(range) },
+            Read::DeadLetters(load, order) => {
+                Input::DeadLettersBuilt { load, result: order.build(|range| reader.read(range)) }
+            }
             Read::Look(lookup, log, what, below) => {
                 Input::Looked { lookup, result: reader.look(log, what, below) }
             }
@@ -400,13 +403,16 @@ impl Server {
                 self.plan_read(around.queue, Read::Load(load, range));
             }
             Effect::Read { load, range } => self.plan_read(around.queue, Read::Share(load, range)),
+            Effect::BuildDeadLetters { load, order } => {
+                self.plan_read(around.queue, Read::DeadLetters(load, order))
+            }
             Effect::Look { lookup, log, what, below } => {
                 self.plan_read(around.queue, Read::Look(lookup, log, what, below));
             }
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
-            Effect::ListenerStores(_) | Effect::OldestProtocol(_) => {}
+            Effect::ListenerStores(_) | Effect::LogLevels(_) | Effect::OldestProtocol(_) => {}
             Effect::Send { to, message } => self.say(around, to, &message),
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),

@@ -14,12 +14,13 @@ use crate::broker::replication::throttled_replicas;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::ConfigOwner;
+use crate::config::Source;
 use crate::config::TopicConfig;
 use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::ids::TopicId;
 use crate::peer::message::TopicShape;
-use crate::record::check::{Rules, TopicRules};
+use crate::record::check::{NodeIdentity, Rules, TopicRules};
 
 impl Metadata {
     /// Returns the dynamic configs of this broker's stores.
@@ -41,7 +42,7 @@ impl Metadata {
 
     /// Publishes the current rules by which connections check record batches, and the quotas, if
     /// they may have changed.
-    pub(crate) fn publish_rules(&mut self, step: &mut StepContext) {
+    pub(crate) fn publish_rules(&mut self, cluster_id: Option<&str>, step: &mut StepContext) {
         if !std::mem::take(&mut self.rules_stale) {
             return;
         }
@@ -55,12 +56,24 @@ impl Metadata {
         let named = by_id
             .iter()
             .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
+
+        let limits = &self.config.limits;
+        let is_altered = |name| {
+            self.config.settings().layers(name).any(|(_, source)| source != Source::StaticBroker)
+        };
+
         let rules = Rules {
             default: self.default_topic_config.rules(self.config.validation),
             topics: named.collect(),
             by_id,
             max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
+            max_telemetry_bytes: self.config.limits.telemetry_bytes as usize,
+            max_connections: is_altered("max.connections").then_some(limits.connections),
+            max_connections_per_ip: is_altered("max.connections.per.ip")
+                .then_some(limits.connections_per_ip),
             itself: self.itself(),
+            identity: cluster_id
+                .map(|id| NodeIdentity { cluster_id: id.to_owned(), node_id: self.me }),
         };
         step.emit(Effect::Rules(Arc::new(rules)));
         step.emit(Effect::Quotas(

@@ -5,8 +5,11 @@ mod audit_log;
 mod bounds;
 mod catch_up;
 mod checkpoints;
+mod client_metrics;
 mod cluster_id;
 mod compaction;
+mod config_requests;
+mod dead_letters;
 mod delayed_metadata;
 mod deleting;
 mod delivery;
@@ -25,6 +28,7 @@ mod full_disks;
 mod gaps;
 mod groups;
 mod in_sync;
+mod loggers;
 mod metrics;
 mod moving;
 mod observers;
@@ -48,6 +52,7 @@ mod transactions;
 mod trio;
 mod txn_requests;
 mod unread;
+mod unregister_controller;
 mod unsupported;
 mod version_flags;
 
@@ -238,6 +243,7 @@ impl Rig {
             Effect::Load { load, range } if self.hold_loads => self.loads.push((load, range)),
             Effect::Load { load, range } => self.load(load, range),
             Effect::Read { load, range } => self.read(load, range),
+            Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, &order),
             Effect::Look { lookup, what, .. } => self.looks.push((lookup, what)),
             Effect::Clean(order) => self.cleans.push(order),
             Effect::Send { to, message } => self.sent.push((to, message)),
@@ -246,6 +252,7 @@ impl Rig {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
             | Effect::Identity { .. }
             | Effect::OldestProtocol(_) => {}
             Effect::Stopped => {
@@ -491,15 +498,6 @@ fn idempotent(epoch: i16, sequence: i32, value: &str) -> Batch {
     let mut builder = BatchBuilder::new().producer(crate::ids::ProducerId(9), epoch, sequence);
     builder.push(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()));
     builder.build()
-}
-
-impl Rig {
-    /// Changes the broker's internal bounds while it runs.
-    fn change_bounds(&mut self, change: impl FnOnce(&mut crate::broker::bounds::Bounds)) {
-        let mut bounds = *self.broker.parts.metadata.bounds();
-        change(&mut bounds);
-        self.broker.parts.metadata.set_bounds(bounds);
-    }
 }
 
 /// Returns the failure of a round whose disk has reported this error.
