@@ -1,6 +1,5 @@
 //! Newtypes for every id, offset and epoch, so that no two of them can be confused.
 
-use std::cmp::Ordering;
 use std::fmt;
 use std::ops::{Add, Sub};
 
@@ -76,23 +75,8 @@ impl Sub for Offset {
 
 /// The id of a topic (KIP-516). A topic that is deleted and created again under the same name gets
 /// a new id.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicId(pub [u8; 16]);
-
-/// The order of the bytes. Every request looks up several ids, and one number is compared faster.
-impl Ord for TopicId {
-    #[inline]
-    fn cmp(&self, other: &TopicId) -> Ordering {
-        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
-    }
-}
-
-impl PartialOrd for TopicId {
-    #[inline]
-    fn partial_cmp(&self, other: &TopicId) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
 
 impl TopicId {
     /// No topic. Requests that name their topics by name carry it.

@@ -32,12 +32,14 @@ enum Fault {
 impl Outline {
     /// Returns the size of the record including its length field, if it is record `index` of its
     /// batch.
+    #[inline]
     pub(super) fn size_at(&self, index: i32) -> usize {
         let size = self.length_at(index);
         varint::size(size as i64) + size
     }
 
     /// Returns the same without the length field.
+    #[inline]
     pub(super) fn length_at(&self, index: i32) -> usize {
         1 + varint::size(self.timestamp_delta) + varint::size(i64::from(index)) + self.contents
     }
