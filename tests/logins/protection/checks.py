@@ -139,7 +139,11 @@ def request_fault(row, prefix, target, broker, admin):
         return leak(message) if is_named else f"the error does not name it: {message}"
 
     can_take_effect = isinstance(row, Effective) and row.base is broker.base and is_dynamic == row.is_dynamic
-    fault = probe_fault(row, broker, row.after) if can_take_effect else "it must be refused"
+    if can_take_effect:
+        # The connection that has sent the request takes one of the places that a limit allows.
+        fault = probe_fault(row, broker, row.after - 1 if row.probe is probes.served_connections else row.after)
+    else:
+        fault = "it must be refused"
 
     configs.alter(admin, dict.fromkeys(settings), target)
     return fault and f"the request is accepted, but {fault}"
