@@ -46,7 +46,7 @@ pub(super) fn examine(
 
 /// Checks the size of each record of a compressed batch.
 pub(super) fn check_record_sizes(records: Stream<'_>, limit: usize) -> Result<(), Refused> {
-    for (index, record) in (0..).zip(records) {
+    for (record, index) in records.zip(0..) {
         let bytes = record.map_err(unreadable)?.length_at(index);
 
         if bytes > limit {
