@@ -41,11 +41,11 @@ macro_rules! messages {
             #[inline]
             fn min_size(at: $crate::wire::field_context::At) -> usize {
                 let mut bytes = usize::from(at.flexible);
-                $(
-                    if messages!(@tag $($tag)?).is_none() && ($versions).contains(&at.version) {
+                $(messages!(@untagged $($tag)? {
+                    if ($versions).contains(&at.version) {
                         bytes += <$ty as $crate::wire::field::Field>::min_size(at);
                     }
-                )*
+                });)*
                 bytes
             }
 
@@ -54,25 +54,27 @@ macro_rules! messages {
                 at: $crate::wire::field_context::At,
             ) -> Result<Self, $crate::wire::fault::WireError> {
                 let mut this = Self::default();
-                $(
-                    if messages!(@tag $($tag)?).is_none() && ($versions).contains(&at.version) {
+                $(messages!(@untagged $($tag)? {
+                    if ($versions).contains(&at.version) {
                         let at = at.null(false $(|| ($null).contains(&at.version))?);
-                        this.$field = $crate::wire::field::Field::read(input, at)
-                            .map_err(|e| e.at(stringify!($name), stringify!($field)))?;
+                        let read = $crate::wire::field::Field::read(input, at);
+                        this.$field = messages!(@try read, $name.$field);
                     }
-                )*
+                });)*
+
                 if at.flexible {
-                    input.tags(&mut |tag, input| {
-                        $(
-                            if messages!(@tag $($tag)?) == Some(tag) && ($versions).contains(&at.version) {
+                    let read = input.tags(&mut |_tag, _input| {
+                        $(messages!(@tagged $($tag)? {
+                            if messages!(@tag $($tag)?) == Some(_tag) && ($versions).contains(&at.version) {
                                 let at = at.null(false $(|| ($null).contains(&at.version))?);
-                                this.$field = $crate::wire::field::Field::read(input, at)
-                                    .map_err(|e| e.at(stringify!($name), stringify!($field)))?;
+                                let read = $crate::wire::field::Field::read(_input, at);
+                                this.$field = messages!(@try read, $name.$field);
                                 return Ok(true);
                             }
-                        )*
+                        });)*
                         Ok(false)
-                    }).map_err(|e| e.at(stringify!($name), "tagged fields"))?;
+                    });
+                    read.map_err(|error| error.at(stringify!($name), "tagged fields"))?;
                 }
                 Ok(this)
             }
@@ -84,34 +86,35 @@ macro_rules! messages {
             ) -> Result<(), $crate::wire::fault::WireError> {
                 $(
                     if ($versions).contains(&at.version) {
-                        if messages!(@tag $($tag)?).is_none() {
+                        messages!(@untagged $($tag)? {
                             let at = at.null(false $(|| ($null).contains(&at.version))?);
-                            $crate::wire::field::Field::write(&self.$field, out, at)
-                                .map_err(|e| e.at(stringify!($name), stringify!($field)))?;
-                        }
+                            let written = $crate::wire::field::Field::write(&self.$field, out, at);
+                            messages!(@try written, $name.$field);
+                        });
                     } else if messages!(@keep $($ignorable)?) && !messages!(@is_default self.$field, $ty $(, $default)?) {
                         let fault = $crate::wire::fault::Fault::NotInVersion(at.version);
                         return Err($crate::wire::fault::WireError::from(fault)
                             .at(stringify!($name), stringify!($field)));
                     }
                 )*
+
                 if at.flexible {
-                    let mut set = 0;
-                    $(
-                        set += u32::from(messages!(@tag $($tag)?).is_some() && ($versions).contains(&at.version)
-                            && !messages!(@is_default self.$field, $ty $(, $default)?));
-                    )*
+                    let set = 0 $(+ messages!(@tagged $($tag)? {
+                        u32::from(($versions).contains(&at.version)
+                            && !messages!(@is_default self.$field, $ty $(, $default)?))
+                    } else 0))*;
                     out.uvarint(set);
-                    $(
+
+                    $(messages!(@tagged $($tag)? {
                         if let Some(tag) = messages!(@tag $($tag)?)
                             && ($versions).contains(&at.version)
                             && !messages!(@is_default self.$field, $ty $(, $default)?)
                         {
                             let at = at.null(false $(|| ($null).contains(&at.version))?);
-                            out.tagged(tag, |out| $crate::wire::field::Field::write(&self.$field, out, at))
-                                .map_err(|e| e.at(stringify!($name), stringify!($field)))?;
+                            let written = out.tagged(tag, |out| $crate::wire::field::Field::write(&self.$field, out, at));
+                            messages!(@try written, $name.$field);
                         }
-                    )*
+                    });)*
                 }
                 Ok(())
             }
@@ -151,6 +154,19 @@ macro_rules! messages {
             }
         }
     )*};
+    // There are thousands of fields. Dead code and a closure for each would double the time that
+    // this package takes to compile.
+    (@tagged $tag:literal $code:block $(else $other:literal)?) => { $code };
+    (@tagged $code:block) => {};
+    (@tagged $code:block else $other:literal) => { $other };
+    (@untagged $tag:literal $code:block) => {};
+    (@untagged $code:block) => { $code };
+    (@try $result:ident, $name:ident.$field:ident) => {
+        match $result {
+            Ok(value) => value,
+            Err(error) => return Err(error.at(stringify!($name), stringify!($field))),
+        }
+    };
     (@name $field:ident) => { stringify!($field) };
     (@name $field:ident, $kafka_name:literal) => { $kafka_name };
     (@default) => { Default::default() };
