@@ -16,6 +16,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("sim", &["client", "core", "net"]),
     ("tests", &["core", "net", "sim"]),
     ("tests/end-to-end", &["core"]),
+    ("tests/request-cost", &["core"]),
     ("tests/tidy", &[]),
     ("fuzz", &["core", "credentials", "sim"]),
     ("xtask", &[]),

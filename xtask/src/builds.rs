@@ -27,26 +27,32 @@ pub(crate) fn debug_server() -> PathBuf {
     target().join("debug").join("quipu")
 }
 
-/// Builds the event simulator.
+/// Returns the path of the event simulator, as [`simulator`] builds it.
+pub(crate) fn built_simulator() -> PathBuf {
+    target().join("sim").join("quipu-sim")
+}
+
+/// Builds the event simulator, and the program whose instructions are counted.
 pub(crate) fn simulator() -> Command {
-    cargo(&[
-        "build",
-        "--profile",
-        "sim",
-        "-p",
-        "quipu-sim",
-        "--bins",
-        "--example",
-        "request_cost",
-        "--locked",
-    ])
+    optimized(&["quipu-sim", "quipu-request-cost"], &["quipu-sim", "request_cost"])
 }
 
 /// Builds the server in the simulator's profile, so that core and its dependencies are compiled
 /// once for both. A release build takes minutes longer: it optimizes every package as much as this
 /// profile optimizes core, and also across packages.
 pub(crate) fn server() -> Command {
-    cargo(&["build", "--profile", "sim", "-p", "quipu", "--locked"])
+    optimized(&[], &["quipu"])
+}
+
+/// Builds programs of these packages in the profile `sim`.
+///
+/// The server's package is always selected, too. Cargo then gives the dependencies the server's
+/// features. With other features, it would compile core once more, which takes minutes.
+pub(crate) fn optimized(packages: &[&str], programs: &[&str]) -> Command {
+    let mut build = cargo(&["build", "--profile", "sim", "--locked", "-p", "quipu"]);
+    build.args(packages.iter().flat_map(|package| ["-p", package]));
+    build.args(programs.iter().flat_map(|program| ["--bin", program]));
+    build
 }
 
 /// Builds the server for release.

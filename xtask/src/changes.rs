@@ -198,6 +198,7 @@ mod tests {
             END_TO_END,
             "quipu-fuzz",
             "quipu-net",
+            "quipu-request-cost",
             "quipu-sim",
             "quipu-tests",
         ];

@@ -1,15 +1,33 @@
-//! Checks that plain `cargo test` and the builds with `--workspace` share their compiled packages.
+//! Checks that the builds of the suite share their compiled packages.
 //!
-//! Cargo joins the features that the selected packages ask for. If a package that is no default
-//! member adds a feature to a common dependency, everything above that dependency is built twice.
+//! Cargo joins the features that the selected packages ask for. If a package that only some builds
+//! select adds a feature to a common dependency, everything above that dependency is built twice.
 
 use std::collections::BTreeSet;
 
 use crate::process::{cargo, output};
 
-/// Returns a violation for each dependency that has other features with `--workspace`.
+/// The server's packages, without those of its tests.
+const SERVER: [&str; 2] = ["--edges=no-dev", "--package=quipu"];
+
+/// The packages that the suite builds with the server's compiled core.
+const SIMULATOR: [&str; 2] = ["--package=quipu-sim", "--package=quipu-request-cost"];
+
+/// Returns a violation for each dependency that has other features with `--workspace` than without,
+/// or with the simulator than in the server alone.
 pub(crate) fn violations() -> Result<Vec<String>, String> {
-    Ok(differences(&tree(&[])?, &tree(&["--workspace"])?))
+    let mut violations = differences(
+        &tree(&[])?,
+        &tree(&["--workspace"])?,
+        "`--workspace` selects other features; select them in tests/Cargo.toml too",
+    );
+
+    violations.extend(differences(
+        &tree(&SERVER)?,
+        &tree(&[SERVER, SIMULATOR].concat())?,
+        "the simulator selects features that the server does not; do without them",
+    ));
+    Ok(violations)
 }
 
 /// Returns a line `NAME VERSION: FEATURES` for each use of a package.
@@ -19,14 +37,11 @@ fn tree(selection: &[&str]) -> Result<String, String> {
     output(tree)
 }
 
-fn differences(default: &str, workspace: &str) -> Vec<String> {
-    let describe = |package| {
-        format!(
-            "{package}: `--workspace` selects other features; select them in tests/Cargo.toml too"
-        )
-    };
+/// Returns the packages of `few` that have other features in `more`, each with the advice.
+fn differences(few: &str, more: &str, advice: &str) -> Vec<String> {
+    let describe = |package| format!("{package}: {advice}");
 
-    packages(default).difference(&packages(workspace)).map(describe).collect()
+    packages(few).difference(&packages(more)).map(describe).collect()
 }
 
 fn packages(tree: &str) -> BTreeSet<&str> {
@@ -38,6 +53,6 @@ fn packages(tree: &str) -> BTreeSet<&str> {
 fn added_feature_is_found_and_added_package_is_not() {
     let default = "a v1: std\nb v1: \nb v1:  (*)";
 
-    assert_eq!(differences(default, "a v1: std\nb v1: \nc v1: std").len(), 0);
-    assert_eq!(differences(default, "a v1: legacy,std\nb v1: ").len(), 1);
+    assert_eq!(differences(default, "a v1: std\nb v1: \nc v1: std", "").len(), 0);
+    assert_eq!(differences(default, "a v1: legacy,std\nb v1: ", "").len(), 1);
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::builds;
-use crate::process::{Tally, cargo, command, root, run};
+use crate::process::{Tally, command, root, run};
 use crate::report::Outcome;
 
 /// The time limit of the build, on a slow machine.
@@ -45,8 +45,11 @@ pub(crate) fn fuzz(target: &str, args: &[&str]) -> Result<(), String> {
 /// Returns the command that builds all targets. Cargo keeps the instrumented packages apart from
 /// those of the simulator, and both share the compiled dependencies.
 pub(crate) fn build() -> Command {
-    let mut build = cargo(&["build", "--profile", "sim", "-p", "quipu-fuzz", "--bins", "--locked"]);
-    build.args(["--features", "libfuzzer"]);
+    let targets = targets().expect("the repository has its fuzz targets");
+    let targets: Vec<&str> = targets.iter().map(String::as_str).collect();
+
+    let mut build = builds::optimized(&["quipu-fuzz"], &targets);
+    build.args(["--features", "quipu-fuzz/libfuzzer"]);
     build.env("RUSTC_WORKSPACE_WRAPPER", root().join("fuzz/instrument"));
     build
 }

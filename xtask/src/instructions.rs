@@ -8,7 +8,7 @@ use crate::process::{command, exists, root};
 
 /// The recorded numbers.
 const RECORDED: &str = "tests/bench/instructions.txt";
-const PROGRAM: &str = "target/sim/examples/request_cost";
+const PROGRAM: &str = "target/sim/request_cost";
 /// How many requests two runs handle. Their difference excludes the start of the broker.
 const REQUESTS: [u64; 2] = [100, 600];
 /// How much more than recorded is allowed, in percent. Another processor may have other variants of

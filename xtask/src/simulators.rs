@@ -5,6 +5,7 @@ use std::fs;
 use std::ops::Range;
 use std::process::Command;
 
+use crate::builds::built_simulator;
 use crate::process::{cargo, command, output, root};
 
 /// Returns the first seed that this commit selects. Everybody who tests a commit runs the same
@@ -45,12 +46,9 @@ pub(crate) fn mutants(count: usize) -> Command {
     simulator(&["mutants", "--drawn", &count.to_string(), "--by", &by])
 }
 
-/// Returns the command that runs `quipu-sim` with these arguments.
+/// Returns the command that runs `quipu-sim` with these arguments. It must have been built.
 pub(crate) fn simulator(arguments: &[&str]) -> Command {
-    let mut command =
-        cargo(&["run", "--profile", "sim", "--locked", "--quiet", "-p", "quipu-sim", "--"]);
-    command.args(arguments);
-    command
+    command(&built_simulator().to_string_lossy(), arguments)
 }
 
 /// Runs every test of the shell on madsim with each of these seeds.

@@ -23,6 +23,8 @@ pub(crate) enum Work {
     Command(fn() -> Command),
     /// Runs a command of tests. Its ignored tests are not skipped: another step runs them.
     WithoutIgnored(fn() -> Command),
+    /// Runs `quipu-sim`, after the step `simulator` has built it.
+    Simulation(fn() -> Command),
     /// Runs several commands, and goes on after a failure. The error says why there are none.
     Commands(fn() -> Result<Vec<Command>, String>),
     /// Checks the new files in another language.

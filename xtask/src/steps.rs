@@ -6,6 +6,7 @@ use crate::builds::{self, tested_server};
 use crate::changes::{END_TO_END, Packages};
 use crate::dependencies;
 use crate::documents;
+use crate::fuzz;
 use crate::instructions;
 use crate::linters;
 use crate::process::{cargo, command, exists, in_ci, output, root};
@@ -120,12 +121,13 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Possible(packages),
     )
     .counts(6),
+    step(Phase::Test, "fuzzers", "a build of the fuzz targets", Work::Command(fuzz::build)),
     step(Phase::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(
         Phase::Beside,
         "seeds",
         "one, three and five simulated brokers, a few seeds",
-        Work::Command(seeds),
+        Work::Simulation(seeds),
     )
     .counts(FEW_SEEDS as usize / 2),
     step(Phase::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell))
@@ -134,28 +136,28 @@ pub(crate) const STEPS: &[Step] = &[
         Phase::Beside,
         "attacks",
         "each field of each request at every boundary",
-        Work::Command(attacks),
+        Work::Simulation(attacks),
     )
     .counts(80_000),
     step(
         Phase::Beside,
         "pinned",
         "plans that once broke a simulated cluster",
-        Work::Command(pinned),
+        Work::Simulation(pinned),
     )
     .counts(5),
     step(
         Phase::Beside,
         "perf",
         "simulated throughput and latency are as recorded",
-        Work::Command(perf),
+        Work::Simulation(perf),
     )
     .counts(10),
     step(
         Phase::Beside,
         "determinism",
         "a seed has one history, in two processes",
-        Work::Command(determinism),
+        Work::Simulation(determinism),
     )
     .counts(40),
     step(Phase::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
@@ -163,7 +165,7 @@ pub(crate) const STEPS: &[Step] = &[
         Phase::Beside,
         "planted",
         "the sources compile with each planted bug",
-        Work::Command(planted),
+        Work::Simulation(planted),
     )
     .counts(90),
     step(
@@ -189,11 +191,12 @@ pub(crate) const STEPS: &[Step] = &[
     .counts(2),
     step(Phase::Named, "acls", "responses under ACLs, next to Apache Kafka's", Work::Command(acls))
         .counts(20_000),
-    step(Phase::Named, "sim", "one simulated broker, 600 seeds", Work::Command(sim)).counts(400),
-    step(Phase::Named, "sim3", "three simulated brokers, 300 seeds", Work::Command(sim3))
+    step(Phase::Named, "sim", "one simulated broker, 600 seeds", Work::Simulation(sim)).counts(400),
+    step(Phase::Named, "sim3", "three simulated brokers, 300 seeds", Work::Simulation(sim3))
         .counts(200),
-    step(Phase::Named, "sim5", "five simulated brokers, 120 seeds", Work::Command(sim5)).counts(70),
-    step(Phase::Named, "mutants", "three planted bugs are detected", Work::Command(mutants))
+    step(Phase::Named, "sim5", "five simulated brokers, 120 seeds", Work::Simulation(sim5))
+        .counts(70),
+    step(Phase::Named, "mutants", "three planted bugs are detected", Work::Simulation(mutants))
         .counts(PLANTED_BUGS),
     step(Phase::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim))
         .counts(1),

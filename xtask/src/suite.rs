@@ -48,10 +48,17 @@ fn chosen(names: &[&str]) -> Result<Vec<&'static Step>, String> {
     if let Some(name) = names.iter().find(|name| !STEPS.iter().any(|step| step.name == **name)) {
         return Err(format!("no step is called `{name}`; `cargo xtask steps` lists them"));
     }
-    let wanted = |step: &&Step| {
+
+    let is_wanted = |step: &Step| {
         if names.is_empty() { step.phase != Phase::Named } else { names.contains(&step.name) }
     };
-    Ok(STEPS.iter().filter(wanted).collect())
+    let simulates =
+        STEPS.iter().any(|step| is_wanted(step) && matches!(step.work, Work::Simulation(_)));
+
+    Ok(STEPS
+        .iter()
+        .filter(|step| is_wanted(step) || simulates && step.name == "simulator")
+        .collect())
 }
 
 /// Runs the builds, then the tests one at a time. Steps that need only processors run at the same
@@ -78,7 +85,9 @@ pub(crate) fn perform(step: &Step, progress: &Progress) -> Line {
     progress.begin(step.name, step.says);
 
     let (tally, outcome) = match &step.work {
-        Work::Command(make) | Work::WithoutIgnored(make) => run_commands(step, vec![make()]),
+        Work::Command(make) | Work::WithoutIgnored(make) | Work::Simulation(make) => {
+            run_commands(step, vec![make()])
+        }
         Work::Commands(make) => match make() {
             Ok(commands) => run_commands(step, commands),
             Err(why) => (Tally::default(), Outcome::Failed(why)),
@@ -152,11 +161,17 @@ mod tests {
 
     #[test]
     fn unknown_steps_are_refused() {
-        assert_eq!(named(&["sim", "fmt"]), ["fmt", "sim"]);
+        assert_eq!(named(&["docs", "fmt"]), ["fmt", "docs"]);
         assert!(chosen(&["fmt", "format"]).is_err_and(|why| why.contains("`format`")));
         for step in STEPS {
-            assert_eq!(named(&[step.name]), [step.name], "each name stands for one step");
+            let namesakes = STEPS.iter().filter(|other| other.name == step.name);
+            assert_eq!(namesakes.count(), 1, "each name stands for one step");
         }
+    }
+
+    #[test]
+    fn simulator_is_built_before_it_runs() {
+        assert_eq!(named(&["sim", "fmt"]), ["fmt", "simulator", "sim"]);
     }
 
     #[test]

@@ -171,6 +171,10 @@ impl Workshop {
     fn compile(&self, shell: bool, jobs: usize) -> Result<PathBuf, String> {
         let profile = if shell { "madsim" } else { "sim" };
         let mut cargo = self.cargo(&["build", "--profile", profile, "-p", "quipu-sim"], shell);
+        if !shell {
+            // The suite has compiled the dependencies with the server's features.
+            cargo.args(["-p", "quipu"]);
+        }
         for package in REBUILT_PACKAGES {
             cargo.arg("--config").arg(format!("profile.sim.package.{package}.codegen-units=256"));
         }

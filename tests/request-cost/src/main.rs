@@ -177,7 +177,7 @@ fn frame(request: &Request) -> Bytes {
     Bytes::from(pieces.concat()).slice(4..)
 }
 
-/// A disk that keeps small files, and only the lengths of segments.
+/// A disk that keeps small files, and no records: neither in segments nor in the append journal.
 #[derive(Clone, Default)]
 struct Nowhere(Arc<Mutex<BTreeMap<String, Vec<u8>>>>);
 
@@ -204,7 +204,7 @@ impl Disk for Nowhere {
     }
 
     fn write_at(&self, file: &String, at: u64, parts: &[Bytes]) -> DiskResult<()> {
-        if file.ends_with(".log") {
+        if file.ends_with(".log") || file.starts_with("append-journal") {
             return Ok(());
         }
         let (mut files, written) = (self.files(), parts.concat());
