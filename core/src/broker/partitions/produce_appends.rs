@@ -92,7 +92,9 @@ pub(crate) fn append_records(
     let rules = AppendRules { acks, in_transaction, refusal: refusal.as_ref() };
     let answer = waiting.answers.reserve();
     let mut response = ProduceResponse::default();
-    let mut waits = Vec::new();
+    response.responses.reserve_exact(request.topics.len());
+    let mut waits = Vec::with_capacity(request.topics.len());
+
     logs.tails.arrive(Some(request.frame_bytes));
     for (t, topic) in request.topics.into_iter().enumerate() {
         let mut results = Vec::with_capacity(topic.partitions.len());

@@ -10,6 +10,9 @@ use crate::segment::file_cache::SegmentKey;
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
 
+/// The room that is reserved in the head for each write. It is enough for all but absurd numbers.
+const HEAD_BYTES_A_WRITE: usize = 56;
+
 /// A write to a segment, at the end of its batches.
 pub(crate) struct SegmentWrite {
     pub(crate) key: SegmentKey,
@@ -43,9 +46,18 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
     };
 
     let head = Head { generation, writes: writes.iter().map(place).collect() };
-    let mut contents = postcard::to_stdvec(&head).expect("plain values always encode");
-    writes.iter().flat_map(|write| &write.parts).for_each(|part| contents.extend_from_slice(part));
-    checksummed_file::seal(VERSION, &contents)
+    let room = head.writes.iter().map(|write| HEAD_BYTES_A_WRITE + write.bytes as usize);
+
+    // One buffer, so that the records are copied once.
+    let mut frame = Vec::with_capacity(FRAME_BYTES + room.sum::<usize>());
+    frame.extend_from_slice(&[0; FRAME_BYTES]);
+    let mut frame = postcard::to_extend(&head, frame).expect("plain values always encode");
+    for write in writes {
+        write.parts.iter().for_each(|part| frame.extend_from_slice(part));
+    }
+
+    checksummed_file::seal_in_place(VERSION, &mut frame);
+    Bytes::from(frame)
 }
 
 /// Returns the first frame, and what follows it. `None` if there is no whole one.

@@ -88,7 +88,11 @@ impl<D: Disk> Store<D> {
         let at_once = self.batches_at_once();
         let pending = self.round.pending.entry(log).or_default();
         pending.bytes += batches.iter().map(Batch::size).sum::<usize>();
-        pending.batches.extend(batches);
+        if pending.batches.is_empty() {
+            pending.batches = batches;
+        } else {
+            pending.batches.extend(batches);
+        }
 
         if pending.bytes >= MAX_BYTES || pending.batches.len() >= at_once {
             self.flush(log)
@@ -128,8 +132,7 @@ impl<D: Disk> Store<D> {
 
     /// Writes the pending batches of every log.
     pub(crate) fn flush_all(&mut self) -> Result<(), LogDirFailure> {
-        let logs: Vec<LogId> = self.round.pending.keys().copied().collect();
-        for log in logs {
+        while let Some(&log) = self.round.pending.keys().next() {
             let done = self.flush(log);
             self.round.record(done)?;
         }
@@ -241,7 +244,8 @@ fn has_gap(log: LogId, mut end: Offset, mut epoch: LeaderEpoch, batches: &[Batch
 /// Returns the parts of a vectored write: for each batch the prefix with its offset and epoch, and
 /// the rest as it arrived. All prefixes share one buffer.
 fn parts(batches: &[Batch]) -> Vec<Bytes> {
-    let prefixes: Vec<u8> = batches.iter().flat_map(|b| b.prefix()).collect();
+    let mut prefixes = Vec::with_capacity(batches.len() * PREFIX_BYTES);
+    batches.iter().for_each(|batch| prefixes.extend_from_slice(&batch.prefix()));
     let prefixes = Bytes::from(prefixes);
     let mut parts = Vec::with_capacity(batches.len() * 2);
 

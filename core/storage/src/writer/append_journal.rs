@@ -138,14 +138,18 @@ impl<F: Clone> AppendJournal<F> {
         }
 
         writes.retain(|write| write.key.log != LogId::METADATA);
-        let segments: BTreeSet<SegmentKey> = writes.iter().map(|write| write.key).collect();
+        let mut segments: Vec<SegmentKey> = writes.iter().map(|write| write.key).collect();
+        segments.sort_unstable();
+        segments.dedup();
+
         let is_few = segments.len() < options.journal_from_segments;
         if segments.is_empty() || is_few && options.ahead_bytes == 0 {
             return Ok(false);
         }
 
         let bytes: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
-        let is_journaled = |key: &SegmentKey| key.log == LogId::METADATA || segments.contains(key);
+        let is_journaled =
+            |key: &SegmentKey| key.log == LogId::METADATA || segments.binary_search(key).is_ok();
         let only_appends = round.dirs.is_empty()
             && round.others.is_empty()
             && round.segments_written.keys().all(is_journaled);
@@ -212,7 +216,7 @@ impl<F: Clone> AppendJournal<F> {
 
         // The metadata log is synced with the journal. The other segments follow later.
         let mut files = vec![file.clone()];
-        for (key, (file, dir)) in std::mem::take(&mut round.segments_written) {
+        while let Some((key, (file, dir))) = round.segments_written.pop_first() {
             if key.log == LogId::METADATA {
                 files.push(file);
             } else {

@@ -126,7 +126,7 @@ impl<D: Disk> Store<D> {
 
     /// Returns the result of the round, and begins the next one.
     fn stored(&mut self, done: WriteSequence) -> Stored {
-        let round = mem::replace(&mut self.round, Round::new());
+        let round = self.round.begin_next();
         let failed = round.failed.into_values().collect();
         let kept = !round.is_point_behind;
 

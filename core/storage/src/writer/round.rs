@@ -1,6 +1,7 @@
 //! The changes of the current round, which are synced together at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::sync::Arc;
 
 use quipu_protocol::ids::LogId;
@@ -63,6 +64,22 @@ impl<D: Disk> Round<D> {
             emptied: false,
             replaced: Vec::new(),
         }
+    }
+
+    /// Returns this round, and begins the next one in its place. That keeps the memory of what
+    /// every round with an append needs.
+    pub(crate) fn begin_next(&mut self) -> Round<D> {
+        let mut ended = mem::replace(self, Round::new());
+        assert!(ended.pending.is_empty(), "a round ends with batches that are not written");
+
+        mem::swap(&mut self.pending, &mut ended.pending);
+        if ended.segments_written.is_empty() {
+            mem::swap(&mut self.segments_written, &mut ended.segments_written);
+        }
+        ended.moved.clear();
+        mem::swap(&mut self.moved, &mut ended.moved);
+
+        ended
     }
 
     /// Records a failure that concerns one log, and returns one that concerns the whole directory.
