@@ -44,6 +44,14 @@ pub struct MarkerRecord {
     pub has_headers: bool,
 }
 
+/// Returns the last offset of the batch that these bytes begin with.
+pub fn last_offset(header: &[u8]) -> Option<i64> {
+    let base = i64::from_be_bytes(header.get(..8)?.try_into().ok()?);
+    let delta = i32::from_be_bytes(header.get(23..27)?.try_into().ok()?);
+
+    Some(base + i64::from(delta))
+}
+
 impl Written {
     /// Returns whether this is what compaction may have left of another batch.
     pub fn is_left_of(&self, whole: &Written) -> bool {

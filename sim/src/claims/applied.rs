@@ -81,7 +81,7 @@ fn of_state(world: &World) -> Vec<Row> {
 
     vec![
         (&["P1", "P8", "P11", "M6"], true),
-        (&["S1", "S2", "S8", "S9", "S10", "S11", "P7"], writes),
+        (&["S1", "S2", "S8", "S9", "S10", "S11", "S35", "P7"], writes),
         (&["S14", "S15", "P9"], intact().any(|sent| sent.idempotent)),
         (&["S3", "S4", "S5", "S6", "S7", "S24", "L3", "L4"], writes && has_quorum),
         (&["M1", "M2", "M3", "M4", "M5", "M8", "L5"], has_quorum),

@@ -172,6 +172,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::partitions_are_released::PartitionsAreReleased::default()),
         Box::new(state::share_deliveries::ShareDeliveries::default()),
         Box::new(state::dead_letters_arrive::DeadLettersArrive::default()),
+        Box::new(state::fetches_begin_at_their_offset::FetchesBeginAtTheirOffset::default()),
     ];
     if servers > 1 {
         all.extend(cluster_claims(servers));
@@ -194,5 +195,7 @@ fn cluster_claims(servers: usize) -> Vec<Box<dyn Claim>> {
         Box::new(state::metadata_committed_by_majority::MetadataCommittedByMajority::new(servers)),
         Box::new(state::quorum_epoch_never_falls::QuorumEpochNeverFalls::new(servers)),
         Box::new(state::controller_needs_majority::ControllerNeedsMajority::new(servers)),
+        Box::new(state::deletions_reach_the_isr::DeletionsReachTheIsr::default()),
+        Box::new(state::markers_follow_decisions::MarkersFollowDecisions::default()),
     ]
 }

@@ -1,9 +1,10 @@
 //! S5: every member of the ISR has all committed records on disk, when they are committed and when
-//! it joins the ISR (`StrongIsr` in Kafka's TLA+ specification).
+//! it joins the ISR (`StrongIsr` in Kafka's TLA+ specification). So has every eligible leader
+//! replica (KIP-966) when they are committed, and none stays eligible with a new, empty disk.
 
 use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::LogId;
+use quipu_core::ids::{BrokerId, LogId};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Cluster, Verdict};
@@ -48,8 +49,8 @@ impl Claim for IsrHasCommitted {
         if past {
             return Ok(());
         }
-        let members =
-            state.isr.iter().map(|b| place(*b)).filter(|m| !has_started_over(*of, *m, cluster));
+        let members = state.isr.iter().chain(&state.elr).map(|b| place(*b));
+        let members = members.filter(|m| !has_started_over(*of, *m, cluster));
         has(*of, last, members.filter(|m| !partitions.means_emptied(scene, *m)), cluster)
     }
 
@@ -60,6 +61,13 @@ impl Claim for IsrHasCommitted {
         for (topic, partition, state) in scene.broker.image().partitions() {
             let of = LogId { topic: topic.id, partition };
             let Some(partition) = cluster.partitions.get(of) else { continue };
+            for member in state.elr.iter().filter(|b| has_registered_its_disk(**b, scene, cluster))
+            {
+                let log = cluster.models[place(*member)].logs.get(&of);
+                may_be_eligible(partition, state, log)
+                    .map_err(|why| format!("{of:?}: broker {member} {why}"))?;
+            }
+
             let (Some(last), Some(before)) = (partition.committed.last(), newer(partition, state))
             else {
                 continue;
@@ -74,6 +82,32 @@ impl Claim for IsrHasCommitted {
         }
         Ok(())
     }
+}
+
+/// Returns whether this broker's metadata knows of the disk that a member has now.
+fn has_registered_its_disk(member: BrokerId, scene: &Scene<'_>, cluster: &Cluster<'_>) -> bool {
+    let registered = scene.broker.image().brokers().get(&member).and_then(|it| it.directory);
+
+    registered == Some(cluster.metadata.directory(place(member)))
+        && !cluster.partitions.means_emptied(scene, place(member))
+        && !cluster.partitions.forgot
+}
+
+/// Checks that an eligible leader replica has a log, if the partition has committed records and no
+/// broker knows a newer state.
+fn may_be_eligible(
+    partition: &CommittedPartition,
+    state: &PartitionState,
+    log: Option<&LogModel>,
+) -> Verdict {
+    let is_outdated =
+        partition.state.as_ref().is_some_and(|known| known.partition_epoch > state.partition_epoch);
+    let is_judged = !is_outdated && !partition.lost && !partition.deleted && partition.end() > 0;
+
+    if is_judged && log.is_none() {
+        return Err(format!("is eligible to lead, but has no log: {state:?}"));
+    }
+    Ok(())
 }
 
 /// Returns whether the controller has removed the replica from the ISR and the ELR, and its log is
@@ -164,5 +198,16 @@ mod tests {
         assert!(judged(0).is_err_and(|why| why.contains("broker 1")), "it has nothing");
         assert!(judged(1).is_err(), "no disk has it");
         assert!(judged(2).is_ok());
+    }
+
+    #[test]
+    fn eligible_replica_without_a_log_breaks_the_claim() {
+        let state = PartitionState::new(&[BrokerId(1)], |_| true);
+        let committed = vec![(Written::one(0, 1, 7), 1)];
+        let partition = CommittedPartition { committed, ..CommittedPartition::default() };
+
+        assert!(may_be_eligible(&partition, &state, None).is_err());
+        assert!(may_be_eligible(&partition, &state, Some(&LogModel::default())).is_ok());
+        assert!(may_be_eligible(&CommittedPartition::default(), &state, None).is_ok());
     }
 }

@@ -1,8 +1,10 @@
 //! S28: after each compaction, every key of the log has its newest committed value, and no other
 //! one in the compacted part. The files of the replica are compared with what leaders have
-//! appended, so it is also detected if the replica has missed a tombstone or a marker.
+//! appended, so it is also detected if the replica has missed a tombstone or a marker. On a single
+//! broker, a tombstone counts as that value for `delete.retention.ms`.
 
 mod keyed_records;
+mod tombstone_ages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,6 +21,7 @@ use crate::disk::SimDisk;
 use crate::log_model::{self, BrokerModel};
 use crate::scene::Scene;
 use keyed_records::{Change, KeyedBatch, Outcomes};
+use tombstone_ages::TombstoneAges;
 
 /// The claim.
 pub struct KeysHaveNewestValues {
@@ -32,6 +35,8 @@ pub struct KeysHaveNewestValues {
     /// The partitions that may have lost committed records, and with them tombstones. If the
     /// metadata has, one epoch may have two histories in any partition.
     lost: BTreeSet<LogId>,
+    /// Only with a single broker: the clocks of several do not agree.
+    tombstones: Option<TombstoneAges>,
 }
 
 /// A compaction whose cleaner is done.
@@ -52,10 +57,13 @@ impl KeysHaveNewestValues {
             displaced: BTreeMap::new(),
             ending: vec![None; servers],
             lost: BTreeSet::new(),
+            tombstones: (servers == 1).then(TombstoneAges::default),
         }
     }
 
     fn note_appended(&mut self, log: LogId, batch: KeyedBatch) {
+        self.tombstones.iter_mut().for_each(|ages| ages.note_appended(log, batch.changes()));
+
         let appended = self.appended.entry(log).or_default();
         // A leader without followers uses offsets again that a full disk has refused.
         let place = (batch.epoch, batch.base);
@@ -123,10 +131,31 @@ impl KeysHaveNewestValues {
         let topic = scene.broker.image().topic_by_id(id.topic).map_or("", |topic| &topic.name);
         has_markers(&found, &decided)
             .and_then(|()| has_newest(&written, &found, &decided, &newer))
+            .and_then(|()| self.keeps_tombstones(scene, id, &written, &found, &decided))
             .and_then(|()| has_no_older(&found, &(decided.start..ending.to)))
             .map_err(|why| {
                 format!("{topic}-{}, compacted to offset {}: {why}", id.partition, ending.to)
             })
+    }
+
+    /// Checks that the tombstones which a log no longer has were old enough.
+    fn keeps_tombstones(
+        &self,
+        scene: &Scene<'_>,
+        log: LogId,
+        written: &Outcomes,
+        found: &Outcomes,
+        decided: &Range<i64>,
+    ) -> Verdict {
+        let topic = scene.broker.image().topic_by_id(log.topic);
+        let kept_ms = topic.and_then(|it| it.configs.get("delete.retention.ms")?.parse().ok());
+        let (Some(ages), Some(kept_ms)) = (&self.tombstones, kept_ms) else { return Ok(()) };
+
+        let found = newest(found, decided);
+        newest(written, decided)
+            .into_values()
+            .filter(|change| !found.contains_key(&change.key))
+            .try_for_each(|removed| ages.may_be_removed(log, removed.offset, kept_ms))
     }
 }
 
@@ -172,6 +201,7 @@ impl Claim for KeysHaveNewestValues {
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
         let Effect::Store { op, mark, lane: RECORDS_LANE } = effect else { return Ok(()) };
+        self.tombstones.iter_mut().for_each(|ages| ages.set_time(scene.now.wall.0));
         let ending = &mut self.ending[scene.server];
 
         match op {
@@ -206,6 +236,8 @@ impl Claim for KeysHaveNewestValues {
     }
 
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
+        self.tombstones.iter_mut().for_each(|ages| ages.set_time(scene.now.wall.0));
+
         let ending = self.ending[scene.server].take_if(|ending| ending.is_in_place);
         let ending = ending.filter(|ending| !scene.is_damaged(model, ending.log));
 
