@@ -6,9 +6,11 @@ use crate::broker::controller::{
     voter_upkeep,
 };
 use crate::broker::log_line::Subject;
+use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::heartbeats;
+use crate::cluster::heartbeats::BrokerControlState;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
 use crate::peer::message::{FromController, Report};
@@ -65,13 +67,30 @@ pub(crate) fn heartbeat(
             );
 
             voter_upkeep::resign_without_vote(parts, step);
-            Some(standing)
+            Some(once_own_fence_is_committed(&parts.metadata, from, standing))
         }
         _ => None,
     };
 
     let run = Incarnation(beat.incarnation);
     step.send_as_controller(from, FromController::Standing(run, standing));
+}
+
+/// Keeps the active controller running until its own fencing is committed. Otherwise that decision
+/// would end with it, and clients would be sent to it until its session ends.
+fn once_own_fence_is_committed(
+    metadata: &Metadata,
+    broker: BrokerId,
+    standing: BrokerControlState,
+) -> BrokerControlState {
+    let is_listed = metadata.image().brokers().get(&broker).is_some_and(|it| !it.fenced);
+
+    match standing {
+        BrokerControlState::MayStop if broker == metadata.me() && is_listed => {
+            BrokerControlState::Stopping
+        }
+        other => other,
+    }
 }
 
 /// Handles a heartbeat with a report.

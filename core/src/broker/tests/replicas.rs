@@ -363,6 +363,25 @@ fn producer_ids_are_unique_in_the_cluster() {
 }
 
 #[test]
+fn active_controller_is_fenced_before_it_stops() {
+    let mut trio = Trio::new();
+    create(&mut trio, 0, "t", 3);
+    let controller = trio.leader();
+    let other = trio.others()[0];
+
+    trio.rigs[controller].now.mono = trio.now;
+    trio.rigs[controller].step(Input::Stop);
+    for _ in 0..200 {
+        if trio.rigs[controller].broker.is_ready() {
+            trio.run(10);
+        }
+    }
+
+    assert!(!trio.rigs[controller].broker.is_ready(), "it has stopped");
+    assert!(trio.rigs[other].broker.image().brokers()[&BrokerId(controller as i32 + 1)].fenced);
+}
+
+#[test]
 fn stopping_broker_hands_over_first() {
     let mut trio = Trio::new();
     create(&mut trio, 0, "t", 3);
