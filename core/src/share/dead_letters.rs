@@ -56,6 +56,8 @@ pub struct DeadLetterOrder {
     /// `max.message.bytes` and `compression.type` of the dead-letter topic.
     pub(crate) max_message_bytes: usize,
     pub(crate) compression: CompressionType,
+    /// Whether it is compacted, and so refuses records without a key.
+    pub(crate) needs_keys: bool,
     pub(crate) now: Timestamp,
 }
 
@@ -164,13 +166,16 @@ impl DeadLetterOrder {
             (DELIVERY_COUNT, span.deliveries.to_string()),
             (MESSAGE, reason.message().into()),
         ];
-        let mut letter = Letter { key: None, value: None, headers };
+        let place = || Bytes::from(format!("{}-{}-{offset}", self.topic, self.log.partition));
+        let own_key = self.needs_keys.then(place);
+        let mut letter = Letter { key: own_key.clone(), value: None, headers };
 
         match original {
             Some(Record { key, value, .. }) => {
-                letter.key = key;
+                letter.key = key.or_else(|| own_key.clone());
                 letter.value = value;
                 if HEADER_BYTES + letter.bytes() > max_bytes {
+                    letter.key = own_key;
                     letter.leave_out_copy(IS_TOO_LARGE);
                 }
             }
@@ -199,7 +204,6 @@ impl Letter {
     }
 
     fn leave_out_copy(&mut self, why: &str) {
-        self.key = None;
         self.value = None;
         self.headers.push((NOT_COPIED, why.into()));
     }

@@ -262,12 +262,22 @@ fn given_up_records_wait_until_they_are_stored_and_archived() {
 
 /// Builds the dead letters for offsets 0 to 3 of a log that has these values, compressed.
 fn letters_for(values: &[&[u8]], max_message_bytes: usize) -> DeadLetters {
+    letters_of(values, order_of(max_message_bytes))
+}
+
+fn letters_of(values: &[&[u8]], order: DeadLetterOrder) -> DeadLetters {
     let mut source = BatchBuilder::new().compression(Codec::Zstd, None);
     values.iter().for_each(|value| source.push(Timestamp(1), Some(b"key"), Some(value)));
 
+    let batches = (!source.is_empty()).then(|| source.build().to_bytes());
+    order.build(|_| Ok(Vec::from_iter(batches).into())).unwrap()
+}
+
+fn order_of(max_message_bytes: usize) -> DeadLetterOrder {
     let range =
         LogRange { log: LOG, from: Offset(0), below: Offset(4), max_bytes: 1, at_least_one: true };
-    let order = DeadLetterOrder {
+
+    DeadLetterOrder {
         group: "g".into(),
         topic: "t".into(),
         log: LOG,
@@ -275,11 +285,27 @@ fn letters_for(values: &[&[u8]], max_message_bytes: usize) -> DeadLetters {
         contents: Contents::Copies(range),
         max_message_bytes,
         compression: CompressionType::Producer,
+        needs_keys: false,
         now: Timestamp(2),
-    };
+    }
+}
 
-    let batches = (!source.is_empty()).then(|| source.build().to_bytes());
-    order.build(|_| Ok(Vec::from_iter(batches).into())).unwrap()
+#[test]
+fn every_letter_for_a_compacted_topic_has_a_key() {
+    let keys = |values: &[&[u8]], order| -> Vec<_> {
+        let letters = letters_of(values, DeadLetterOrder { needs_keys: true, ..order });
+        Records::read_all(&letters.batch, 1 << 20)
+            .unwrap()
+            .into_iter()
+            .map(|it| it.key.unwrap())
+            .collect()
+    };
+    let place = |offset| format!("t-{}-{offset}", LOG.partition);
+
+    assert_eq!(keys(&[b"a", b"b", &[7; 5_000]], order_of(2_000)), ["key".into(), place(2)]);
+
+    let without_copies = DeadLetterOrder { contents: Contents::Nothing, ..order_of(2_000) };
+    assert_eq!(keys(&[], without_copies), [place(0), place(2), place(3)]);
 }
 
 /// Returns the length of each letter's value, or the beginning of why it has none.

@@ -124,6 +124,7 @@ fn order_batch(parts: &mut Parts, step: &mut StepContext, key: Key) {
         contents,
         max_message_bytes: config.max_message_bytes as usize,
         compression: config.compression,
+        needs_keys: config.compacts,
         now: step.now.wall,
     };
 
