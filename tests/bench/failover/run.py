@@ -35,6 +35,8 @@ BUILT = ROOT / "target/failover-clients"
 IMPATIENT = {"linger.ms": 0, "retry.backoff.ms": 10, "retry.backoff.max.ms": 20}
 
 WARM_UP_CALLS = 50
+# franz-go asks for metadata at most every 5 s, so a younger client would wait for the rest of them.
+WARM_UP_S = 6
 FEED_PAUSE_S = 0.01
 LIMIT_S = 60
 
@@ -157,6 +159,7 @@ def measure(binary, client, victim, work):
 
         with feeding(brokers), running(command, log) as successes:
             ends_of_calls(successes, time.time() * 1000, WARM_UP_CALLS)
+            time.sleep(WARM_UP_S)
 
             killed_ms = time.time() * 1000
             brokers.processes[victim - 1].kill()
