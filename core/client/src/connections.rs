@@ -39,7 +39,8 @@ pub(crate) struct Net {
 impl Net {
     pub(crate) fn new(settings: ClientSettings) -> Net {
         assert!(!settings.bootstrap.is_empty(), "a client needs at least one bootstrap address");
-        let turn = (draw(settings.seed, 3, 0) % settings.bootstrap.len() as u64) as usize;
+        let drawn = (draw(settings.seed, 3, 0) % settings.bootstrap.len() as u64) as usize;
+        let turn = settings.first_bootstrap.unwrap_or(drawn);
         Net {
             settings,
             now: Now::default(),

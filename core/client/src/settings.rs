@@ -18,6 +18,8 @@ pub struct ClientSettings {
     pub client_id: String,
     /// The seed for random choices and for the jitter of the back-off.
     pub seed: u64,
+    /// The index of the bootstrap server that is tried first. Without it, the seed chooses.
+    pub first_bootstrap: Option<usize>,
     /// The time limit for a response (`request.timeout.ms`). If it passes, the connection is
     /// closed.
     pub request_timeout_ms: i64,
@@ -50,6 +52,7 @@ impl ClientSettings {
             bootstrap,
             client_id: "quipu".into(),
             seed: 0,
+            first_bootstrap: None,
             request_timeout_ms: 30_000,
             connect_timeout_ms: 10_000,
             retry_backoff_ms: 100,

@@ -78,6 +78,8 @@ pub struct ShareConsumer {
     idle: usize,
     /// Whether an acknowledgement may have been lost, since the user last reset this.
     pub has_lost_acknowledgements: bool,
+    /// Why a leader could not read a partition, since the user last took this. It is tried again.
+    pub unreadable: Option<Failure>,
 }
 
 impl ShareConsumer {
@@ -302,6 +304,10 @@ impl ShareConsumer {
         if part.error_code.is_err() && !part.error_code.retriable() {
             return Err(Failure::broker(part.error_code, partition));
         }
+        if matches!(part.error_code, ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::CORRUPT_MESSAGE) {
+            self.unreadable = Some(Failure::broker(part.error_code, &partition));
+        }
+
         let opened = open(
             Offset(0),
             fetch::PartitionData { records: Some(part.records), ..Default::default() },

@@ -39,7 +39,7 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
         .filter(|(reading, name)| has_unit_of(reading, name))
         .map(|(reading, name)| (distance(reading, name), reading, name))
         .filter(|(distance, reading, _)| *distance <= reading.chars().count().div_ceil(3))
-        .min_by_key(|(distance, ..)| *distance)
+        .min_by_key(|(distance, reading, name)| (*distance, !reading.ends_with(name)))
         .map(|(_, _, name)| name)
 }
 
@@ -180,5 +180,12 @@ mod tests {
             unknown("topic config", "segmentms", names),
             "Unknown topic config 'segmentms'; did you mean 'segment.ms'?"
         );
+    }
+
+    #[test]
+    fn of_two_near_names_the_one_without_a_prefix_is_meant() {
+        let names = ["local.retention.ms", "retention.ms"];
+
+        assert_eq!(nearest("max.retention.ms", names), Some("retention.ms"));
     }
 }

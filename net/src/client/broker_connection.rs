@@ -160,6 +160,10 @@ async fn read_frames(
         match read.read(&mut buffer).await {
             Ok(0) => return Disconnect::ClosedByBroker,
             Ok(_) => {}
+            // A broker does not end TLS in order when it refuses a client.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                return Disconnect::ClosedByBroker;
+            }
             Err(error) => return Disconnect::Broken(error),
         }
     }

@@ -1,6 +1,6 @@
 //! Describes and unregisters single brokers.
 
-use quipu_client::Target;
+use quipu_client::{Target, TopicPartition};
 use quipu_core::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_core::wire::messages::unregister_broker::{
@@ -9,6 +9,7 @@ use quipu_core::wire::messages::unregister_broker::{
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
+use crate::text::host_and_port;
 
 /// A broker, as the cluster reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub struct BrokerView {
 impl BrokerView {
     /// Returns the address that clients connect to.
     pub fn address(&self) -> String {
-        format!("{}:{}", self.host, self.port)
+        host_and_port(&self.host, self.port)
     }
 }
 
@@ -43,6 +44,11 @@ pub struct Unregistered {
 
 /// Removes the registration of a broker that is gone for good.
 pub async fn unregister(cluster: &Connection, broker: i32) -> Result<Unregistered, AdminError> {
+    // Quipu refuses this itself. Kafka would leave the partition without a leader.
+    if let Some(partition) = led_alone_by(&cluster.metadata(None).await?, broker) {
+        return Err(AdminError::OnlyHolder { broker, partition });
+    }
+
     let response: UnregisterBrokerResponse =
         cluster.send(Target::Any, UnregisterBrokerRequest { broker_id: broker }).await?;
     let note = response.error_message.filter(|note| !note.is_empty());
@@ -65,6 +71,16 @@ pub async fn api_versions(
         ..Default::default()
     };
     cluster.send(target, request).await
+}
+
+/// Returns a partition that a broker leads as its only in-sync replica.
+fn led_alone_by(metadata: &MetadataResponse, broker: i32) -> Option<TopicPartition> {
+    metadata.topics.iter().find_map(|topic| {
+        let mut partitions = topic.partitions.iter();
+        let found = partitions.find(|it| it.leader_id == broker && it.isr_nodes == [broker])?;
+
+        Some(TopicPartition::new(topic.name.as_deref()?, found.partition_index))
+    })
 }
 
 fn replicas_at(metadata: &MetadataResponse, broker: i32) -> usize {

@@ -20,6 +20,7 @@ use crate::connection::Connection;
 use crate::direct::call_any;
 use crate::error::{BrokerError, QuorumError};
 use crate::probe::{LAST_REQUEST_TIMEOUT, MAX_CONCURRENT_REQUESTS, call_at};
+use crate::text::host_and_port;
 
 /// How long a cluster may take to fence a dead broker: Quipu, and any Kafka
 /// (`broker.session.timeout.ms`).
@@ -209,8 +210,10 @@ impl QuorumView {
 
         let mut listeners = BTreeMap::new();
         for node in response.nodes {
-            let addresses =
-                node.listeners.iter().map(|at| format!("{}://{}:{}", at.name, at.host, at.port));
+            let addresses = node
+                .listeners
+                .iter()
+                .map(|at| format!("{}://{}", at.name, host_and_port(&at.host, at.port)));
             listeners.insert(node.node_id, addresses.collect());
         }
         Ok(QuorumView { state, listeners })

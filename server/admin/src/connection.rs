@@ -1,5 +1,7 @@
 //! A client of one cluster, with its credentials and its timeout.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use quipu_client::{Address, CallError, ClientSettings, Target};
@@ -11,7 +13,7 @@ use quipu_net::security::Security;
 
 use crate::answer::Answer;
 use crate::error::{AdminError, BrokerError, Partial};
-use crate::probe::first_waiting;
+use crate::probe::{first_answering, first_waiting};
 
 /// A client of a cluster, logged in as one user. Clones share its sockets.
 #[derive(Clone, Debug)]
@@ -23,6 +25,8 @@ pub struct Connection {
     /// TLS and the login, for the requests that need a client of their own.
     pub(crate) security: Security,
     bootstrap: Vec<Address>,
+    /// Whether any request was answered, which shows that the bootstrap servers are right.
+    was_answered: Arc<AtomicBool>,
 }
 
 impl Connection {
@@ -37,7 +41,9 @@ impl Connection {
     ) -> (Connection, Events) {
         let bootstrap = settings.bootstrap.clone();
         let (kafka, events) = Kafka::open_secured(settings, security.clone());
-        (Connection { kafka, timeout, security, bootstrap }, events)
+        let was_answered = Arc::default();
+
+        (Connection { kafka, timeout, security, bootstrap, was_answered }, events)
     }
 
     /// Sends a request, and returns its response.
@@ -53,9 +59,12 @@ impl Connection {
         let needs_quorum = target == Target::Controller
             || matches!(request, Request::ApiVersions(_) | Request::Metadata(_));
         let response = match self.kafka.call(target, request, self.timeout).await {
+            Ok(response) => response,
+            Err(error) if !is_silence(&error) => return Err(error.into()),
             Err(error) if needs_quorum => return Err(self.explain(error).await),
-            response => response?,
+            Err(error) => return Err(self.unanswered(error)),
         };
+        self.was_answered.store(true, Relaxed);
 
         let api = response.key();
         response.into_answer().ok_or(AdminError::UnexpectedResponse { api })
@@ -63,15 +72,14 @@ impl Connection {
 
     /// Tells a broker that holds requests back from a wrong address.
     async fn explain(&self, error: CallError) -> AdminError {
-        let is_silence = matches!(
-            &error,
-            CallError::Failed(failure) if failure.code.is_none() && failure.connection.is_none()
-        );
-
-        if is_silence && let Some(address) = first_waiting(&self.security, &self.bootstrap).await {
-            return AdminError::NotServing { address };
+        match first_waiting(&self.security, &self.bootstrap).await {
+            Some(address) => AdminError::NotServing { address },
+            None => self.unanswered(error),
         }
-        error.into()
+    }
+
+    fn unanswered(&self, error: CallError) -> AdminError {
+        if self.was_answered.load(Relaxed) { AdminError::BrokerDown(error) } else { error.into() }
     }
 
     /// Requests the metadata of these topics, or of all topics.
@@ -119,4 +127,23 @@ impl Connection {
     pub(crate) fn timeout_ms(&self) -> i32 {
         i32::try_from(self.timeout.as_millis()).unwrap_or(i32::MAX)
     }
+}
+
+/// Returns whether neither a broker nor its connection has told why a request failed.
+fn is_silence(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::Failed(failure) if failure.code.is_none() && failure.connection.is_none()
+    )
+}
+
+/// Returns the index of the bootstrap server that answers first, if there are several. One that
+/// hangs would take all of a client's time.
+pub async fn responsive(security: &Security, bootstrap: &[Address]) -> Option<usize> {
+    if bootstrap.len() == 1 {
+        return None;
+    }
+
+    let first = first_answering(security, bootstrap).await?;
+    bootstrap.iter().position(|address| *address == first)
 }

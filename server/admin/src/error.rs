@@ -82,6 +82,10 @@ pub enum AdminError {
     #[error("{}{}", .0, hint(.0))]
     Unanswered(CallError),
 
+    /// A request has got no response, although a broker of the cluster has answered another one.
+    #[error("{0} (a broker of the cluster is down or hangs; `quipu cluster health` tells more)")]
+    BrokerDown(CallError),
+
     /// A broker seems to run, but holds its requests back.
     #[error(
         "{address} accepts connections, but has not answered in time. A broker does that while it \
@@ -214,6 +218,40 @@ pub enum AdminError {
         end: i64,
     },
 
+    /// Records cannot be deleted from a topic that is only compacted.
+    #[error(
+        "topic {topic} has cleanup.policy={policy}; records can be deleted only if that includes \
+         delete"
+    )]
+    NotDeletable {
+        /// The name of the topic.
+        topic: String,
+        /// Its `cleanup.policy`.
+        policy: String,
+    },
+
+    /// An internal topic cannot get more partitions.
+    #[error(
+        "topic {topic} is internal: with more partitions, the cluster would no longer find its \
+         groups and transactions"
+    )]
+    InternalPartitions {
+        /// The name of the topic.
+        topic: String,
+    },
+
+    /// A broker cannot be unregistered while a partition depends on it.
+    #[error(
+        "broker {broker} is running, and no other replica has all committed records of \
+         {partition}; run `quipu cluster reassign --from {broker} --wait` first"
+    )]
+    OnlyHolder {
+        /// The id of the broker.
+        broker: i32,
+        /// One of these partitions.
+        partition: TopicPartition,
+    },
+
     /// A group has neither members nor offsets.
     #[error("group {group} does not exist; `quipu group list` lists all groups")]
     GroupNotFound {
@@ -313,7 +351,7 @@ pub enum AdminError {
         "{topic}-{partition} cannot have {} on these brokers: {}. Name more \
          brokers with --to, or fewer replicas with --replication-factor",
         counted(.wanted, "replica"),
-        list(.brokers)
+        if .brokers.is_empty() { "none".into() } else { list(.brokers) }
     )]
     TooFewBrokers {
         /// The name of the topic.
@@ -583,13 +621,14 @@ fn hint(error: &CallError) -> &'static str {
 
     match connection {
         Some(ConnectionFailure::ClosedByBroker) => {
-            " (does this listener want TLS or SASL? see --command-config)"
+            " (does this listener want TLS or SASL? see --command-config. A broker also closes \
+             connections beyond its limits; its log says why)"
         }
         Some(ConnectionFailure::Handshake) => {
             " (check security.protocol and ssl.truststore.location in --command-config)"
         }
         Some(ConnectionFailure::LoginRefused) => {
-            " (check the user and the password in --command-config)"
+            " (check the user and the password, and sasl.mechanism, in --command-config)"
         }
         None if *code == ErrorCode::NONE => " (is --bootstrap right?)",
         None => "",

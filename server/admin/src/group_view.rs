@@ -107,6 +107,19 @@ impl GroupView {
         total.filter(|_| !self.committed.is_empty())
     }
 
+    /// Returns the partitions of the group's topics that have had records, but count in no lag
+    /// because the group has no offset for them.
+    pub fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.ends.keys().filter(|of| self.end(of) > Some(0) && !self.committed.contains_key(of))
+    }
+
+    /// Returns the partitions whose lag is unknown because no leader has reported their end.
+    pub fn without_end(&self) -> impl Iterator<Item = &TopicPartition> {
+        let is_denied = |of: &TopicPartition| self.denied_topics.iter().any(|it| **it == *of.topic);
+
+        self.committed.keys().filter(move |of| self.lag(of).is_none() && !is_denied(of))
+    }
+
     /// Returns an error for each topic whose end offsets the user may not see.
     pub fn denials(&self) -> Vec<AdminError> {
         let denial = |topic: &String| AdminError::Topic {

@@ -74,6 +74,7 @@ pub struct OffsetReset {
     group: String,
     committed: BTreeMap<TopicPartition, i64>,
     is_share_group: bool,
+    is_new: bool,
 }
 
 impl OffsetReset {
@@ -91,9 +92,20 @@ impl OffsetReset {
                 group,
                 is_share_group: view.group.protocol_type == SHARE,
                 committed: view.committed,
+                is_new: false,
             }),
-            None => Ok(OffsetReset { group, committed: BTreeMap::new(), is_share_group: false }),
+            None => Ok(OffsetReset {
+                group,
+                committed: BTreeMap::new(),
+                is_share_group: false,
+                is_new: true,
+            }),
         }
+    }
+
+    /// Returns whether the group does not exist yet, so that a commit creates it.
+    pub fn creates_group(&self) -> bool {
+        self.is_new
     }
 
     /// Returns the offsets that the group has committed.

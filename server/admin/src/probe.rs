@@ -14,6 +14,9 @@ pub(crate) const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an address is watched to find out why it has not answered.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long bootstrap servers may take to show which of them answers.
+const RACE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The most brokers that are sent the same request at once.
 pub(crate) const MAX_CONCURRENT_REQUESTS: usize = 5;
 
@@ -31,6 +34,22 @@ pub(crate) async fn call_at(
         ClientSettings { client_id: "quipu-cli".into(), auto_create_topics: false, ..usual };
     let (kafka, _events) = Kafka::open_secured(settings, security);
     kafka.call(Target::Any, request, limit).await
+}
+
+/// Returns the address that is the first to send metadata, if one does so soon.
+pub(crate) async fn first_answering(security: &Security, addresses: &[Address]) -> Option<Address> {
+    let mut probes = JoinSet::new();
+    for address in addresses.iter().take(MAX_CONCURRENT_REQUESTS).cloned() {
+        let call = call_at(security.clone(), address.clone(), metadata_of(Some(&[])), RACE_TIMEOUT);
+        probes.spawn(async move { call.await.ok().map(|_| address) });
+    }
+
+    while let Some(Ok(answering)) = probes.join_next().await {
+        if answering.is_some() {
+            return answering;
+        }
+    }
+    None
 }
 
 /// Returns the first of these addresses that accepts a connection and keeps it, as a broker does
@@ -62,7 +81,7 @@ async fn keeps_connection(security: Security, address: &Address) -> bool {
         // The only events of this client are about failed connections.
         _ = events.next() => false,
         answer = kafka.call(Target::Any, metadata_of(Some(&[])), PROBE_TIMEOUT) => {
-            !matches!(answer, Err(CallError::Failed(failure)) if failure.connection.is_some())
+            matches!(answer, Err(CallError::Failed(failure)) if failure.connection.is_none())
         }
     }
 }

@@ -5,6 +5,7 @@ use quipu_core::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
 
+use crate::configs::{ResourceKind, describe_one};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial};
 use crate::offsets::{END, START, chosen, offsets_at};
@@ -41,6 +42,7 @@ pub async fn plan(
 ) -> Result<Vec<Deletion>, AdminError> {
     let metadata = topics::find(cluster, topic).await?;
     let partitions = chosen(&metadata, partitions)?;
+    check_policy(cluster, topic).await?;
     let starts = offsets_at(cluster, &metadata, &partitions, START).await?;
 
     // The ends are requested first, so that a record that arrives meanwhile is kept.
@@ -67,6 +69,20 @@ pub async fn plan(
     };
 
     partitions.into_iter().map(deletion).collect()
+}
+
+/// Fails if the topic's `cleanup.policy` forbids deletions. Brokers refuse them without a reason.
+async fn check_policy(cluster: &Connection, topic: &str) -> Result<(), AdminError> {
+    // A user who may delete records need not be allowed to describe configs.
+    let configs = describe_one(cluster, ResourceKind::Topic, topic).await.unwrap_or_default();
+    let policy = configs.into_iter().find(|config| config.name == "cleanup.policy");
+
+    match policy.and_then(|config| config.value) {
+        Some(policy) if policy.contains("compact") && !policy.contains("delete") => {
+            Err(AdminError::NotDeletable { topic: topic.into(), policy })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Carries out a plan. Returns the deletions that have succeeded.

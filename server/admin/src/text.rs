@@ -17,6 +17,11 @@ pub fn size(bytes: i64) -> String {
     }
 }
 
+/// Formats an address as clients take it: `kafka:9092`, `[::1]:9092`.
+pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
 /// Joins numbers with commas: `1,2,3`.
 pub fn list(numbers: &[i32]) -> String {
     numbers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
@@ -51,6 +56,11 @@ mod tests {
     fn consecutive_numbers_are_shown_as_a_range() {
         assert_eq!(ranges(&[0, 1, 2, 4, 7, 8]), "0-2,4,7-8");
         assert_eq!(ranges(&[3]), "3");
+    }
+
+    #[test]
+    fn ipv6_address_is_in_brackets() {
+        assert_eq!([host_and_port("::1", 1), host_and_port("kafka", 1)], ["[::1]:1", "kafka:1"]);
     }
 
     #[test]

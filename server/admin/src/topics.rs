@@ -153,18 +153,26 @@ pub(crate) async fn why_not_listed(cluster: &Connection, name: &str) -> AdminErr
     }
 }
 
-/// Describes one topic, or all that are not internal.
+/// Describes one topic, or all that are not internal. If a leader does not answer, the offsets are
+/// left out.
 pub async fn describe(
     cluster: &Connection,
     name: Option<&str>,
-) -> Result<Vec<TopicDescription>, AdminError> {
+) -> Result<Partial<TopicDescription>, AdminError> {
     let topics = match name {
         Some(name) => vec![find(cluster, name).await?],
         None => list(cluster).await?.into_iter().filter(|topic| !topic.is_internal).collect(),
     };
 
-    let mut starts = offsets_by_topic(cluster, &topics, START).await?;
-    let mut ends = offsets_by_topic(cluster, &topics, END).await?;
+    let offsets = async {
+        let starts = offsets_by_topic(cluster, &topics, START).await?;
+        Ok((starts, offsets_by_topic(cluster, &topics, END).await?))
+    };
+    let mut failures = Vec::new();
+    let (mut starts, mut ends) = offsets.await.unwrap_or_else(|error| {
+        failures.push(error);
+        Default::default()
+    });
     let mut configs = changed_configs(cluster, &topics).await?;
 
     let describe = |metadata: MetadataResponseTopic| {
@@ -179,7 +187,7 @@ pub async fn describe(
         }
     };
 
-    Ok(topics.into_iter().map(describe).collect())
+    Ok(Partial { values: topics.into_iter().map(describe).collect(), failures })
 }
 
 /// Requests the partitions of these topics, page by page. Metadata lacks the eligible leader
@@ -221,7 +229,14 @@ pub async fn alter(
     partitions: Option<i32>,
     mode: Mode,
 ) -> Result<usize, AdminError> {
-    let before = find(cluster, name).await?.partitions.len();
+    let topic = find(cluster, name).await?;
+    let before = topic.partitions.len();
+
+    // Quipu refuses this itself, and Kafka does not.
+    if topic.is_internal && partitions.is_some() {
+        return Err(AdminError::InternalPartitions { topic: name.into() });
+    }
+
     let passes: &[Mode] = match mode {
         Mode::Validate => &[Mode::Validate],
         Mode::Apply => &[Mode::Validate, Mode::Apply],

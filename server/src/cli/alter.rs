@@ -7,7 +7,8 @@ use quipu_admin::topics;
 use serde_json::{Map, json};
 
 use super::arguments::pair;
-use super::config_changes::effective_deletions;
+use super::config_changes::{effective_deletions, warn_of_ignored};
+use super::confirm;
 use super::error::CommandError;
 use super::names::TopicName;
 use super::remote::{Format, Remote, put};
@@ -53,8 +54,12 @@ impl AlterArgs {
         let mode = if self.dry_run { Mode::Validate } else { Mode::Apply };
         let deleted =
             effective_deletions(&cluster, ResourceKind::Topic, &self.topic, &changes.delete).await;
+        if !self.dry_run && self.config.iter().any(|(name, _)| name == "cleanup.policy") {
+            confirm::before_deleting(&cluster, std::slice::from_ref(&self.topic)).await?;
+        }
         let before = topics::alter(&cluster, &self.topic, &changes, self.partitions, mode).await?;
 
+        warn_of_ignored(&self.config);
         self.print(before, &deleted);
         Ok(())
     }
@@ -72,8 +77,11 @@ impl AlterArgs {
             }));
         }
 
-        let mut done: Vec<String> =
-            self.config.iter().map(|(name, value)| format!("{name} is {value}")).collect();
+        let set = |(name, value): &(String, String)| match value.as_str() {
+            "" => format!("{name} is empty"),
+            _ => format!("{name} is {value}"),
+        };
+        let mut done: Vec<String> = self.config.iter().map(set).collect();
         done.extend(deleted.iter().map(|name| format!("{name} follows the broker's default")));
         done.extend(
             self.partitions.map(|now| format!("{} instead of {before}", counted(now, "partition"))),

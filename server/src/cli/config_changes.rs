@@ -1,10 +1,37 @@
-//! Finds deletions of configs that change nothing. Brokers accept them, also for a mistyped name.
+//! Finds changes of configs that change nothing. Brokers accept them, and deletions also for a
+//! mistyped name.
 
 use quipu_admin::configs::{ResourceKind, describe_one};
 use quipu_admin::connection::Connection;
-use quipu_core::config::nearest::unknown;
+use quipu_core::config::ConfigEffect;
+use quipu_core::config::broker_table::{BROKER_CONFIGS, broker_def};
+use quipu_core::config::nearest::{nearest, unknown};
+use quipu_core::config::topic_table::topic_def;
 
-use super::warning::without_effect;
+use super::warning::{warn, without_effect};
+
+/// Warns of the topic configs among these that Quipu accepts and ignores.
+pub(crate) fn warn_of_ignored(configs: &[(String, String)]) {
+    for (name, _) in configs {
+        if topic_def(name).is_some_and(|config| config.effect == ConfigEffect::Ignored) {
+            warn(format_args!("{name} has no effect on Quipu's brokers"));
+        }
+    }
+}
+
+/// Warns of broker configs that are unknown, but near a known one. Brokers store any name, since
+/// it may be for a plug-in.
+pub(crate) fn warn_of_misspelt(configs: &[(String, String)]) {
+    let known = || BROKER_CONFIGS.iter().map(|config| config.name);
+    let is_unknown =
+        |name: &&String| broker_def(name).is_none() && !name.starts_with("listener.name.");
+
+    for name in configs.iter().map(|(name, _)| name).filter(is_unknown) {
+        if nearest(name, known()).is_some() {
+            warn(unknown("broker config", name, known()));
+        }
+    }
+}
 
 /// Warns of each name that is not set for a resource, and returns the other names. Returns all if
 /// the configs cannot be described.

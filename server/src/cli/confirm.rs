@@ -6,17 +6,17 @@ use quipu_admin::connection::Connection;
 
 use super::error::CommandError;
 use super::table::printable;
+use super::warning::warn;
 
-/// Asks once if any of these topics is internal, and fails unless the answer is yes. Asks nothing
-/// if standard input is no terminal.
+const INTERNAL: &str =
+    "The cluster keeps the offsets of groups and the state of transactions in its internal topics";
+
+/// Asks once if any of these topics is internal, and fails unless the answer is yes. Only warns if
+/// standard input is no terminal.
 pub(crate) async fn before_deleting(
     cluster: &Connection,
     topics: &[String],
 ) -> Result<(), CommandError> {
-    if !stdin().is_terminal() {
-        return Ok(());
-    }
-
     let found = cluster.metadata(Some(topics)).await?.topics;
     let internal = found.into_iter().filter(|topic| topic.is_internal);
     let names: Vec<String> = internal.filter_map(|topic| topic.name).collect();
@@ -24,12 +24,13 @@ pub(crate) async fn before_deleting(
         return Ok(());
     }
 
-    eprint!(
-        "The cluster keeps the offsets of groups and the state of transactions in its internal \
-         topics. Delete what is in {}? (y/n) ",
-        printable(&names.join(", "))
-    );
+    let names = names.join(", ");
+    if !stdin().is_terminal() {
+        warn(format_args!("this deletes what is in {names}. {INTERNAL}"));
+        return Ok(());
+    }
 
+    eprint!("{INTERNAL}. Delete what is in {}? (y/n) ", printable(&names));
     let answer = stdin().lines().next().and_then(Result::ok).unwrap_or_default();
     match answer.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),

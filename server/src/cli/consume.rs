@@ -135,7 +135,8 @@ impl ConsumeArgs {
             return self.work(group).await;
         }
 
-        let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..self.remote.settings() };
+        let usual = self.remote.settings_for_responsive().await;
+        let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..usual };
         let (cluster, mut events) = self.remote.connect(settings);
         let kafka = &cluster.kafka;
         let reset = match self.start() {

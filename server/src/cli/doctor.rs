@@ -14,6 +14,7 @@ use quipu_admin::error::AdminError;
 use quipu_admin::health::Health;
 use quipu_admin::health::finding::UNREACHABLE;
 use quipu_admin::text::counted;
+use quipu_admin::text::host_and_port;
 use quipu_client::{Address, ClientSettings, Target};
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use quipu_net::client::dial;
@@ -272,7 +273,8 @@ impl Examination {
         cluster: &MetadataResponse,
     ) {
         let id = broker.node_id;
-        self.headline(&format!("broker {id}, advertised as {}:{}", broker.host, broker.port));
+        let advertised = host_and_port(&broker.host, broker.port);
+        self.headline(&format!("broker {id}, advertised as {advertised}"));
         let Some(addr) = u16::try_from(broker.port)
             .ok()
             .filter(|p| *p > 0)

@@ -127,6 +127,8 @@ pub(crate) enum LineError {
 pub(crate) enum PositionError {
     #[error("is not TOPIC,PARTITION,WHERE")]
     WrongCells,
+    #[error("is a header that names no column `offset`, or none `topic`")]
+    NoPositionColumn,
     #[error("has '{text}' where a partition belongs")]
     NotAPartition { text: String },
     #[error("has no position: {0}; write numbers with digits only")]
@@ -173,7 +175,7 @@ pub(crate) enum CommandError {
     NotConfirmed,
     #[error(
         "{partitions}: not read to the end, and nothing has arrived for {seconds} s. `quipu \
-         cluster health` tells whether a leader is missing"
+         cluster health` tells whether a leader is missing or a log is damaged"
     )]
     ReadingStalled { partitions: String, seconds: f64 },
     #[error(

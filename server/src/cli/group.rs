@@ -4,6 +4,8 @@ use clap::{Args, Subcommand};
 use quipu_admin::error::Partial;
 use quipu_admin::group_view::GroupView;
 use quipu_admin::groups::{self, GroupEvent};
+use quipu_admin::text::named;
+use quipu_client::TopicPartition;
 use quipu_core::wire::messages::list_groups::ListedGroup;
 use serde_json::{Value, json};
 
@@ -129,7 +131,18 @@ async fn describe(args: OneArgs) -> Result<(), CommandError> {
         Format::Text => put(group_output::text(&view).trim_end()),
         Format::Json => put(group_output::json(&view)),
     }
+
+    note_partitions(view.uncommitted(), "the lag leaves out what has no committed offset");
+    note_partitions(view.without_end(), "the lag is unknown where a leader is missing");
     CommandError::check_all(view.denials())
+}
+
+fn note_partitions<'a>(partitions: impl Iterator<Item = &'a TopicPartition>, note: &str) {
+    let partitions: Vec<_> = partitions.map(|of| (of.topic.to_string(), of.partition)).collect();
+
+    if !partitions.is_empty() {
+        eprintln!("note: {note}: {}", printable(&named(&partitions)));
+    }
 }
 
 async fn delete(args: ManyArgs) -> Result<(), CommandError> {

@@ -33,7 +33,7 @@ pub(super) fn to(text: &str) -> Result<ResetTarget, ArgumentError> {
     match (text.to_lowercase().as_str(), text.parse::<i64>()) {
         ("earliest" | "beginning", _) => Ok(ResetTarget::Earliest),
         ("latest" | "end", _) => Ok(ResetTarget::Latest),
-        (_, Ok(offset @ 0..)) => Ok(ResetTarget::Offset(offset)),
+        (_, Ok(offset @ 0..)) if !text.starts_with('-') => Ok(ResetTarget::Offset(offset)),
         _ => Err(ArgumentError::InvalidResetTarget { text: text.to_string() }),
     }
 }
@@ -153,6 +153,10 @@ fn position(
     };
     if columns.group.map(cell).transpose()?.is_some_and(|named| named != group) {
         return Ok(None);
+    }
+
+    if cell(columns.partition)?.eq_ignore_ascii_case("partition") {
+        return Err(PositionError::NoPositionColumn);
     }
 
     let topic = cell(columns.topic)?;

@@ -11,7 +11,9 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use quipu_admin::error::AdminError;
 use quipu_admin::text::counted;
+use quipu_admin::topics;
 use quipu_client::{Acks, ClientSettings, NewRecord, Partitioner, ProducerSettings};
 use quipu_core::record::{Codec, RecordHeader};
 
@@ -144,9 +146,10 @@ impl ProduceArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         self.warn_of_flags();
         let input = self.input()?;
-        let settings = ClientSettings { auto_create_topics: true, ..self.remote.settings() };
-        let cluster = self.remote.open_with(settings);
+        let usual = self.remote.settings_for_responsive().await;
+        let cluster = self.remote.open_with(ClientSettings { auto_create_topics: true, ..usual });
         self.remote.greet(&cluster).await?;
+        let found = topics::find(&cluster, &self.topic).await;
 
         let is_typed = self.file.is_none() && io::stdin().is_terminal();
         let progress = ProgressLine::new("wrote").filter(|_| !is_typed);
@@ -156,6 +159,9 @@ impl ProduceArgs {
 
         if self.acks == Acks::None {
             report.wait_for_brokers(&cluster, &self.topic).await?;
+        }
+        if report.written > 0 && matches!(found, Err(AdminError::TopicNotFound { .. })) {
+            eprintln!("note: topic {} did not exist, and was created", printable(&self.topic));
         }
         self.print(report)
     }

@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, ValueHint};
 use quipu_admin::brokers::api_versions;
-use quipu_admin::connection::Connection;
+use quipu_admin::connection::{Connection, responsive};
 use quipu_client::{Address, ClientSettings, Event, Target};
 use quipu_net::client::{ConnectError, Events, dial};
 use quipu_net::security::Security;
@@ -94,7 +94,7 @@ impl FromArgMatches for Remote {
         let file = flags.command_config.unwrap_or_default();
 
         Ok(Remote {
-            bootstrap: choose_bootstrap(matches, flags.bootstrap, &file.bootstrap)?,
+            bootstrap: choose_bootstrap(matches, flags.bootstrap, &file)?,
             format: flags.format,
             timeout: flags.timeout,
             has_own_timeout: matches.value_source("timeout") == Some(ValueSource::CommandLine),
@@ -113,12 +113,16 @@ impl FromArgMatches for Remote {
 fn choose_bootstrap(
     matches: &ArgMatches,
     of_flag: Vec<Address>,
-    of_file: &[Address],
+    file: &ClientFile,
 ) -> Result<Vec<Address>, clap::Error> {
+    let of_file = &file.bootstrap;
     let is_file_named = matches.value_source("command_config") == Some(ValueSource::CommandLine);
     let is_same = of_flag.iter().any(|address| of_file.contains(address));
 
     match matches.value_source("bootstrap") {
+        Some(ValueSource::DefaultValue) if of_file.is_empty() => {
+            refuse_misspelt_servers(file, &of_flag[0]).map(|()| of_flag)
+        }
         _ if of_file.is_empty() => Ok(of_flag),
         Some(ValueSource::DefaultValue) => Ok(of_file.to_vec()),
         Some(ValueSource::EnvVariable) if is_file_named && !is_same => {
@@ -131,6 +135,24 @@ fn choose_bootstrap(
         }
         _ => Ok(of_flag),
     }
+}
+
+/// Fails if the file or a variable was meant to name the cluster, so that the default does not.
+fn refuse_misspelt_servers(file: &ClientFile, default: &Address) -> Result<(), clap::Error> {
+    let in_file = file.names.iter().find(|name| name.to_lowercase().contains("bootstrap"));
+    let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+
+    let mistake = match (in_file, variables.find(|name| name.starts_with("QUIPU_BOOTSTRAP_"))) {
+        (Some(name), _) if name == "bootstrap.servers" => {
+            format!("{name} of --command-config is empty")
+        }
+        (Some(name), _) => format!("--command-config has {name}, but not bootstrap.servers"),
+        (None, Some(name)) => format!("{name} is set, but not QUIPU_BOOTSTRAP"),
+        (None, None) => return Ok(()),
+    };
+
+    let text = format!("{mistake}; correct that, or pass --bootstrap {default} for the default");
+    Err(clap::Error::raw(ErrorKind::ArgumentConflict, printable_lines(&text)))
 }
 
 /// The output format.
@@ -194,9 +216,16 @@ impl Remote {
         }
     }
 
+    /// Returns the same, for a client that begins with a bootstrap server that answers.
+    pub(crate) async fn settings_for_responsive(&self) -> ClientSettings {
+        let first_bootstrap = responsive(&self.file.security, &self.bootstrap).await;
+
+        ClientSettings { first_bootstrap, ..self.settings() }
+    }
+
     /// Opens a client, and waits until a broker has accepted its connection and its login.
     pub(crate) async fn reach(&self) -> Result<Connection, CommandError> {
-        let cluster = self.open();
+        let cluster = self.open_with(self.settings_for_responsive().await);
         self.greet(&cluster).await?;
         Ok(cluster)
     }

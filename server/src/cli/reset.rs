@@ -15,6 +15,7 @@ use super::names::GroupName;
 use super::positions_file::{self, Wanted, to};
 use super::remote::{Format, Remote, put};
 use super::table::table;
+use super::warning::warn;
 
 /// Flags of `quipu group reset-offsets`.
 #[derive(Args, Debug)]
@@ -60,6 +61,10 @@ impl ResetArgs {
         for (topic, positions) in self.wanted()? {
             let moves = preview(&reset, &cluster, &topic, &positions).await?;
             planned.push((topic, moves));
+        }
+
+        if reset.creates_group() {
+            warn(format_args!("group {} does not exist yet; new offsets create it", self.group));
         }
 
         for (topic, moves) in &planned {
@@ -131,6 +136,11 @@ pub(super) async fn preview(
     for position in positions {
         if let ResetTarget::Time(ms) = position.to {
             moment::warn_if_implausible(Timestamp(ms));
+
+            if Timestamp(ms) > moment::now() {
+                let time = moment::text(Timestamp(ms));
+                warn(format_args!("{time} lies in the future: all records before it are skipped"));
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! `quipu consume --share`: a worker of a queue. It accepts each record once that is written to
 //! standard output.
 
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::io::Write;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use super::output_format::OutputFormat;
 use super::remote::unwritten;
 use super::stdout_closed::unread;
 use super::table::printable;
+use super::warning::warn;
 use super::warning::without_effect;
 use crate::signals::Signals;
 
@@ -99,6 +101,7 @@ impl Worker {
         });
         let began = std::time::Instant::now();
         let mut written = 0;
+        let mut said = BTreeSet::new();
 
         while written < self.count && !stop.is_finished() {
             let now = Instant::default() + began.elapsed();
@@ -112,6 +115,9 @@ impl Worker {
             let is_fetch = matches!(request, Request::ShareFetch(_));
             let mut out = Vec::new();
             let held = self.exchange(member, now, target, request).await?;
+            if let Some(why) = member.unreadable.take().filter(|why| said.insert(why.to_string())) {
+                warn(format_args!("{why}; trying again. `quipu cluster health` may tell why"));
+            }
 
             for one in &held {
                 written += 1;

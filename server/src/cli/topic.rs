@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::alter::AlterArgs;
 use super::arguments::pair;
+use super::config_changes::warn_of_ignored;
 use super::confirm;
 use super::delete_records::DeleteRecordsArgs;
 use super::error::CommandError;
@@ -125,6 +126,7 @@ async fn create(args: CreateArgs) -> Result<(), CommandError> {
     };
 
     let made = topics::create(&cluster, topic).await?;
+    warn_of_ignored(&args.config);
     if made.existed {
         warn_of_unapplied_flags(&cluster, &args).await;
     }
@@ -250,7 +252,8 @@ async fn show_all(args: ListArgs) -> Result<(), CommandError> {
 async fn describe(args: DescribeArgs) -> Result<(), CommandError> {
     let cluster = args.remote.reach().await?;
     let name = args.name.or(args.topic);
-    let topics = topics::describe(&cluster, name.as_deref()).await?;
+    let Partial { values: topics, mut failures } =
+        topics::describe(&cluster, name.as_deref()).await?;
     if topics.is_empty() {
         note_hidden(&cluster, "topics").await;
     }
@@ -262,7 +265,9 @@ async fn describe(args: DescribeArgs) -> Result<(), CommandError> {
             put(topics.iter().map(|t| topic_output::json(t, &sizes)).collect::<Value>())
         }
     }
-    CommandError::check_all(topics.iter().flat_map(TopicDescription::failures).collect())
+
+    failures.extend(topics.iter().flat_map(TopicDescription::failures));
+    CommandError::check_all(failures)
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), CommandError> {

@@ -19,7 +19,7 @@ pub(crate) enum LoginError {
     InvalidSignature,
     #[error("{cause}; is security.protocol right?")]
     Connection { cause: io::Error },
-    #[error("the listener offers the mechanisms {mechanisms:?}")]
+    #[error("sasl.mechanism is wrong: the listener offers the mechanisms {mechanisms:?}")]
     UnsupportedMechanism { mechanisms: Vec<String> },
     #[error("{message}")]
     Refused { message: String },

@@ -116,9 +116,9 @@ pub(super) fn handshake<'a, T>(
     Box::pin(async {
         steps.await.map_err(|error| match error {
             HandshakeError::Closed => HandshakeFailure::Left,
-            HandshakeError::Login { cause: LoginError::Refused { .. } } => {
-                HandshakeFailure::LoginRefused(error.into())
-            }
+            HandshakeError::Login {
+                cause: LoginError::Refused { .. } | LoginError::UnsupportedMechanism { .. },
+            } => HandshakeFailure::LoginRefused(error.into()),
             error => HandshakeFailure::Rejected(error.into()),
         })
     })

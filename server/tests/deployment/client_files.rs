@@ -52,6 +52,10 @@ fn login_errors_name_their_cause() {
         }
     }
 
+    write(&[protocol, "sasl.mechanisms=SCRAM-SHA-256", user, "sasl.password=root-secret"]);
+    let printed = node.fails("topic list");
+    assert!(printed.contains("sasl.mechanism is wrong") && !printed.contains("ssl."), "{printed}");
+
     write(&[protocol, user, "sasl.password=root-secret"]);
     let printed = String::from_utf8(node.output("topic list", "").stderr).unwrap();
     assert!(printed.contains("sasl.mechanism is not set"), "{printed}");
@@ -59,4 +63,28 @@ fn login_errors_name_their_cause() {
     write(&[mechanism, user, "sasl.password=root-secret"]);
     let printed = node.fails("topic list --timeout 0.2");
     assert!(printed.contains("has no effect: security.protocol is PLAINTEXT"), "{printed}");
+}
+
+#[test]
+fn misspelt_servers_never_lead_to_the_default_cluster() {
+    let node = Node::new(1);
+    let file = node.dir.join("client.properties");
+    let quipu = || std::process::Command::new(env!("CARGO_BIN_EXE_quipu"));
+    let refusal = |command: &mut std::process::Command| {
+        let output = command.output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    for name in ["bootstrap.server", "BOOTSTRAP_SERVERS", "spring.kafka.bootstrap-servers"] {
+        fs::write(&file, format!("{name}={}:9092\n", node.host)).unwrap();
+        let said =
+            refusal(quipu().env_clear().args(["topic", "list", "--command-config"]).arg(&file));
+        assert!(said.contains(&format!("has {name}, but not bootstrap.servers")), "{said}");
+    }
+
+    let said = refusal(
+        quipu().env_clear().env("QUIPU_BOOTSTRAP_SERVERS", &node.host).args(["topic", "list"]),
+    );
+    assert!(said.contains("but not QUIPU_BOOTSTRAP"), "{said}");
 }

@@ -258,3 +258,43 @@ fn deleting_an_internal_topic_asks_on_a_terminal() {
     assert!(delete("t", b"").contains("deleted topic t"));
     assert!(!delete("__consumer_offsets", b"y\n").contains("nothing was deleted"));
 }
+
+#[test]
+fn surprising_effects_are_named() {
+    let broker = broker_with_three_days();
+    let notes = |line: &str| both(&broker, line).1;
+
+    let produced = broker.run_with(&words("produce ordres"), "a\n");
+    assert!(String::from_utf8_lossy(&produced.stderr).contains("did not exist, and was created"));
+
+    assert!(notes("group reset-offsets g -t t --to 1").contains("does not exist yet"));
+    assert!(notes("group reset-offsets g -t t --to 2999-01-01").contains("lies in the future"));
+    assert_eq!(notes("group describe g"), "");
+
+    broker.said(&words("topic alter t -p 2"));
+    broker.said_with(&words("produce t -p 1"), "d\n");
+    assert!(notes("group describe g").contains("what has no committed offset: t-1"));
+
+    assert!(notes("topic alter t -c flush.ms=1").contains("flush.ms has no effect"));
+    let misspelt = "kafka kafka-configs --broker 1 --alter --add-config log.retension.ms=1000";
+    let misspelt = format!("{misspelt} --bootstrap-server {}", broker.bootstrap);
+    assert!(notes(&misspelt).contains("'log.retention.ms'"));
+
+    assert!(notes("topic delete __consumer_offsets").contains("keeps the offsets of groups"));
+}
+
+#[test]
+fn dry_run_promises_nothing_that_is_refused() {
+    let broker = broker_with_three_days();
+    broker.said(&words("topic create keys -c cleanup.policy=compact"));
+    broker.said(&words("group reset-offsets g -t t --to 1"));
+
+    for (line, reason) in [
+        ("topic delete-records keys --before end --dry-run", "has cleanup.policy=compact"),
+        ("topic alter __consumer_offsets -p 99 --dry-run", "is internal"),
+        ("cluster unregister 1", "no other replica has all committed records"),
+    ] {
+        let said = broker.complained(&words(line));
+        assert!(said.contains(reason), "{line}: {said}");
+    }
+}

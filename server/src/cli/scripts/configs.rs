@@ -14,7 +14,7 @@ use super::connection::ConnectionFlags;
 use super::error::ScriptError;
 use super::pattern::matching;
 use crate::cli::arguments::pair;
-use crate::cli::config_changes::effective_deletions;
+use crate::cli::config_changes::{effective_deletions, warn_of_misspelt};
 use crate::cli::error::CommandError;
 use crate::cli::quota::EntityFlags;
 use crate::cli::remote::put;
@@ -207,7 +207,9 @@ impl Configs {
         let deleted: Vec<String> =
             self.delete_config.iter().map(|name| name.trim().into()).collect();
         let changes = ConfigChanges { set: pairs(&self.add_config.join(","))?, delete: deleted };
-        if kind != ResourceKind::Broker {
+        if kind == ResourceKind::Broker {
+            warn_of_misspelt(&changes.set);
+        } else {
             effective_deletions(cluster, kind, name, &changes.delete).await;
         }
         configs::alter(cluster, kind, name, &changes, Mode::Apply).await?;
