@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quipu_client::{CallError, Event, Target, TopicPartition};
+use quipu_core::ids::ProducerId;
 use quipu_core::record::BatchBuilder;
 use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use quipu_core::wire::messages::offset_commit::{
@@ -22,6 +23,8 @@ const GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
 /// How long a broker may wait for a write to be committed, in milliseconds. Other requests wait
 /// behind it.
 const COMMIT_WAIT_MS: i32 = 2_000;
+/// Each record has a producer id of its own, far above those that brokers hand out.
+const FIRST_ID: i64 = 1 << 60;
 
 /// Something that has to succeed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,7 +104,8 @@ impl ProgressProbe {
             env.history.send(sent).0
         });
 
-        let mut batch = BatchBuilder::new();
+        // As with most clients, a retry appends nothing, and so gives the leader no new impulse.
+        let mut batch = BatchBuilder::new().producer(ProducerId(FIRST_ID + number as i64), 0, 0);
         produce_by_hand::push(&mut batch, &env.history.record(number));
         let mut request = produce_by_hand::produce(partition, batch.build().to_bytes());
         if let Request::Produce(produce) = &mut request {

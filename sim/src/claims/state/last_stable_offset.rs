@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::LogId;
-use quipu_core::storage::ops::Recovered;
+use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::batch::Written;
 use crate::claims::{Claim, Verdict};
@@ -18,6 +19,8 @@ use crate::scene::Scene;
 
 /// All logs are checked in one of so many steps.
 const EVERY: u64 = 32;
+/// After a truncation, they are also checked at so many moves of that log's high watermark.
+const COMMITS_AFTER_TRUNCATION: u32 = 8;
 
 /// The claim.
 pub struct LastStableOffset {
@@ -26,12 +29,21 @@ pub struct LastStableOffset {
     rng: Rng,
     /// By broker: the end of each log when its process started.
     found: Vec<BTreeMap<LogId, i64>>,
+    /// The truncated logs of each broker, with the number of commits that are still checked.
+    truncated: BTreeMap<(usize, LogId), u32>,
+    /// Whether this step must be checked.
+    is_due: bool,
 }
 
 impl LastStableOffset {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> LastStableOffset {
-        LastStableOffset { rng: Rng::new(18), found: vec![BTreeMap::new(); servers] }
+        LastStableOffset {
+            rng: Rng::new(18),
+            found: vec![BTreeMap::new(); servers],
+            truncated: BTreeMap::new(),
+            is_due: false,
+        }
     }
 }
 
@@ -56,8 +68,26 @@ impl Claim for LastStableOffset {
         Ok(())
     }
 
+    fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
+        match effect {
+            Effect::Store { op: StoreOp::Truncate { log, .. }, .. } if *log != LogId::METADATA => {
+                self.truncated.insert((scene.server, *log), COMMITS_AFTER_TRUNCATION);
+                self.is_due = true;
+            }
+            Effect::Note(Note::Committed { log, .. }) => {
+                if let Some(left @ 1..) = self.truncated.get_mut(&(scene.server, *log)) {
+                    *left -= 1;
+                    self.is_due = true;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
-        if scene.damaged || self.rng.below(EVERY) != 0 {
+        let is_due = std::mem::take(&mut self.is_due);
+        if scene.damaged || self.rng.below(EVERY) != 0 && !is_due {
             return Ok(());
         }
         for (log, topic, offline) in scene.logs() {
