@@ -10,8 +10,8 @@ use crate::segment::file_cache::SegmentKey;
 /// The version of the journal's frames.
 const VERSION: u32 = 1;
 
-/// The room that is reserved in the head for each write. It is enough for all but absurd numbers.
-const HEAD_BYTES_A_WRITE: usize = 56;
+/// The most bytes of a [`WriteLocation`], and of the rest of a head: a topic id and four varints.
+const HEAD_BYTES_A_WRITE: usize = 16 + 5 + 3 * 10;
 
 /// A write to a segment, at the end of its batches.
 pub(crate) struct SegmentWrite {
@@ -46,12 +46,15 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
     };
 
     let head = Head { generation, writes: writes.iter().map(place).collect() };
-    let room = head.writes.iter().map(|write| HEAD_BYTES_A_WRITE + write.bytes as usize);
+    let head_room = FRAME_BYTES + (writes.len() + 1) * HEAD_BYTES_A_WRITE;
+    let records: u64 = head.writes.iter().map(|write| write.bytes).sum();
 
     // One buffer, so that the records are copied once.
-    let mut frame = Vec::with_capacity(FRAME_BYTES + room.sum::<usize>());
-    frame.extend_from_slice(&[0; FRAME_BYTES]);
-    let mut frame = postcard::to_extend(&head, frame).expect("plain values always encode");
+    let mut frame = Vec::with_capacity(head_room + records as usize);
+    frame.resize(head_room, 0);
+    let head = postcard::to_slice(&head, &mut frame[FRAME_BYTES..]).expect("there is room").len();
+    frame.truncate(FRAME_BYTES + head);
+
     for write in writes {
         write.parts.iter().for_each(|part| frame.extend_from_slice(part));
     }
@@ -69,4 +72,18 @@ pub(crate) fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
     let bytes = contents.slice(contents.len() - rest.len()..);
     let wanted = head.writes.iter().try_fold(0_u64, |sum, write| sum.checked_add(write.bytes));
     (wanted == Some(bytes.len() as u64)).then(|| (head, bytes, journal.slice(end..)))
+}
+
+#[test]
+fn head_with_the_largest_numbers_fits_its_room() {
+    let log = LogId { topic: quipu_protocol::ids::TopicId([255; 16]), partition: i32::MIN };
+    let key = SegmentKey { log, base: Offset(i64::MIN), generation: 0 };
+    let write = |_| SegmentWrite { key, position: u64::MAX, parts: vec![Bytes::from("ab")] };
+
+    for count in [0, 1, 300] {
+        let frame = encode(u64::MAX, &(0..count).map(write).collect::<Vec<_>>());
+        let (head, records, rest) = decode(&frame).unwrap();
+
+        assert_eq!((head.writes.len(), records.len(), rest.len()), (count, 2 * count, 0));
+    }
 }

@@ -143,10 +143,14 @@ impl<D: Disk> Store<D> {
     pub(crate) fn flush(&mut self, log: LogId) -> Result<(), StoreError> {
         let Some(pending) = self.round.pending.remove(&log) else { return Ok(()) };
         self.check_usable(log)?;
-        self.make_files(log)?;
-        self.load_active(log)?;
 
-        let state = Arc::clone(&self.writer(log).state);
+        let writer = self.writer(log);
+        let state = Arc::clone(&writer.state);
+        if writer.has_no_files || !is_active_loaded(&read(&state)) {
+            self.make_files(log)?;
+            self.load_active(log)?;
+        }
+
         let (view, end, epoch) = {
             let state = read(&state);
             let epoch = state.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
@@ -209,7 +213,7 @@ impl<D: Disk> Store<D> {
         let state = Arc::clone(&self.writer(log).state);
         let view = {
             let state = read(&state);
-            if state.segments.last().expect("a log has a segment").loaded.is_some() {
+            if is_active_loaded(&state) {
                 return Ok(());
             }
             state.view(log, state.segments.len() - 1)
@@ -224,6 +228,10 @@ impl<D: Disk> Store<D> {
         self.shared.indexes.forget(&view.key);
         Ok(())
     }
+}
+
+fn is_active_loaded(state: &LogState) -> bool {
+    state.segments.last().expect("a log has a segment").loaded.is_some()
 }
 
 /// Returns true if there is a gap before one of the batches. Panics if they do not follow the end

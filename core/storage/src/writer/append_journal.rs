@@ -133,28 +133,41 @@ impl<F: Clone> AppendJournal<F> {
         unsynced: &mut UnsyncedSegments,
     ) -> DiskResult<bool> {
         let mut writes = std::mem::take(&mut round.writes);
-        if !options.synced {
-            return Ok(false);
-        }
-
         writes.retain(|write| write.key.log != LogId::METADATA);
-        let mut segments: Vec<SegmentKey> = writes.iter().map(|write| write.key).collect();
-        segments.sort_unstable();
-        segments.dedup();
+        writes.sort_by_key(|write| write.key);
 
-        let is_few = segments.len() < options.journal_from_segments;
-        if segments.is_empty() || is_few && options.ahead_bytes == 0 {
+        let is_journaled = self.sync_writes(disk, options, &writes, round, unsynced);
+
+        // The next round reuses the memory.
+        writes.clear();
+        round.writes = writes;
+        is_journaled
+    }
+
+    /// Does the same with the round's writes to partitions, which are sorted by segment.
+    fn sync_writes<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        options: &StoreOptions,
+        writes: &[SegmentWrite],
+        round: &mut Round<D>,
+        unsynced: &mut UnsyncedSegments,
+    ) -> DiskResult<bool> {
+        let segments = writes.chunk_by(|one, next| one.key == next.key).count();
+        let is_few = segments < options.journal_from_segments;
+        if !options.synced || segments == 0 || is_few && options.ahead_bytes == 0 {
             return Ok(false);
         }
 
         let bytes: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
-        let is_journaled =
-            |key: &SegmentKey| key.log == LogId::METADATA || segments.binary_search(key).is_ok();
+        let is_journaled = |key: &SegmentKey| {
+            key.log == LogId::METADATA || writes.binary_search_by_key(key, |it| it.key).is_ok()
+        };
         let only_appends = round.dirs.is_empty()
             && round.others.is_empty()
             && round.segments_written.keys().all(is_journaled);
         let bytes_a_segment = if is_few { PAGE_BYTES } else { self.journaled_bytes };
-        if !only_appends || bytes > segments.len() * bytes_a_segment {
+        if !only_appends || bytes > segments * bytes_a_segment {
             return Ok(false);
         }
 
@@ -167,13 +180,13 @@ impl<F: Clone> AppendJournal<F> {
             return Ok(false);
         }
 
-        let frame = match self.next_frame(&writes, room) {
-            None if self.change_file(disk, unsynced)? => self.next_frame(&writes, room),
+        let frame = match self.next_frame(writes, room) {
+            None if self.change_file(disk, unsynced)? => self.next_frame(writes, room),
             frame => frame,
         };
         let Some(frame) = frame else { return Ok(false) };
 
-        self.write_frame(disk, frame, &writes, round, unsynced)
+        self.write_frame(disk, frame, writes, round, unsynced)
     }
 
     /// Returns the next frame, or `None` if the current file would have more than `room` bytes.
@@ -215,7 +228,7 @@ impl<F: Clone> AppendJournal<F> {
         }
 
         // The metadata log is synced with the journal. The other segments follow later.
-        let mut files = vec![file.clone()];
+        let mut files = Vec::new();
         while let Some((key, (file, dir))) = round.segments_written.pop_first() {
             if key.log == LogId::METADATA {
                 files.push(file);
@@ -223,7 +236,13 @@ impl<F: Clone> AppendJournal<F> {
                 unsynced.insert(key, dir);
             }
         }
-        disk.sync(&files, &dirs)?;
+
+        if files.is_empty() {
+            disk.sync(std::slice::from_ref(file), &dirs)?;
+        } else {
+            files.insert(0, file.clone());
+            disk.sync(&files, &dirs)?;
+        }
 
         current.end += length;
         current.segments.extend(writes.iter().map(|write| (write.key.log, write.key.base)));

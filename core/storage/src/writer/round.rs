@@ -76,6 +76,8 @@ impl<D: Disk> Round<D> {
         if ended.segments_written.is_empty() {
             mem::swap(&mut self.segments_written, &mut ended.segments_written);
         }
+        ended.writes.clear();
+        mem::swap(&mut self.writes, &mut ended.writes);
         ended.moved.clear();
         mem::swap(&mut self.moved, &mut ended.moved);
 

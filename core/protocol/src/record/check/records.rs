@@ -30,7 +30,11 @@ pub(super) fn examine(
 ) -> Result<Seen, Refused> {
     let mut seen = Seen { max_timestamp: Timestamp(-1), consecutive: true, bytes: 0 };
     let mut faults = Faults::default();
-    for (index, record) in (0..).zip(records.map_err(unreadable)?) {
+    let mut records = records.map_err(unreadable)?;
+
+    // `zip` is not always inlined, and a call for each record costs a tenth of the check.
+    for index in 0.. {
+        let Some(record) = records.next() else { break };
         let record = record.map_err(unreadable)?;
         let timestamp = header.timestamp_of(record.timestamp_delta).ok_or_else(|| {
             unreadable(RecordError::Malformed { record: index, what: TIMESTAMP_OVERFLOW })
