@@ -41,6 +41,9 @@ pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
             Outcome::Failed(format!("no check detects {ids}; to repeat: {again}"))
         }
         Ending::Failed(why) => Outcome::Failed(why),
+        Ending::Stopped if seen == 0 => {
+            Outcome::Skipped(format!("the first bug was not judged within {} s", time.as_secs()))
+        }
         Ending::Succeeded | Ending::Stopped => Outcome::Passed,
     };
     (tally, outcome)

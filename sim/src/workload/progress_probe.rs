@@ -51,15 +51,29 @@ pub enum Step {
     Commit(&'static str),
 }
 
-/// The tasks that have not succeeded yet, each with its last error. The probe and the world share
-/// them.
+/// The tasks that have not succeeded yet. The probe and the world share them.
 #[derive(Clone, Debug, Default)]
-pub struct Tasks(Arc<Mutex<BTreeMap<Task, String>>>);
+pub struct Tasks {
+    /// Each task, with its last error.
+    open: Arc<Mutex<BTreeMap<Task, String>>>,
+    /// The number of the record that is being written to each partition. It is sent again until it
+    /// is acknowledged, also by a probe that has started afresh.
+    records: Arc<Mutex<BTreeMap<TopicPartition, u64>>>,
+}
 
 impl Tasks {
     /// Returns the open tasks.
     pub fn open(&self) -> MutexGuard<'_, BTreeMap<Task, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives up the records of earlier tasks, so that the next writes append new ones.
+    pub fn forget_records(&self) {
+        self.records().clear();
+    }
+
+    fn records(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, u64>> {
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a task.
@@ -72,15 +86,12 @@ impl Tasks {
 pub struct ProgressProbe {
     tasks: Tasks,
     asked: PendingRequests<Task>,
-    /// The number of the record that is being written to each partition. It is sent again until it
-    /// is acknowledged.
-    records: BTreeMap<TopicPartition, u64>,
 }
 
 impl ProgressProbe {
     /// Creates a client that works on these tasks.
     pub fn new(tasks: Tasks) -> ProgressProbe {
-        ProgressProbe { tasks, asked: PendingRequests::new(), records: BTreeMap::new() }
+        ProgressProbe { tasks, asked: PendingRequests::new() }
     }
 
     fn attempt(&mut self, env: &mut Env<'_>, task: Task) {
@@ -94,7 +105,7 @@ impl ProgressProbe {
     }
 
     fn produce(&mut self, env: &mut Env<'_>, partition: &TopicPartition) -> Request {
-        let number = *self.records.entry(partition.clone()).or_insert_with(|| {
+        let number = *self.tasks.records().entry(partition.clone()).or_insert_with(|| {
             let sent = Sent {
                 idempotent: false,
                 repeats: true,
@@ -132,7 +143,7 @@ impl ProgressProbe {
                     ErrorCode::INVALID_TIMESTAMP => (Fate::Unknown, Vec::new()),
                     other => return Err(other.to_string()),
                 };
-                if let Some(number) = self.records.remove(&task.partition) {
+                if let Some(number) = self.tasks.records().remove(&task.partition) {
                     env.history.sent(number, env.now, fate);
                 }
                 Ok(next)
@@ -200,7 +211,6 @@ impl Workload for ProgressProbe {
 
     fn ended(&mut self) {
         self.asked.forget();
-        self.records.clear();
     }
 
     fn is_at_rest(&self) -> bool {

@@ -148,6 +148,7 @@ impl World {
     }
 
     fn start_trial(&mut self) {
+        self.progress.tasks.forget_records();
         for (topic, index) in self.plan.partitions() {
             self.progress.tasks.add(TopicPartition::new(topic, index), Step::Write);
         }
