@@ -17,6 +17,11 @@ impl Log {
         self.start.max(first.map_or(self.high, |first| first.min(self.high)))
     }
 
+    /// Returns the first offset of that transaction, also if it is above the high watermark.
+    pub fn first_unstable_offset(&self) -> Option<Offset> {
+        self.transactions.first_undecided()
+    }
+
     /// The former name of [`Self::last_stable_offset`].
     #[deprecated(note = "renamed to `last_stable_offset`")]
     pub fn stable(&self) -> Offset {

@@ -102,6 +102,9 @@ impl Claim for LastStableOffset {
             {
                 continue;
             }
+            knows_open(&known.batches, log.first_unstable_offset().map(|first| first.0))
+                .map_err(|why| format!("{topic}-{}: {why}", log.id().partition))?;
+
             let found = self.found[scene.server].get(&log.id()).copied().unwrap_or(0);
             let high = log.high_watermark().0;
             let [least, most] =
@@ -116,6 +119,16 @@ impl Claim for LastStableOffset {
         }
         Ok(())
     }
+}
+
+/// Checks that a log knows of its oldest open transaction, even before the high watermark reaches it.
+fn knows_open(log: &[Written], first_unstable: Option<i64>) -> Verdict {
+    let open = last_stable(log, i64::MAX);
+
+    if first_unstable.unwrap_or(i64::MAX) > open {
+        return Err(format!("a transaction is open from {open}, not from {first_unstable:?}"));
+    }
+    Ok(())
 }
 
 /// Returns the last stable offset of a log with these batches, if everything below `high` is
@@ -196,5 +209,13 @@ mod tests {
         assert_eq!(first_awaiting_marker(&log, 5, 4), 2);
         assert_eq!(first_awaiting_marker(&log, 5, 2), 5, "nothing after that marker was compacted");
         assert_eq!(first_awaiting_marker(&log, 7, 4), 7, "the marker is committed");
+    }
+
+    #[test]
+    fn forgotten_open_transaction_breaks_the_claim() {
+        let open = [Written { is_transactional: true, ..Written::one(4, 1, 7) }];
+
+        assert!(knows_open(&open, None).is_err() && knows_open(&open, Some(5)).is_err());
+        assert!(knows_open(&open, Some(4)).is_ok() && knows_open(&[], None).is_ok());
     }
 }
