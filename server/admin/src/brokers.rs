@@ -1,7 +1,7 @@
 //! Describes and unregisters single brokers.
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use quipu_core::wire::messages::api_versions::ApiVersionsResponse;
 use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_core::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
@@ -9,6 +9,7 @@ use quipu_core::wire::messages::unregister_broker::{
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
+use crate::probe::versions_request;
 use crate::text::host_and_port;
 
 /// A broker, as the cluster reports it.
@@ -65,12 +66,7 @@ pub async fn api_versions(
     target: Target,
     software: &str,
 ) -> Result<ApiVersionsResponse, AdminError> {
-    let request = ApiVersionsRequest {
-        client_software_name: software.into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        ..Default::default()
-    };
-    cluster.send(target, request).await
+    cluster.send(target, versions_request(software)).await
 }
 
 /// Returns a partition that a broker leads as its only in-sync replica.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quipu_client::{Address, CallError, ClientSettings, Failure, Target, metadata_of};
+use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_core::wire::{Request, Response};
 use quipu_net::client::{Kafka, dial};
 use quipu_net::security::Security;
@@ -36,11 +37,23 @@ pub(crate) async fn call_at(
     kafka.call(Target::Any, request, limit).await
 }
 
-/// Returns the address that is the first to send metadata, if one does so soon.
+/// Returns the request for a broker's versions. `software` is the name of the caller.
+pub(crate) fn versions_request(software: &str) -> Request {
+    let request = ApiVersionsRequest {
+        client_software_name: software.into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
+    };
+    request.into()
+}
+
+/// Returns the address that is the first to answer, if one does so soon. A broker that can only say
+/// why it has no quorum counts, too.
 pub(crate) async fn first_answering(security: &Security, addresses: &[Address]) -> Option<Address> {
     let mut probes = JoinSet::new();
     for address in addresses.iter().take(MAX_CONCURRENT_REQUESTS).cloned() {
-        let call = call_at(security.clone(), address.clone(), metadata_of(Some(&[])), RACE_TIMEOUT);
+        let request = versions_request("quipu-cli");
+        let call = call_at(security.clone(), address.clone(), request, RACE_TIMEOUT);
         probes.spawn(async move { call.await.ok().map(|_| address) });
     }
 
