@@ -54,9 +54,13 @@ impl AlterArgs {
         let mode = if self.dry_run { Mode::Validate } else { Mode::Apply };
         let deleted =
             effective_deletions(&cluster, ResourceKind::Topic, &self.topic, &changes.delete).await;
-        if !self.dry_run && self.config.iter().any(|(name, _)| name == "cleanup.policy") {
+
+        let lets_expire =
+            |(name, value): &(String, String)| name == "cleanup.policy" && value.contains("delete");
+        if !self.dry_run && self.config.iter().any(lets_expire) {
             confirm::before_deleting(&cluster, std::slice::from_ref(&self.topic)).await?;
         }
+
         let before = topics::alter(&cluster, &self.topic, &changes, self.partitions, mode).await?;
 
         warn_of_ignored(&self.config);
