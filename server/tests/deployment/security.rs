@@ -85,7 +85,7 @@ fn only_valid_certificates_get_in() {
         ("ssl.keystore.location=@/expired.pem", "CertificateExpired"),
         ("ssl.keystore.location=@/revoked.pem", "CertificateRevoked"),
         ("ssl.keystore.location=@/foreign.pem", "UnknownCA"),
-        ("ssl.keystore.location=@/second.pem", "the connection broke"),
+        ("ssl.keystore.location=@/second.pem", "the broker closed the connection"),
         ("security.protocol=PLAINTEXT", "closed the connection (does this listener want TLS"),
     ] {
         client(&dir, settings);
@@ -139,7 +139,7 @@ fn password_is_needed_and_no_secret_is_shown() {
     refused(node, "Invalid username or password");
     refused(node, "check the user and the password");
     client(&dir, "");
-    refused(node, "the connection broke");
+    refused(node, "the broker closed the connection");
     client(&dir, &format!("security.protocol=SASL_SSL\n{SASL}bobs-secret;"));
     node.run("topic create t", "");
     node.run("doctor", "");
