@@ -431,3 +431,13 @@ fn repeated_stop_signals_do_not_interrupt_the_shutdown() {
     assert_eq!(code, Some(0), "{logged}");
     assert!(logged.contains("everything is on disk"), "{logged}");
 }
+
+#[test]
+fn recipe_for_mirror_maker_copies_only_committed_records() {
+    let manual = include_str!("../../docs/operating.md");
+    let (_, recipe) = manual.split_once("clusters = kafka, quipu").unwrap();
+    let (recipe, _) = recipe.split_once("```").unwrap();
+
+    let setting = "kafka.consumer.isolation.level = read_committed";
+    assert!(recipe.lines().any(|line| line.trim() == setting), "{recipe}");
+}
