@@ -154,8 +154,8 @@ macro_rules! messages {
             }
         }
     )*};
-    // There are thousands of fields. Dead code and a closure for each would double the time that
-    // this package takes to compile.
+    // There are thousands of fields. Dead code and a closure for each would make this package
+    // slower to compile, and all others wait for it.
     (@tagged $tag:literal $code:block $(else $other:literal)?) => { $code };
     (@tagged $code:block) => {};
     (@tagged $code:block else $other:literal) => { $other };
