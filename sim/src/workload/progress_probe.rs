@@ -115,7 +115,7 @@ impl ProgressProbe {
             env.history.send(sent).0
         });
 
-        // As with most clients, a retry appends nothing, and so gives the leader no new impulse.
+        // A retry must append nothing: an append would make the leader check its followers.
         let mut batch = BatchBuilder::new().producer(ProducerId(FIRST_ID + number as i64), 0, 0);
         produce_by_hand::push(&mut batch, &env.history.record(number));
         let mut request = produce_by_hand::produce(partition, batch.build().to_bytes());

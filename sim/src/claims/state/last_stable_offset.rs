@@ -121,7 +121,7 @@ impl Claim for LastStableOffset {
     }
 }
 
-/// Checks that a log knows of its oldest open transaction, even before the high watermark reaches it.
+/// Checks that a log knows of its oldest open transaction, even above the high watermark.
 fn knows_open(log: &[Written], first_unstable: Option<i64>) -> Verdict {
     let open = last_stable(log, i64::MAX);
 
