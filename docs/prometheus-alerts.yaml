@@ -117,6 +117,15 @@ groups:
             Read the error in the broker's log. If it has no file descriptors left, raise `ulimit -n`.
             Otherwise check the disk.
 
+      - alert: QuipuLogDirOffline
+        expr: quipu_offline_log_dirs{job="quipu"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} log directories offline."
+          action: >-
+            Run `quipu cluster health` for the directory and the reason. Repair or mount its disk and restart
+            the broker, or replace the disk and start it once with --replaced-log-dir.
+
       - alert: QuipuDiskAlmostFull
         expr: quipu_disk_free_bytes{job="quipu"} / quipu_disk_size_bytes{job="quipu"} < 0.1
         for: 5m

@@ -1,17 +1,17 @@
-//! The cleaner of a log directory, which compacts logs for the machine, without its type of disk.
+//! The cleaner, which compacts logs for the machine, without its type of disk.
 
 use quipu_core::disk::Disk;
-use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::compaction::progress::{CleanerError, CleanerOrder, Progress};
+use quipu_core::storage::log_dirs::Cleaners;
 
-/// A [`Cleaner`] of a log directory, without its type of disk.
+/// The [`Cleaners`] of the log directories, without their type of disk.
 pub(crate) trait AnyCleaner: Send + 'static {
     /// Carries out an order: one step of a compaction. It may block on the disk.
     fn run(&mut self, order: CleanerOrder) -> Result<Progress, CleanerError>;
 }
 
-impl<D: Disk> AnyCleaner for Cleaner<D> {
+impl<D: Disk> AnyCleaner for Cleaners<D> {
     fn run(&mut self, order: CleanerOrder) -> Result<Progress, CleanerError> {
-        Cleaner::run(self, order)
+        Cleaners::run(self, order)
     }
 }

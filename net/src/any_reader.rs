@@ -1,13 +1,14 @@
-//! Reads from a log directory, from any thread, for connections and for the machine.
+//! Reads from the log directories, from any thread, for connections and for the machine.
 
 use quipu_core::disk::Disk;
-use quipu_core::ids::{LogId, LogRange, Offset};
+use quipu_core::ids::{LogDirId, LogId, LogRange, Offset};
 use quipu_core::record::Batch;
 use quipu_core::storage::error::ReadError;
+use quipu_core::storage::log_dirs::Readers;
 use quipu_core::storage::ops::{Found, Lookup};
-use quipu_core::storage::reader::{Reader, Stretch};
+use quipu_core::storage::reader::Stretch;
 
-/// A [`Reader`] of a log directory, without its type of disk.
+/// The [`Readers`] of the log directories, without their type of disk.
 pub(crate) trait AnyReader: Send + Sync + 'static {
     /// Returns the bytes of the batches in a range, as they are in the log.
     fn stretch(&self, range: LogRange) -> Result<Stretch, ReadError>;
@@ -18,6 +19,9 @@ pub(crate) trait AnyReader: Send + Sync + 'static {
     fn batches(&self, range: LogRange) -> Result<Vec<Batch>, ReadError>;
     /// Looks up a record by its timestamp.
     fn look(&self, search: &TimestampLookup) -> Result<Option<Found>, ReadError>;
+
+    /// Reads a log from this directory from now on. Does not block.
+    fn place(&self, log: LogId, dir: Option<LogDirId>);
 }
 
 /// A lookup of a record by its timestamp.
@@ -29,20 +33,24 @@ pub(crate) struct TimestampLookup {
     pub(crate) below: Offset,
 }
 
-impl<D: Disk> AnyReader for Reader<D> {
+impl<D: Disk> AnyReader for Readers<D> {
     fn stretch(&self, range: LogRange) -> Result<Stretch, ReadError> {
-        Reader::stretch(self, range)
+        self.of(range.log, |reader| reader.stretch(range))
     }
 
     fn stands(&self, stretch: &Stretch) -> bool {
-        Reader::stands(self, stretch)
+        self.of(stretch.range.log, |reader| Ok(reader.stands(stretch))).unwrap_or(false)
     }
 
     fn batches(&self, range: LogRange) -> Result<Vec<Batch>, ReadError> {
-        Reader::batches(self, range)
+        self.of(range.log, |reader| reader.batches(range))
     }
 
     fn look(&self, search: &TimestampLookup) -> Result<Option<Found>, ReadError> {
-        Reader::look(self, search.log, search.what, search.below)
+        self.of(search.log, |reader| reader.look(search.log, search.what, search.below))
+    }
+
+    fn place(&self, log: LogId, dir: Option<LogDirId>) {
+        Readers::place(self, log, dir);
     }
 }

@@ -17,6 +17,12 @@ use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::phase::Phase;
 
+/// A lane sends the responses of so many connections itself. Waking another thread would take longer.
+const INLINE_CONNECTIONS: usize = 2;
+
+/// One task sends the responses of so many connections, so that they share a wake-up.
+const CONNECTIONS_A_TASK: usize = 8;
+
 /// Logs a line of the machine at a level, with a field for each thing that it is about.
 macro_rules! log_line {
     ($level:ident, $line:expr) => {{
@@ -56,6 +62,8 @@ impl Driver {
                 Effect::Note(note) => self.note(note),
                 Effect::Stopped => self.phases.reach(Phase::Stopped),
                 Effect::Store { .. }
+                | Effect::StoreCopy { .. }
+                | Effect::Placed { .. }
                 | Effect::Rules(_)
                 | Effect::Quotas(..)
                 | Effect::ListenerStores(_)
@@ -76,10 +84,24 @@ impl Driver {
             }
         }
 
+        // With one lane there are no processors to spare, and the wake-ups would only cost time.
+        if own.is_none() && touched.len() > INLINE_CONNECTIONS && self.has_several_lanes() {
+            return self.hand_over(touched);
+        }
+
         for conn in touched {
-            conn.noted.store(false, Relaxed);
             let is_own = own.is_some_and(|own| own.id == conn.id);
-            response_writer::flush(&conn, if is_own { usize::MAX } else { INLINE_BYTES });
+            response_writer::flush_noted(&conn, if is_own { usize::MAX } else { INLINE_BYTES });
+        }
+    }
+
+    /// Lets the network threads send the responses of these connections, while the calling lane goes
+    /// on with its next round.
+    fn hand_over(&self, touched: Vec<Arc<Connection>>) {
+        for some in touched.chunks(CONNECTIONS_A_TASK).map(<[_]>::to_vec) {
+            self.shell.spawner.spawn(async move {
+                some.iter().for_each(|conn| response_writer::flush_noted(conn, INLINE_BYTES));
+            });
         }
     }
 

@@ -11,10 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input};
 use quipu_core::exchange::sasl::{Context, FrameAction, Session};
-use quipu_core::ids::{BrokerId, ConnId, WriteSequence};
+use quipu_core::ids::{BrokerId, ConnId, LaneId, WriteSequence};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::record::check::Rules;
 use quipu_core::storage::error::LogDirFailure;
+use quipu_core::storage::lanes::{LaneLayout, METADATA_DIR};
 use quipu_core::storage::ops::{StoreOp, Stored};
 use quipu_core::time::Instant;
 
@@ -40,6 +41,7 @@ pub(crate) struct Driver {
     locked: Mutex<Locked>,
     /// The lanes of the disk, by id.
     pub(crate) lanes: Vec<Arc<Lane>>,
+    layout: LaneLayout,
     pub(crate) disk_gate: DiskGate,
     /// The bytes that the machine allows in one round of writes.
     pub(crate) round_bytes: AtomicUsize,
@@ -67,18 +69,22 @@ struct Locked {
 
 /// Work left for after the lock is released, besides the effects.
 struct After {
-    /// The lanes whose workers must be woken, one bit for each.
-    ring: u64,
     /// Wake the timer task.
     rearm: bool,
     /// Send messages to other brokers.
     send: bool,
 }
 
+/// What a thread carries out of the lock. It is kept to reuse the memory.
+#[derive(Default)]
+struct Carried {
+    effects: Vec<Effect>,
+    /// The lanes whose workers must be woken.
+    lanes: Vec<LaneId>,
+}
+
 thread_local! {
-    /// The effects of one step, between the lock and [`Driver::dispatch`]. Kept to reuse the
-    /// memory.
-    static EFFECTS: Cell<Vec<Effect>> = const { Cell::new(Vec::new()) };
+    static CARRIED: Cell<Carried> = const { Cell::new(Carried { effects: Vec::new(), lanes: Vec::new() }) };
 }
 
 impl Driver {
@@ -97,6 +103,7 @@ impl Driver {
             phases: Phases::default(),
             peers: OnceLock::new(),
             round_bytes: AtomicUsize::new(broker.round_bytes()),
+            layout: broker.lanes(),
             locked: Mutex::new(Locked::new(broker)),
             lanes,
             disk_gate: DiskGate::default(),
@@ -117,6 +124,11 @@ impl Driver {
         self.disk_gate.lift();
     }
 
+    /// Returns whether more than one lane writes partitions.
+    pub(crate) fn has_several_lanes(&self) -> bool {
+        self.layout.record_lanes().nth(1).is_some()
+    }
+
     /// Passes the result of a round to the machine. Breaks if the lane must end.
     pub(crate) fn report_round(
         self: &Arc<Driver>,
@@ -129,7 +141,10 @@ impl Driver {
         let has_failed = result.is_err();
         if has_failed {
             // Nothing can be trusted after a failed sync, so this is the directory's last result.
-            self.close_lanes();
+            match self.layout.dir_of(lane.id) {
+                METADATA_DIR => self.close_lanes(),
+                dir => self.layout.of_dir(dir).for_each(|id| self.lanes[id.0 as usize].close()),
+            }
         }
 
         self.drive([Input::Stored { lane: lane.id, result }]);
@@ -178,15 +193,11 @@ impl Driver {
         inputs: impl IntoIterator<Item = Input>,
     ) {
         let broken = BrokenUnlessDone(&self.phases);
-        let mut effects = EFFECTS.take();
-        let after = self.step_all(inputs, &mut effects);
+        let mut carried = CARRIED.take();
+        let after = self.step_all(inputs, &mut carried);
         add(&self.stats().drives, 1);
 
-        for (index, lane) in self.lanes.iter().enumerate() {
-            if after.ring & (1 << index) != 0 {
-                lane.ring();
-            }
-        }
+        carried.lanes.drain(..).for_each(|lane| self.lanes[lane.0 as usize].ring());
 
         if after.rearm {
             self.rearm.notify_one();
@@ -196,16 +207,12 @@ impl Driver {
             self.sends.pass_on(|to, message| self.peers().send(to, message));
         }
 
-        self.dispatch(own, &mut effects);
-        EFFECTS.set(effects);
+        self.dispatch(own, &mut carried.effects);
+        CARRIED.set(carried);
         std::mem::forget(broken);
     }
 
-    fn step_all(
-        &self,
-        inputs: impl IntoIterator<Item = Input>,
-        effects: &mut Vec<Effect>,
-    ) -> After {
+    fn step_all(&self, inputs: impl IntoIterator<Item = Input>, carried: &mut Carried) -> After {
         let locked = &mut *self.locked();
         let now = self.shell.clock.now();
         for input in inputs {
@@ -216,9 +223,12 @@ impl Driver {
             match effect {
                 // These effects must be applied in the order of the steps, so they are applied
                 // under the lock.
-                Effect::Store { lane, mark: sequence, op } => {
-                    locked.ops[lane.0 as usize].push((sequence, op))
+                Effect::Store { lane, mark, op } | Effect::StoreCopy { lane, mark, op } => {
+                    let ops = &mut locked.ops[lane.0 as usize];
+                    carried.lanes.extend(ops.is_empty().then_some(lane));
+                    ops.push((mark, op));
                 }
+                Effect::Placed { log, dir } => self.shell.reader.place(log, dir),
                 Effect::Rules(rules) => {
                     *self.rules.write().expect("no panic under this lock") = rules
                 }
@@ -231,25 +241,22 @@ impl Driver {
                 }
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
                 Effect::Send { to, message } => locked.messages.push((to, message)),
-                other => effects.push(other),
+                other => carried.effects.push(other),
             }
         }
 
         self.disk_gate.set(locked.broker.backpressure());
         self.round_bytes.store(locked.broker.round_bytes(), Relaxed);
 
-        let mut ring = 0;
-        for (index, ops) in locked.ops.iter_mut().enumerate() {
-            if !ops.is_empty() && self.lanes[index].push(ops) {
-                ring |= 1 << index;
-            }
-        }
+        carried
+            .lanes
+            .retain(|&LaneId(id)| self.lanes[id as usize].push(&mut locked.ops[id as usize]));
 
         let send = !locked.messages.is_empty();
         if send {
             self.sends.push(&mut locked.messages);
         }
-        After { ring, rearm: locked.rearm(), send }
+        After { rearm: locked.rearm(), send }
     }
 
     /// Runs the timer task: wakes the machine at the times it asks for.

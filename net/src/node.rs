@@ -14,9 +14,8 @@ use quipu_core::cluster::registered_broker::Endpoint;
 use quipu_core::config::BrokerConfig;
 use quipu_core::disk::Disk;
 use quipu_core::ids::BrokerId;
-use quipu_core::storage::lanes::LaneLayout;
+use quipu_core::storage::log_dirs::{LogDirParts, LogDirs};
 use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::store::Store;
 
 use crate::admission::Admission;
 use crate::connection::close_reason::End;
@@ -168,8 +167,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a broker on a log directory that has just been opened. Must be called within the
-    /// runtime that it is to run in.
+    /// Starts a broker on one or several log directories that have just been opened. Must be called
+    /// within the runtime that it is to run in.
     ///
     /// A single broker is ready for clients when this returns. With several voters, a majority must
     /// be running before a broker is ready, and this does not wait for it: see [`Node::ready`].
@@ -179,11 +178,11 @@ impl Node {
     /// directory fails during the start.
     pub async fn start<D: Disk>(
         options: NodeOptions,
-        store: Store<D>,
+        dirs: impl Into<LogDirs<D>>,
         found: Recovered,
     ) -> io::Result<Node> {
         let ports = Ports { listeners: bind(&options.listeners).await?, peers: None };
-        Node::start_at(ports, options, store, found).await
+        Node::start_at(ports, options, dirs, found).await
     }
 
     /// Starts a broker as [`Node::start`] does, on ports that were bound with the same options.
@@ -193,13 +192,15 @@ impl Node {
     pub async fn start_at<D: Disk>(
         ports: Ports,
         options: NodeOptions,
-        store: Store<D>,
+        dirs: impl Into<LogDirs<D>>,
         found: Recovered,
     ) -> io::Result<Node> {
         let voters = options.config.voters.clone();
         let is_alone = options.config.is_alone();
-        let reader = Arc::new(store.reader());
-        let shell = Arc::new(Shell::new(options.limits, reader, Box::new(store.cleaner())));
+        let dirs = dirs.into();
+        let layout = dirs.layout(is_alone);
+        let LogDirParts { lanes, readers, cleaners } = dirs.into_parts(layout);
+        let shell = Arc::new(Shell::new(options.limits, Arc::new(readers), Box::new(cleaners)));
         let Ports { listeners, peers } = ports;
         let mut endpoints: Vec<Endpoint> =
             listeners.iter().map(|bound| bound.endpoint.clone()).collect();
@@ -210,7 +211,7 @@ impl Node {
 
         let broker =
             Broker::new(options.config, options.seed, found).with_memory(shell.limits.memory_bytes);
-        let layout = LaneLayout::of_broker(is_alone);
+
         let broker = broker.with_lanes(layout).reached_at(endpoints).started_with(options.start);
         let me = broker.me();
         let stores = listeners.iter().find_map(|bound| bound.security.stores.clone());
@@ -232,8 +233,8 @@ impl Node {
                 .await?;
         }
 
-        for (lane, store) in driver.lanes.iter().zip(store.into_lanes(layout)) {
-            worker::start(&driver, lane, store)?;
+        for store in lanes {
+            worker::start(&driver, &driver.lanes[store.lane().0 as usize], store)?;
         }
 
         node.start_tasks(client_listeners);

@@ -16,7 +16,7 @@ pub(crate) struct Banner<'a> {
     pub(crate) peers: Option<String>,
     /// The address of the HTTP endpoint.
     pub(crate) http: Option<String>,
-    pub(crate) data_dir: &'a Path,
+    pub(crate) data_dirs: &'a [&'a Path],
     /// When records count as stored.
     pub(crate) durability: Durability,
 }
@@ -47,7 +47,9 @@ impl Banner<'_> {
             line("http", http);
         }
 
-        line("data", &self.data_dir.display().to_string());
+        for dir in self.data_dirs {
+            line("data", &dir.display().to_string());
+        }
         line("durability", durability(self.durability));
         out
     }
@@ -75,7 +77,7 @@ mod tests {
             listeners: &listeners,
             peers: Some("127.0.0.1:19092".to_string()),
             http: None,
-            data_dir: Path::new("/data"),
+            data_dirs: &[Path::new("/data")],
             durability: Durability::Synced,
         };
         let expected = format!(

@@ -146,6 +146,11 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "TOPIC-PARTITION,...", value_delimiter = ',')]
     pub(crate) salvage: Vec<String>,
 
+    /// Declare that the log directory with this id is gone for good: its replicas are created again,
+    /// and copied from other brokers
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    pub(crate) replaced_log_dir: Vec<String>,
+
     /// Form a new cluster even if other brokers already belong to one; only for one start, with an
     /// empty data directory
     #[arg(long)]

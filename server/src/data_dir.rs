@@ -20,7 +20,7 @@ use crate::disk::sync_directory;
 use crate::entropy::entropy;
 use crate::platform;
 
-pub(crate) use guard::{Guard, GuardedDisk};
+pub(crate) use guard::{Guard, GuardedDisk, OnLoss};
 pub(crate) use volatile::check_lasting;
 
 const LOCK_FILE: &str = ".lock";

@@ -10,6 +10,7 @@ mod disk;
 mod endpoint;
 mod entropy;
 mod generate;
+mod lane_count;
 mod logs;
 mod memory_limit;
 mod monitoring;

@@ -6,6 +6,7 @@ pub(crate) mod error;
 mod kraft;
 mod listener_names;
 pub(crate) mod listeners;
+mod log_dirs;
 mod peers;
 mod protection;
 
@@ -14,7 +15,6 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use quipu_core::broker::startup_checks::StartOptions;
-use quipu_core::config::value_validation::words;
 use quipu_core::config::{BrokerConfig, Settings};
 
 use self::error::PlanError;
@@ -27,6 +27,7 @@ use crate::settings::{Given, Origin, from_environment, from_file, from_sets, mer
 use crate::voter_search::VoterSearch;
 use kraft::Quorum;
 use listeners::Listener;
+pub(crate) use log_dirs::data_dir;
 use protection::Protection;
 
 /// The variable that the container image sets.
@@ -100,6 +101,8 @@ impl Draft {
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
             warnings.push(NO_ZOOKEEPER.to_string());
         }
+
+        warnings.extend(log_dirs::overridden_list(&settings, &layers));
 
         if is_alone && args.recover_quorum {
             return Err(vec![PlanError::RecoverQuorumAlone]);
@@ -183,6 +186,7 @@ fn complete(
         container::add_defaults(settings)?;
     }
 
+    log_dirs::spell_out(settings)?;
     if let Ok(data_dir) = data_dir(settings) {
         initial_users::adopt(settings, &data_dir)?;
     }
@@ -273,16 +277,6 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
         Some(Given { name: name.to_string(), value: value?, origin: Origin::Flag(flag) })
     });
     Ok(given.collect())
-}
-
-/// Returns the data directory. `log.dirs` overrides `log.dir`, as in Kafka.
-pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, PlanError> {
-    let listed: Vec<&str> = words(settings.get("log.dirs").unwrap_or_default()).collect();
-    match listed.as_slice() {
-        [] => Ok(PathBuf::from(settings.get("log.dir").unwrap_or("./quipu-data"))),
-        [one] => Ok(PathBuf::from(one)),
-        several => Err(PlanError::SeveralLogDirs { count: several.len() }),
-    }
 }
 
 #[cfg(test)]

@@ -2,18 +2,15 @@
 
 mod connection_overrides;
 mod error;
+mod log_dirs;
 mod starting;
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use quipu_core::config::Durability;
-use quipu_core::ids::TopicId;
-use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_core::time::Timestamp;
+use quipu_core::config::Settings;
 use quipu_net::peer::discovery::Discovery;
 use quipu_net::security::Security;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused};
@@ -21,20 +18,20 @@ use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
 use self::error::ServeError;
+use self::log_dirs::HeldDirs;
 use self::starting::Starting;
 use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
-use crate::data_dir::{DataDir, Guard, GuardedDisk, check_lasting};
+use crate::data_dir::{DataDir, check_lasting};
 use crate::descriptors::{self, Descriptors};
-use crate::disk::RealDisk;
 use crate::endpoint::Endpoint;
 use crate::entropy::entropy;
 use crate::logs;
 use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
-use crate::plan::{self, Draft, Plan};
+use crate::plan::{Draft, Plan};
 use crate::security::file_modes;
 use crate::signals::{Signals, StopRequest};
 use crate::systemd;
@@ -53,7 +50,7 @@ pub(crate) fn run(args: &ServeArgs) -> ExitCode {
     }
 }
 
-/// The most threads for reads from disk, besides the workers. More would not make a disk faster,
+/// The most threads for reads from one disk, besides the workers. More would not make it faster,
 /// and each has a stack and may hold a megabyte.
 const BLOCKING_THREADS: usize = 16;
 
@@ -61,17 +58,12 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     file_modes::close_new_files();
     let log_filter = logs::start(&args.log_level, args.log_format)?;
 
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("quipu")
-        .max_blocking_threads(BLOCKING_THREADS)
-        .build()
-        .map_err(|cause| ServeError::Threads { cause })?;
-
     // Signals are handled before anything that may take long, such as a name lookup.
-    let mut starting = Starting::begin(&runtime)?;
+    let mut starting = Starting::begin()?;
 
     let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
+    let runtime = build_runtime(&draft.settings).map_err(|cause| ServeError::Threads { cause })?;
+
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
 
     if !draft.without_effect.is_empty() {
@@ -82,10 +74,10 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         );
     }
 
-    if let Ok(data_dir) = plan::data_dir(&draft.settings)
-        && let Some(warning) = check_lasting(&data_dir)?
-    {
-        warn!("{warning}");
+    for dir in draft.settings.log_dirs() {
+        if let Some(warning) = check_lasting(Path::new(&dir))? {
+            warn!("{warning}");
+        }
     }
 
     let monitoring = Monitoring::start(&draft)?;
@@ -103,6 +95,16 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let mut plan = draft.plan(voters.as_deref()).map_err(ServeError::all)?;
     plan.listeners = spread(&plan.listeners)?;
     start(args, &runtime, &plan, log_filter, monitoring, voters, starting)
+}
+
+fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let Some(threads) = settings.network_threads() {
+        builder.worker_threads(threads);
+    }
+
+    let blocking_threads = BLOCKING_THREADS * settings.log_dirs().len();
+    builder.enable_all().thread_name("quipu").max_blocking_threads(blocking_threads).build()
 }
 
 /// Returns the voters, or `None` if a signal ends the search.
@@ -145,8 +147,8 @@ fn start(
         ServeError::Several(in_use.into_iter().chain([cannot_start(e)]).collect())
     })?;
 
-    DataDir::check_broker(&plan.data_dir, plan.config.node_id.0)?;
-    let data_dir = DataDir::hold(&plan.data_dir)?;
+    let held = HeldDirs::hold(plan)?;
+    let data_dir = &held.first;
     if let Err(e) = file_modes::close_metadata_log(data_dir.path()) {
         warn!(
             path = %data_dir.path().display(),
@@ -156,8 +158,7 @@ fn start(
         );
     }
 
-    let (store, found) = open(plan, &data_dir, args, descriptors)?;
-    log_recovery(&found);
+    let (dirs, found) = held.open(plan, args, descriptors)?;
 
     if let Some(voters) = found_voters {
         voter_search::store(data_dir.path(), &voters);
@@ -165,42 +166,12 @@ fn start(
 
     runtime.block_on(async {
         plan.protection.stores.await_metadata();
-        let node = Node::start_at(ports, options, store, found).await.map_err(cannot_start)?;
+        let node = Node::start_at(ports, options, dirs, found).await.map_err(cannot_start)?;
         let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
 
         let signals = starting.finish();
         let signals = if args.stop_at_eof { signals.with_input() } else { signals };
-        run_until_stopped(plan, &data_dir, node, http, signals).await
-    })
-}
-
-/// Opens the log directory and recovers its logs. This blocks.
-fn open(
-    plan: &Plan,
-    data_dir: &DataDir,
-    args: &ServeArgs,
-    descriptors: Descriptors,
-) -> Result<(Store<GuardedDisk<RealDisk>>, Recovered), ServeError> {
-    let options = StoreOptions {
-        synced: plan.config.durability == Durability::Synced,
-        max_open_files: descriptors.files,
-        rescan: args.rescan,
-        salvage: args.salvage.clone(),
-        ..StoreOptions::default()
-    };
-
-    let fresh = FreshIdentity {
-        cluster_id: None,
-        new_cluster_id: plan.config.cluster.id.clone().unwrap_or(TopicId(entropy()?).to_string()),
-        node_id: plan.config.node_id.0,
-        directory_id: entropy()?,
-    };
-
-    let disk = RealDisk::new(data_dir.path().to_path_buf(), descriptors.files / 4);
-    let disk = GuardedDisk::new(disk, Guard::start(data_dir)?);
-    Store::open(disk, options, &fresh, wall_clock()).map_err(|e| ServeError::Storage {
-        path: data_dir.path().to_path_buf(),
-        reason: e.to_string(),
+        run_until_stopped(plan, &held, node, http, signals).await
     })
 }
 
@@ -239,7 +210,7 @@ fn node_options(
 
 async fn run_until_stopped(
     plan: &Plan,
-    data_dir: &DataDir,
+    held: &HeldDirs,
     node: Node,
     http: Option<SocketAddr>,
     mut signals: Signals,
@@ -264,7 +235,7 @@ async fn run_until_stopped(
             phase = node.ready(), if !was_ready => {
                 was_ready = true;
                 if phase == Phase::Ready {
-                    print_banner(plan, data_dir, &node, http);
+                    print_banner(plan, held, &node, http);
                     systemd::notify("READY=1\nSTATUS=ready");
                 }
             }
@@ -275,19 +246,19 @@ async fn run_until_stopped(
                         "{name}: stopping in order; Ctrl-C pressed twice ends the process at once"
                     );
                 }
-                return stop(data_dir, node, signals).await;
+                return stop(held, node, signals).await;
             }
         }
     }
 }
 
-async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<(), ServeError> {
+async fn stop(held: &HeldDirs, node: Node, mut signals: Signals) -> Result<(), ServeError> {
     systemd::notify("STOPPING=1\nSTATUS=stopping in order");
     tokio::select! {
         biased;
         phase = node.stop() => match phase {
             Phase::Stopped => {
-                data_dir.release();
+                held.iter().for_each(DataDir::release);
                 info!("stopped; everything is on disk");
                 Ok(())
             }
@@ -300,16 +271,7 @@ async fn stop(data_dir: &DataDir, node: Node, mut signals: Signals) -> Result<()
     }
 }
 
-fn log_recovery(found: &Recovered) {
-    info!(logs = found.logs.len(), clean = found.clean, "opened the data directory");
-    for log in &found.logs {
-        if let Some(damage) = &log.damage {
-            warn!(log = ?log.log, "{damage}");
-        }
-    }
-}
-
-fn print_banner(plan: &Plan, data_dir: &DataDir, node: &Node, http: Option<SocketAddr>) {
+fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, http: Option<SocketAddr>) {
     let listeners = plan.listeners.iter().zip(node.local_addrs());
     let listeners: Vec<(String, String)> =
         listeners.map(|(listener, local)| shown(listener, *local)).collect();
@@ -321,7 +283,7 @@ fn print_banner(plan: &Plan, data_dir: &DataDir, node: &Node, http: Option<Socke
         listeners: &listeners,
         peers: node.peer_addr().map(|at| at.to_string()),
         http: http.map(|at| at.to_string()),
-        data_dir: data_dir.path(),
+        data_dirs: &held.iter().map(DataDir::path).collect::<Vec<_>>(),
         durability: plan.config.durability,
     };
 
@@ -408,9 +370,4 @@ fn error_of_phase(phase: Phase) -> ServeError {
         Phase::Broken => ServeError::Broken,
         other => ServeError::Ended { phase: other },
     }
-}
-
-fn wall_clock() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

@@ -102,6 +102,8 @@ impl BrokerCoverage {
             (ordered("snapshot"), "crash: with a snapshot under way"),
             (ordered("election state"), "crash: with an election state under way"),
             (ordered("replacement"), "crash: with a compacted segment on its way"),
+            (ordered("placement"), "crash: with a placement under way"),
+            (ordered("move"), "crash: with a move between disks under way"),
             (ordered("trim"), "crash: with a trim under way"),
             (!was.requests.is_empty(), "crash: with answers waiting"),
         ];
@@ -221,6 +223,12 @@ impl UnderWay {
                 let kind = self.order(scene, model, op);
                 self.orders.push_back((*lane, *mark, kind));
             }
+            Effect::StoreCopy { lane, mark, op } => {
+                if matches!(op, StoreOp::Vacate { .. }) {
+                    sometimes("disks: a log has left a directory");
+                }
+                self.orders.push_back((*lane, *mark, "move"));
+            }
             Effect::Load { .. } => self.replays += 1,
             Effect::Read { .. } | Effect::BuildDeadLetters { .. } => {}
             Effect::Look { lookup, .. } => drop(self.lookups.insert(*lookup)),
@@ -231,6 +239,7 @@ impl UnderWay {
             Effect::Clean(CleanerOrder::Begin(_)) => sometimes("compaction: begun"),
             Effect::Clean(CleanerOrder::Continue)
             | Effect::Note(_)
+            | Effect::Placed { .. }
             | Effect::Close { .. }
             | Effect::Rules(_)
             | Effect::Quotas(..)
@@ -280,6 +289,8 @@ impl UnderWay {
                 removed(scene, model, *log);
                 noted("log: set aside", "set aside")
             }
+            StoreOp::Vacate { .. } => "end of a move",
+            StoreOp::Place(_) => "placement",
             StoreOp::Checkpoint { .. } => "checkpoint",
             StoreOp::Tidy { logs } => tidied(logs),
             StoreOp::Election { .. } => "election state",

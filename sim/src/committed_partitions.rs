@@ -165,6 +165,10 @@ impl CommittedPartitions {
             }
         }
 
+        if let Effect::Placed { log, dir: None } = effect {
+            self.replicas.removed(*log, scene.server);
+        }
+
         let Effect::Note(Note::Committed { log: of, high }) = effect else { return };
         if *of == LogId::METADATA || !scene.broker.leads(*of) {
             return;

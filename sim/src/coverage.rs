@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 92] = [
+pub const NAMES: [&str; 96] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -38,6 +38,8 @@ pub const NAMES: [&str; 92] = [
     "crash: with a compacted segment on its way",
     "crash: with a group's log being replayed",
     "crash: with a lookup under way",
+    "crash: with a move between disks under way",
+    "crash: with a placement under way",
     "crash: with a snapshot under way",
     "crash: with a trim under way",
     "crash: with an election state under way",
@@ -51,6 +53,8 @@ pub const NAMES: [&str; 92] = [
     "disk: a log found damaged at work",
     "disk: a log out of room",
     "disk: a round failed",
+    "disks: a broker runs with an offline directory",
+    "disks: a log has left a directory",
     "gone: a connection with requests open",
     "groups: a deposed coordinator answers",
     "log: a diverged tail is kept",

@@ -30,6 +30,8 @@
 //!   data is intact.
 //! - **Older image** ([`SimDisk::roll_back`]): the machine comes back with the data that was
 //!   durable at an earlier time.
+//! - **Failed or full volume** ([`SimDisk::set_trouble`]): one of several volumes fails every
+//!   operation, or has no room.
 //! - **Wiped** ([`SimDisk::wipe`]): the machine comes back with an empty disk.
 //!
 //! Slow and stalled disks are a matter of time, so the world simulates them: `Fault::SlowDisk`,
@@ -37,32 +39,31 @@
 
 mod durable_view;
 mod files;
+mod operations;
 mod power_loss;
 mod silent_faults;
 mod state;
+mod volumes;
 mod work;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
-use quipu_core::disk::{Disk, DiskErrorKind, DiskResult};
 use quipu_core::time::Timestamp;
 
 use crate::rng::Rng;
 pub use durable_view::Loss;
-use files::{DirNode, FileNode, NodeId};
+use files::{DirNode, NodeId};
 pub use silent_faults::SYNCED_ENDS;
-pub use state::SilentFault;
-use state::{DiskState, ROOT, error};
-
-/// The capacity that an unlimited disk reports, in bytes.
-const UNLIMITED: u64 = 1 << 40;
+use state::{DiskState, ROOT};
+pub use state::{SilentFault, Trouble};
 
 /// A simulated disk. Clones are the same disk.
 #[derive(Clone)]
 pub struct SimDisk {
     world: Arc<Mutex<DiskState>>,
+    /// The volume that paths lead to. `None` stands for the whole machine.
+    volume: Option<u32>,
 }
 
 /// An open file of a simulated disk.
@@ -111,8 +112,10 @@ impl SimDisk {
             image: None,
             open: 0,
             most_open: 0,
+            trouble: None,
+            homes: BTreeMap::new(),
         };
-        SimDisk { world: Arc::new(Mutex::new(world)) }
+        SimDisk { world: Arc::new(Mutex::new(world)), volume: None }
     }
 
     /// Sets the time at which the following writes happen.
@@ -172,12 +175,14 @@ impl SimDisk {
         (world.crash_at, world.syncs_left, world.fail_at, world.fail_sync) =
             (None, None, None, false);
         (world.betray_at, world.fail_reads, world.refuses_opens) = (None, 0, false);
+        world.trouble = None;
     }
 
     /// Returns whether hardly any room is left.
     pub fn is_full(&self) -> bool {
         let world = self.lock();
         world.room.is_some_and(|room| world.used() + 8192 > room)
+            || matches!(world.trouble, Some((_, Trouble::Full)))
     }
 
     /// Sets whether opening a file fails, as it does when a process has reached its limit of open
@@ -233,15 +238,17 @@ impl SimDisk {
     pub fn paths(&self) -> BTreeMap<String, u64> {
         let world = self.lock();
         let mut out = BTreeMap::new();
-        world.collect(ROOT, "", &mut out);
+        for (name, node) in world.shown(|dir| &dir.now) {
+            world.collect(name, node, &mut out);
+        }
         out
     }
 
     /// Returns the length of a file in the directory whose name has this ending, if both exist.
     pub fn length_in(&self, dir_ending: &str, name: &str) -> Option<usize> {
         let world = self.lock();
-        let (_, dir) = world.dirs[&ROOT].now.iter().find(|(name, _)| name.ends_with(dir_ending))?;
-        let file = world.dirs.get(dir)?.now.get(name)?;
+        let (_, dir) = world.shown(|dir| &dir.now).find(|(name, _)| name.ends_with(dir_ending))?;
+        let file = world.dirs.get(&dir)?.now.get(name)?;
         world.files.get(file).map(|file| file.now.len())
     }
 
@@ -252,6 +259,7 @@ impl SimDisk {
             files: world.files.clone(),
             dirs: world.dirs.clone(),
             rng: world.rng.clone(),
+            homes: world.homes.clone(),
             betrayed: Vec::new(),
             image: None,
             open: 0,
@@ -259,7 +267,7 @@ impl SimDisk {
             ..*world
         };
         copy.revive();
-        SimDisk { world: Arc::new(Mutex::new(copy)) }
+        SimDisk { world: Arc::new(Mutex::new(copy)), volume: self.volume }
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
@@ -276,189 +284,4 @@ impl SimDisk {
 
 fn lock(world: &Mutex<DiskState>) -> MutexGuard<'_, DiskState> {
     world.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Disk for SimDisk {
-    type File = SimFile;
-
-    fn open(&self, path: &str) -> DiskResult<SimFile> {
-        let world = self.lock();
-        world.up()?;
-        world.can_open(path)?;
-        let node = world.find(path)?;
-        if !world.files.contains_key(&node) {
-            return Err(error(DiskErrorKind::Io, &format!("{path} is a directory")));
-        }
-        Ok(self.handle(world, node))
-    }
-
-    fn create(&self, path: &str) -> DiskResult<SimFile> {
-        let mut world = self.lock();
-        world.change()?;
-        world.can_open(path)?;
-        if world.room.is_some_and(|room| world.used() >= room) {
-            return Err(error(DiskErrorKind::Full, &format!("{path}: no space left on device")));
-        }
-        let node = match world.find(path) {
-            Ok(node) => node,
-            Err(_) => {
-                let node = world.new_node();
-                let (dir, name) = world.parent(path)?;
-                dir.link(name, node);
-                world.files.insert(node, FileNode::default());
-                node
-            }
-        };
-        world
-            .files
-            .get_mut(&node)
-            .ok_or_else(|| error(DiskErrorKind::Io, "a directory"))?
-            .set_len(0);
-        world.done()?;
-        Ok(self.handle(world, node))
-    }
-
-    fn write_at(&self, file: &SimFile, at: u64, parts: &[Bytes]) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        let whole = Bytes::from(parts.concat());
-        let (filled, end) = (world.file(file)?.filled, at + whole.len() as u64);
-        let growth = world.room_for(filled, end);
-        if growth < end.saturating_sub(filled) {
-            let most = (filled + growth).saturating_sub(at).min(whole.len() as u64);
-            let part = world.rng.below(most + 1) as usize;
-            world.file(file)?.write(at, whole.slice(..part));
-            return Err(error(DiskErrorKind::Full, "no space left on device"));
-        }
-        world.work.bytes += whole.len() as u64;
-        let now = world.clock;
-        world.file(file)?.written_at = now;
-        if !world.betray(file.handle.node, at, &whole) {
-            world.file(file)?.write(at, whole);
-        }
-        world.done()
-    }
-
-    fn read_at(&self, file: &SimFile, at: u64, len: usize) -> DiskResult<Bytes> {
-        let mut world = self.lock();
-        world.up()?;
-        if world.read_fails() {
-            return Err(error(DiskErrorKind::Io, "the read failed"));
-        }
-        let now = &world.file(file)?.now;
-        let from = (at as usize).min(now.len());
-        let to = from.saturating_add(len).min(now.len());
-        Ok(Bytes::copy_from_slice(&now[from..to]))
-    }
-
-    fn set_len(&self, file: &SimFile, len: u64) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        world.file(file)?.set_len(len);
-        world.done()
-    }
-
-    fn len(&self, file: &SimFile) -> DiskResult<u64> {
-        let mut world = self.lock();
-        world.up()?;
-        Ok(world.file(file)?.now.len() as u64)
-    }
-
-    fn written_at(&self, path: &str) -> DiskResult<Timestamp> {
-        let world = self.lock();
-        world.up()?;
-        let file = world.files.get(&world.find(path)?);
-        file.map(|file| file.written_at)
-            .ok_or_else(|| error(DiskErrorKind::Io, &format!("{path} is a directory")))
-    }
-
-    fn sync(&self, files: &[SimFile], dirs: &[&str]) -> DiskResult<()> {
-        if files.is_empty() && dirs.is_empty() {
-            return Ok(());
-        }
-        let mut world = self.lock();
-        let stops = world.sync_begins()?;
-        let fails = std::mem::take(&mut world.fail_sync);
-        for file in files {
-            let mut rng = world.fork();
-            let node = world.file(file)?;
-            if fails {
-                node.fail_sync(&mut rng);
-            } else if !stops || rng.percent(50) {
-                node.sync();
-            }
-        }
-        for path in dirs {
-            let some = world.rng.percent(50);
-            let dir = world.dir(path)?;
-            if !(stops || fails) || some {
-                dir.sync();
-            }
-        }
-        if fails { Err(error(DiskErrorKind::Io, "the sync failed")) } else { world.done() }
-    }
-
-    fn create_dir(&self, path: &str) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        if world.find(path).is_ok() {
-            return world.done();
-        }
-        let node = world.new_node();
-        let (dir, name) = world.parent(path)?;
-        dir.link(name, node);
-        world.dirs.insert(node, DirNode::default());
-        world.done()
-    }
-
-    fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        let node = world.find(from)?;
-        let (from_dir, to_dir) =
-            (from.rsplit_once('/').map(|s| s.0), to.rsplit_once('/').map(|s| s.0));
-        assert_eq!(from_dir, to_dir, "nothing is ever renamed into another directory");
-        let name = to.rsplit_once('/').map_or(to, |s| s.1);
-        let (dir, old) = world.parent(from)?;
-        dir.rename(old, name, node);
-        world.done()
-    }
-
-    fn remove(&self, path: &str) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        world.find(path)?;
-        let (dir, name) = world.parent(path)?;
-        dir.unlink(name);
-        world.done()
-    }
-
-    fn remove_dir(&self, path: &str) -> DiskResult<()> {
-        let mut world = self.lock();
-        world.change()?;
-        let inside = world.dir(path)?;
-        let names: Vec<String> = inside.now.keys().cloned().collect();
-        names.iter().for_each(|name| inside.unlink(name));
-        let (dir, name) = world.parent(path)?;
-        dir.unlink(name);
-        world.done()
-    }
-
-    fn list(&self, path: &str) -> DiskResult<Vec<(String, Option<u64>)>> {
-        let world = self.lock();
-        world.up()?;
-        let node = world.find(path)?;
-        let dir =
-            world.dirs.get(&node).ok_or_else(|| error(DiskErrorKind::Io, "not a directory"))?;
-        let length = |node| world.files.get(node).map(|f| f.now.len() as u64);
-        Ok(dir.now.iter().map(|(name, node)| (name.clone(), length(node))).collect())
-    }
-
-    fn space(&self) -> DiskResult<(u64, u64)> {
-        let world = self.lock();
-        world.up()?;
-        // The used space is counted only if there is a limit.
-        let free = world.room.map_or(UNLIMITED, |room| room.saturating_sub(world.used()));
-        Ok((free, world.room.unwrap_or(UNLIMITED)))
-    }
 }

@@ -14,6 +14,7 @@ pub mod disk;
 pub mod history;
 pub mod intact_replicas;
 pub mod leader_epochs;
+mod log_dirs;
 pub mod log_model;
 mod panics;
 pub mod perf;

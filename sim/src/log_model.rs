@@ -2,20 +2,22 @@
 //! written, and the offset up to which it has reported them as committed.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use memchr::memmem::Finder;
+use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::ids::{LaneId, LogId, WriteSequence};
-use quipu_core::storage::lanes::LaneLayout;
 use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_core::storage::placement::LogDirState;
 
 use crate::batch::{self, Written};
 use crate::disk::{Loss, SimDisk};
 
-/// The files with small appends that are not synced to their segments yet.
-const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
+/// The beginning of the names of the files with small appends that are not synced to their segments
+/// yet.
+const JOURNAL: &str = "append-journal-";
 
 /// The logs of one broker.
 #[derive(Debug, Default)]
@@ -29,7 +31,7 @@ pub struct BrokerModel {
     /// The outdated logs, while `logs` has their copies. A crash brings them back.
     outdated: BTreeMap<LogId, LogModel>,
     /// The copies that are being finished.
-    finishing: VecDeque<(WriteSequence, LogId)>,
+    finishing: Vec<(LaneId, WriteSequence, LogId)>,
 }
 
 /// The model of one log.
@@ -154,10 +156,12 @@ fn is_journaled(batch: &Written, disk: &SimDisk, loss: Loss) -> bool {
         places.any(|bytes| batch::read(bytes).as_ref() == Some(batch))
     };
 
+    let journals = disk.root_files(JOURNAL);
+
     // Most batches are recent, and a whole journal takes long to search.
     [64 << 10, 1 << 20, usize::MAX].into_iter().any(|last_bytes| {
         let has_at_end = |journal: &[u8]| has(&journal[journal.len().saturating_sub(last_bytes)..]);
-        JOURNAL.iter().any(|file| disk.has_after(loss, file, has_at_end))
+        journals.iter().any(|file| disk.has_after(loss, file, has_at_end))
     })
 }
 
@@ -181,9 +185,10 @@ impl BrokerModel {
                 let ends = self.logs.iter().map(|(id, log)| (*id, log.end())).collect();
                 self.checkpoints.push((*lane, *mark, ends));
             }
-            Effect::Store { op: StoreOp::FinishCopy { log }, mark, .. } => {
-                self.finishing.push_back((*mark, *log))
+            Effect::Store { op: StoreOp::FinishCopy { log }, mark, lane } => {
+                self.finishing.push((*lane, *mark, *log))
             }
+            Effect::Placed { log, dir: None } => self.remove(*log),
             Effect::Store { op, .. } => self.ordered(op, written),
             Effect::Note(Note::Committed { log: id, high }) => {
                 let log = self.logs.entry(*id).or_default();
@@ -195,22 +200,27 @@ impl BrokerModel {
 
     /// Records that a lane has completed all operations up to `done`. `kept` tells whether it had
     /// room for the recovery points.
-    pub fn stored(&mut self, layout: LaneLayout, lane: LaneId, done: WriteSequence, kept: bool) {
-        while let Some((_, log)) =
-            self.finishing.pop_front_if(|(mark, log)| layout.of_log(*log) == lane && *mark <= done)
+    pub fn stored(&mut self, broker: &Broker, lane: LaneId, done: WriteSequence, kept: bool) {
+        let lane_of = |log: LogId| broker.lanes().of_log(broker.placement(log).dir, log);
+
+        for (.., log) in self.finishing.extract_if(.., |(of, mark, _)| *of == lane && *mark <= done)
         {
             self.outdated.retain(|of, _| *of != log || !kept);
         }
         for (.., ends) in
             self.checkpoints.extract_if(.., |(of, mark, _)| *of == lane && *mark <= done)
         {
-            for (id, end) in ends.into_iter().filter(|(log, _)| kept && layout.of_log(*log) == lane)
-            {
+            for (id, end) in ends.into_iter().filter(|(log, _)| kept && lane_of(*log) == lane) {
                 if let Some(log) = self.logs.get_mut(&id) {
                     log.vouched = log.vouched.max(end);
                 }
             }
         }
+    }
+
+    fn remove(&mut self, log: LogId) {
+        self.logs.remove(&log);
+        self.outdated.remove(&log);
     }
 
     fn ordered(&mut self, op: &StoreOp, written: &[Written]) {
@@ -237,10 +247,7 @@ impl BrokerModel {
                 let log = self.logs.entry(*log).or_default();
                 log.start = log.start.max(start.0);
             }
-            StoreOp::Remove { log } | StoreOp::SetAside { log } => {
-                self.logs.remove(log);
-                self.outdated.remove(log);
-            }
+            StoreOp::Remove { log } | StoreOp::SetAside { log } => self.remove(*log),
             StoreOp::BeginCopy { log } => {
                 self.outdated.insert(*log, self.logs.remove(log).unwrap_or_default());
             }
@@ -254,6 +261,8 @@ impl BrokerModel {
             | StoreOp::Election { .. }
             | StoreOp::Directory { .. }
             | StoreOp::KeepTail { .. }
+            | StoreOp::Vacate { .. }
+            | StoreOp::Place(_)
             | StoreOp::ForgetCrash
             | StoreOp::Compacted { .. }
             | StoreOp::HighWatermarks { .. }
@@ -269,11 +278,13 @@ impl BrokerModel {
         let (files, full) = (disk.paths(), disk.is_full());
         self.checkpoints.clear();
         self.finishing.clear();
-        for (id, outdated) in std::mem::take(&mut self.outdated) {
+        let is_away = |log: &LogId| is_in_offline_dir(found, *log);
+        for (id, outdated) in self.outdated.extract_if(.., |log, _| !is_away(log)) {
             // The start has found either of the two logs.
             self.logs.insert(id, LogModel { compacted: outdated.compacted, ..LogModel::default() });
         }
-        let mut logs = BTreeMap::new();
+        let mut logs: BTreeMap<LogId, LogModel> =
+            self.logs.extract_if(.., |log, _| is_away(log)).collect();
         for log in &found.logs {
             // A damaged disk may hold less than before.
             let damaged = damaged || self.damaged.contains(&log.log);
@@ -302,6 +313,15 @@ impl BrokerModel {
         }
         self.logs = logs;
     }
+}
+
+/// Returns whether a start could not look for a log, because its directory is offline or replaced.
+pub fn is_in_offline_dir(found: &Recovered, log: LogId) -> bool {
+    let state = found
+        .log_dirs
+        .as_ref()
+        .and_then(|dirs| Some(&dirs.dirs[dirs.placements.get(&log)?.dir.0 as usize].state));
+    state.is_some_and(|state| *state != LogDirState::Online)
 }
 
 /// Returns the batches of a log on the disk.

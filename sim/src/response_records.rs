@@ -3,19 +3,21 @@
 
 use quipu_core::broker::interface::Input;
 use quipu_core::exchange::records;
+use quipu_core::ids::LogRange;
 use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Reader;
+use quipu_core::storage::reader::Chunks;
 use quipu_core::wire::Response;
-
-use crate::disk::SimDisk;
 
 /// Fills a response with the records that it refers to on disk. Returns the reports of failed reads
 /// for the broker.
-pub(crate) fn fill(answer: &mut Response, reader: &Reader<SimDisk>) -> Vec<Input> {
+pub(crate) fn fill(
+    answer: &mut Response,
+    read: impl Fn(LogRange) -> Result<Chunks, ReadError>,
+) -> Vec<Input> {
     let mut met = Vec::new();
     records::fill(answer, |range| {
         let log = range.log;
-        reader.read(range).inspect_err(|error| match error {
+        read(range).inspect_err(|error| match error {
             ReadError::Damaged(why) => met.push(Input::Damaged { log, why: why.clone() }),
             ReadError::Io(error) => met.push(Input::Unreadable { log, why: error.to_string() }),
             ReadError::Gone(_) => {}

@@ -151,6 +151,11 @@ impl Watch {
 
     /// Checks the claims after a broker's process has opened its log directory.
     pub fn started(&mut self, server: usize, disk: &SimDisk, found: &Recovered) {
+        if let Some(dirs) = &found.log_dirs {
+            let placed = dirs.placements.iter().map(|(log, placement)| (log, &placement.dir));
+            placed.chain(&dirs.unplaced).for_each(|(log, dir)| disk.place(*log, dir.0));
+        }
+
         let damaged = self.damaged_anywhere[server];
         let before = &self.models[server];
         let verdicts: Vec<_> = self
@@ -183,7 +188,7 @@ impl Watch {
     /// Records an input just before a broker takes it.
     pub fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
         if let Input::Stored { result: Ok(stored), lane } = input {
-            self.models[server].stored(broker.lanes(), *lane, stored.done, stored.kept);
+            self.models[server].stored(broker, *lane, stored.done, stored.kept);
             if self.models.len() > 1 {
                 self.metadata.look(server, &self.models[server], &self.disks[server]);
             }
@@ -240,6 +245,10 @@ impl Watch {
     /// Checks the claims against one effect of a broker, and then adds it to the models.
     fn told(&mut self, scene: &Scene<'_>, effect: &Effect, verdicts: &mut Vec<Judged>) {
         let several = self.models.len() > 1;
+        if let Effect::Placed { log, dir: Some(dir) } = effect {
+            scene.disk.place(*log, dir.0);
+        }
+
         let written = written(effect);
         let scene = &Scene { written: &written, ..*scene };
         for c in &mut self.claims {

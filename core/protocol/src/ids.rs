@@ -42,6 +42,10 @@ id! {
     ConnId(u64)
 }
 id! {
+    /// The number of a log directory in one run of a broker. The one with the metadata has 0.
+    LogDirId(u32)
+}
+id! {
     /// The id of a lane: an ordered queue of disk operations.
     LaneId(u32)
 }

@@ -142,7 +142,7 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
             api::describe_log_dirs::handle(context, &parts.metadata, &parts.logs, request)
         }
         Api::AlterReplicaLogDirs(request) => {
-            api::alter_replica_log_dirs::handle(context, &parts.metadata, &parts.logs, request)
+            api::alter_replica_log_dirs::handle(context, &parts.metadata, &mut parts.logs, request)
         }
 
         // Configs and client metrics

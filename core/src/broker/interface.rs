@@ -8,7 +8,8 @@ use crate::cluster::registered_broker::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
 use crate::config::log_levels::LogLevels;
 use crate::ids::{
-    BrokerId, ConnId, LaneId, LoadId, LogId, LogRange, LookupId, Offset, TopicId, WriteSequence,
+    BrokerId, ConnId, LaneId, LoadId, LogDirId, LogId, LogRange, LookupId, Offset, TopicId,
+    WriteSequence,
 };
 use crate::peer::handshake::PeerIdentity;
 use crate::peer::message::PeerMessage;
@@ -169,6 +170,23 @@ pub enum Effect {
         mark: WriteSequence,
         /// The operation.
         op: StoreOp,
+    },
+    /// Run a disk operation on the files that a log has outside of its own directory: the copy that
+    /// a move makes, or what one has left. In all else it is like [`Effect::Store`].
+    StoreCopy {
+        /// The lane.
+        lane: LaneId,
+        /// The operation's mark.
+        mark: WriteSequence,
+        /// The operation.
+        op: StoreOp,
+    },
+    /// Read a log from this directory from now on. A broker with one directory does not emit it.
+    Placed {
+        /// The log.
+        log: LogId,
+        /// The directory, or `None` if the log is removed.
+        dir: Option<LogDirId>,
     },
     /// Read batches back. Only durable batches are requested.
     Load {

@@ -37,8 +37,10 @@ pub struct Summary {
     pub changes: ReplicaChanges,
     /// The memory of the newest records, in bytes.
     pub tail_bytes: usize,
-    /// The free and the total bytes of the disk.
+    /// The free and the total bytes of the disk, or of the fullest one.
     pub disk: (u64, u64),
+    /// The log directories that are offline, each with the cause and the remedy.
+    pub offline_dirs: Vec<String>,
     /// Whether the disk has needed longer than `quipu.disk.timeout.ms`, and has not been quick
     /// since.
     pub is_disk_stalled: bool,
@@ -127,6 +129,7 @@ impl Broker {
     /// Returns the figures of the broker as a whole.
     pub fn summary(&self) -> Summary {
         let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
+        let fullest = self.parts.logs.dirs.fullest();
         let (dead_letters, dead_letter_failures) = self.parts.shares.dead_letter_counts();
 
         Summary {
@@ -155,7 +158,8 @@ impl Broker {
             fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
             changes: self.parts.logs.counters.changes,
             tail_bytes: self.parts.logs.tails.used(),
-            disk: (self.parts.logs.space.free, self.parts.logs.space.total),
+            disk: (fullest.free, fullest.total),
+            offline_dirs: self.parts.logs.dirs.offline_reports(),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
             failing_logs: self.parts.logs.failing.lasting().len(),
             refused_pushes: self.parts.client_metrics.pushes.refused,

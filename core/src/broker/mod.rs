@@ -46,7 +46,7 @@ mod tests;
 use crate::broker::bounds::Bounds;
 use crate::broker::interface::{Effect, Input};
 use crate::broker::lifecycle::{handshakes, shutdown};
-use crate::broker::partitions::lanes::Lanes;
+
 use crate::broker::partitions::{compaction, write_completions};
 use crate::broker::parts::Parts;
 use crate::broker::shares::{dead_letter_writes, reads};
@@ -203,10 +203,10 @@ impl Broker {
         self
     }
 
-    /// Sets the lanes of the disk. There is one by default.
+    /// Sets the lanes of the disks. Only a broker with one directory and one lane can do without.
     #[must_use]
     pub fn with_lanes(mut self, layout: LaneLayout) -> Broker {
-        self.parts.logs.lanes = Lanes::new(layout);
+        self.parts.logs.set_lanes(layout);
         self
     }
 

@@ -3,6 +3,7 @@
 use crate::broker::metadata_log::{fetches, replay};
 use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::log_loads::{Load, LoadPurpose};
+use crate::broker::partitions::move_copy;
 use crate::broker::parts::Parts;
 use crate::broker::replication::old_records;
 use crate::broker::step_context::StepContext;
@@ -74,6 +75,9 @@ pub(crate) fn loaded(
             from,
             result,
         ),
+        LoadPurpose::Move(number) => {
+            move_copy::piece_read(&mut parts.lifecycle, &mut parts.logs, step, number, result)
+        }
         LoadPurpose::Follower(answer, from) => {
             replication::leader::follower_read(parts, step, answer, log, from, result)
         }

@@ -4,6 +4,7 @@ use crate::broker::coordinators::share_state;
 use crate::broker::metadata::apply_metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::partitions::{disk_timing, on_commit};
+use crate::broker::partitions::{log_placement, move_copy};
 use crate::broker::parts::Parts;
 use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
@@ -53,7 +54,13 @@ fn settle_once(parts: &mut Parts, step: &mut StepContext) {
         }
     }
 
-    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
+    let Parts { metadata, metadata_log, lifecycle, logs, loads, .. } = parts;
+    if logs.dirs.are_several() {
+        if !logs.moves.is_idle() || logs.moves.next().is_some() {
+            move_copy::advance(metadata, logs, loads, step);
+        }
+        log_placement::store_placements(logs, step);
+    }
 
     logs.keep_starts(step);
     logs.forget_crash_when_verified(step);

@@ -5,6 +5,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::offline_dirs;
 use crate::config::{ConfigEntry, Kind, Source};
 use crate::ids::BrokerId;
 
@@ -18,7 +19,11 @@ const CLOCK_DOC: &str = "Milliseconds that the wall clock of this broker is ahea
 /// The free space on the volume of the data directory.
 const DISK_FREE: &str = "quipu.disk.free.bytes";
 
-const DISK_DOC: &str = "Bytes that are free on the volume of the data directory. Not a setting.";
+const DISK_DOC: &str = "Bytes that are free on the volume of the data directory, or of the fullest one. Not a setting.";
+
+/// The log directories that are offline, on a broker that has several.
+const OFFLINE_DIRS: &str = "quipu.offline.log.dirs";
+const OFFLINE_DIRS_DOC: &str = "Log directories that are offline, each with the cause and the remedy, on a line of its own. Not a setting.";
 
 /// Whether the disk is stalled.
 const STALLED: &str = "quipu.disk.stalled";
@@ -83,7 +88,7 @@ pub(crate) fn status_entries(
     let damaged: Vec<String> = logs.damaged_partitions().collect();
     let losses = logs.truncations.losses(metadata.image(), logs.partitions.keys().copied());
     let of_disk = [
-        entry(DISK_FREE, Kind::Long, logs.space.free.to_string(), DISK_DOC),
+        entry(DISK_FREE, Kind::Long, logs.dirs.fullest().free.to_string(), DISK_DOC),
         entry(STALLED, Kind::Boolean, logs.stall.is_stalled().to_string(), STALLED_DOC),
         entry(FAILING, Kind::List, logs.failing_partitions().join(","), FAILING_DOC),
         entry(DAMAGED, Kind::List, damaged.join(","), DAMAGED_DOC),
@@ -92,7 +97,12 @@ pub(crate) fn status_entries(
         entry(AHEAD, Kind::String, logs.truncations.logs_ahead().join("; "), AHEAD_DOC),
     ];
 
-    ahead.into_iter().chain(of_disk).chain(voters)
+    let offline_dirs = logs.dirs.are_several().then(|| {
+        let reports = offline_dirs::reports(metadata, logs).join("\n");
+        entry(OFFLINE_DIRS, Kind::String, reports, OFFLINE_DIRS_DOC)
+    });
+
+    ahead.into_iter().chain(of_disk).chain(offline_dirs).chain(voters)
 }
 
 /// Returns a status value as a read-only config, since tools already ask for configs.

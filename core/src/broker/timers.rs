@@ -17,6 +17,7 @@ use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
 use crate::broker::partitions::truncate_retry;
+use crate::broker::partitions::write_completions;
 use crate::broker::partitions::{disk_errors, disk_timing};
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwards::Forwards;
@@ -197,13 +198,16 @@ impl Part for Logs {
         earliest([
             self.truncate_retries.next(),
             self.compactions.next(),
-            self.space.next(),
+            self.dirs.next(),
+            self.moves.next(),
+            self.lanes.placements.next(),
             self.failing.next(),
         ])
     }
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {
         truncate_retry::retry_truncations(&mut parts.logs, step);
+        write_completions::check_dirs(parts, step);
         parts.logs.measure_space(step);
         parts.logs.failing.forget_old(step.now.mono);
         parts.logs.resume_compaction(step);

@@ -7,12 +7,15 @@ use crate::broker::{Broker, listener_stores};
 use crate::caller::Client;
 use crate::cluster::image::MetadataImage;
 use crate::group::GroupView;
+use crate::ids::LogDirId;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::log::Log;
 use crate::peer::handshake::Me;
 use crate::quorum::Quorum;
 use crate::replica::{Partition, Role};
 use crate::security::state::{ScramName, ScramSecret};
+use crate::storage::lanes::METADATA_DIR;
+use crate::storage::placement::{LogDirState, Placement};
 use crate::time::Instant;
 use crate::transaction::TransactionView;
 use crate::wire::Request as Api;
@@ -67,6 +70,26 @@ impl Broker {
     /// Returns a log, if it is on this broker.
     pub fn log(&self, id: LogId) -> Option<&Log> {
         self.parts.logs.partitions.get(&id).map(|p| &p.log)
+    }
+
+    /// Returns the directory of a log, and the one that it is to move to.
+    pub fn placement(&self, id: LogId) -> Placement {
+        self.parts.logs.lanes.placements.get(id).unwrap_or(Placement::at(METADATA_DIR))
+    }
+
+    /// Returns whether the operations on a log are held back, because it is about to change its directory.
+    pub fn is_paused(&self, id: LogId) -> bool {
+        self.parts.logs.lanes.is_paused(id)
+    }
+
+    /// Returns whether a log directory waits for a repair and a restart.
+    pub fn has_offline_dir(&self) -> bool {
+        self.parts.logs.dirs.iter().any(|(_, dir)| matches!(dir.state, LogDirState::Offline(_)))
+    }
+
+    /// Returns whether a log directory can be used.
+    pub fn is_online(&self, dir: LogDirId) -> bool {
+        self.parts.logs.dirs.get(dir).is_online()
     }
 
     /// Returns whether this broker leads a partition, as far as it knows.

@@ -14,37 +14,45 @@ use crate::wire::error::ErrorCode;
 /// configs cordon it. Only that broker sets it, and clients do not see it.
 pub(crate) const STATIC_CORDON: &str = "quipu.cordoned.at.start";
 
+/// The same for the number of a broker's log directories, if it has several.
+pub(crate) const LOG_DIR_COUNT: &str = "quipu.log.dirs.at.start";
+
+/// The configs that brokers report about themselves.
+pub(crate) const REPORTED: [&str; 2] = [LOG_DIR_COUNT, STATIC_CORDON];
+
 impl MetadataImage {
     /// Returns true if a broker gets no new replicas. Its dynamic config takes precedence over its
     /// static one.
     pub fn is_cordoned(&self, broker: BrokerId) -> bool {
-        let dynamic = self.config_of(broker, CORDONED_LOG_DIRS);
-        dynamic.map_or_else(|| self.has_static_cordon(broker), cordons)
+        match self.config_of(broker, CORDONED_LOG_DIRS) {
+            Some(value) => {
+                let dirs =
+                    self.config_of(broker, LOG_DIR_COUNT).and_then(|count| count.parse().ok());
+                cordons(value, dirs.unwrap_or(1))
+            }
+            None => self.config_of(broker, STATIC_CORDON).is_some(),
+        }
     }
 
-    /// Returns true if a broker was last started with a cordon.
-    pub(crate) fn has_static_cordon(&self, broker: BrokerId) -> bool {
-        self.config_of(broker, STATIC_CORDON).is_some()
-    }
-
-    /// Returns the record that stores a broker's static cordon, or `None` if it is recorded
+    /// Returns the record that stores what a broker reports about itself, or `None` if it is recorded
     /// already.
-    pub(crate) fn record_static_cordon(
+    pub(crate) fn record_reported(
         &self,
         broker: BrokerId,
-        is_cordoned: bool,
+        name: &str,
+        value: Option<String>,
     ) -> Option<MetadataRecord> {
-        (self.has_static_cordon(broker) != is_cordoned).then(|| MetadataRecord::ConfigSet {
+        (self.config_of(broker, name) != value.as_deref()).then(|| MetadataRecord::ConfigSet {
             of: ConfigOwner::Broker(broker),
-            name: STATIC_CORDON.into(),
-            value: is_cordoned.then(|| "true".into()),
+            name: name.into(),
+            value,
         })
     }
 
     /// Returns the configs that clients have set for a broker or for all brokers.
     pub(crate) fn dynamic_configs(&self, of: ConfigOwner) -> Configs {
         let mut configs = self.broker_configs(of).cloned().unwrap_or_default();
-        configs.remove(STATIC_CORDON);
+        configs.retain(|name, _| !REPORTED.contains(&name.as_str()));
         configs
     }
 
@@ -152,7 +160,7 @@ mod tests {
     #[test]
     fn dynamic_config_takes_precedence_over_the_static_one() {
         let mut stage = Stage::new(&[1, 2, 3]);
-        stage.fold(stage.image.record_static_cordon(CORDONED, true));
+        stage.fold(stage.image.record_reported(CORDONED, STATIC_CORDON, Some("true".into())));
         assert!(stage.image.is_cordoned(CORDONED));
 
         stage.fold([set_cordon(Some(""))]);

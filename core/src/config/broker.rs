@@ -13,6 +13,7 @@ use super::settings::Settings;
 use super::topic::{TopicConfig, Validation};
 use super::transactions::TransactionSettings;
 use super::value_validation::words;
+use crate::config::disks::DiskConfig;
 use crate::ids::BrokerId;
 
 /// When a record counts as stored, and can be acknowledged (`quipu.durability`).
@@ -90,6 +91,8 @@ pub struct BrokerConfig {
     pub disk_reserve_bytes: u64,
     /// `quipu.disk.timeout.ms`: how long the disk may hang or fail before other brokers take over.
     pub disk_timeout: Duration,
+    /// The configs of the log directories.
+    pub disks: DiskConfig,
 }
 
 /// The timeouts of the metadata quorum, in milliseconds.
@@ -211,6 +214,7 @@ impl BrokerConfig {
             hot_tail_bytes: s.number("quipu.hot.tail.bytes"),
             disk_reserve_bytes: s.number("quipu.disk.reserve.bytes"),
             disk_timeout: Duration::from_millis(s.number("quipu.disk.timeout.ms")),
+            disks: DiskConfig::new(s),
             settings: Arc::new(settings),
         }
     }

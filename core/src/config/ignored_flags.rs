@@ -83,7 +83,6 @@ const UNSHOWN: &[&str] = &[
     "remote.log.manager.task.retry.backoff.max.ms",
     "remote.log.manager.task.retry.backoff.ms",
     "remote.log.manager.task.retry.jitter",
-    "replica.alter.log.dirs.io.max.bytes.per.second",
     "reserved.broker.max.id",
     "sasl.oauthbearer.allow.unverified.audience",
     "sasl.oauthbearer.allow.unverified.issuer",

@@ -40,7 +40,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("log.remote.copy.lag.bytes", Long, "-1"),
     known("log.remote.copy.lag.ms", Long, "0"),
     known("log.initial.task.delay.ms", Long, "30000"),
-    known("log.dir.failure.timeout.ms", Long, "30000"),
     known_unset("create.topic.policy.class.name", Class),
     known_unset("alter.config.policy.class.name", Class),
     // The cleaner.
@@ -160,7 +159,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("alter.log.dirs.replication.quota.window.size.seconds", Int, "1"),
     known("replication.quota.window.num", Int, "11"),
     known("replication.quota.window.size.seconds", Int, "1"),
-    known("replica.alter.log.dirs.io.max.bytes.per.second", Long, FOREVER),
     known_unset("client.quota.callback.class", Class),
     known("metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter"),
     known("metrics.num.samples", Int, "2"),

@@ -13,6 +13,7 @@ pub mod cluster;
 pub mod cordon;
 pub mod definition;
 pub mod describe;
+pub mod disks;
 pub mod error;
 pub mod group_protocols;
 pub mod group_table;

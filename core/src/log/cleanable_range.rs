@@ -88,6 +88,11 @@ impl Log {
         is_lower
     }
 
+    /// Returns the first offset that was not compacted yet.
+    pub fn compacted_to(&self) -> Offset {
+        self.compacted_to
+    }
+
     /// Returns the offset below which the log is compacted or deleted.
     pub fn compacted_below(&self) -> Offset {
         self.compacted_to.max(self.start)

@@ -326,6 +326,11 @@ impl Log {
         true
     }
 
+    /// Notes that the files no longer have the deleted records below `base`.
+    pub fn skip_deleted_below(&mut self, base: Offset) {
+        self.segments.begin_at(base.min(self.start));
+    }
+
     /// Notes that the log start offset `to` is durable. It may belong to the log before a restart,
     /// so an offset beyond the current start does not count.
     pub fn start_kept(&mut self, to: Offset) {

@@ -231,6 +231,22 @@ impl Segments {
         self.segments.windows(2).map(|two| (&two[0].span, two[1].span.base))
     }
 
+    /// Returns the base offsets of the segments that begin at or after `from`.
+    pub fn bases_from(&self, from: Offset) -> impl Iterator<Item = Offset> {
+        let first = self.segments.partition_point(|segment| segment.span.base < from);
+        self.segments[first..].iter().map(|segment| segment.span.base)
+    }
+
+    /// Lets the first segment begin at `base` at the earliest. It keeps its size.
+    pub(super) fn begin_at(&mut self, base: Offset) {
+        let first = self.segments[0].span.base;
+        let saved = self.unflushed.iter_mut().map(|before| &mut before.active);
+
+        for segment in saved.chain(self.segments.first_mut()).filter(|it| it.span.base == first) {
+            segment.span.base = first.max(base);
+        }
+    }
+
     /// Puts a compacted segment in the place of those that it was written from, unless they have
     /// been trimmed.
     pub fn replace(&mut self, new: &CleanedSegment) {

@@ -8,6 +8,8 @@ use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::Timestamp;
 
+use crate::placement::{FoundLogDirs, PlacementChanges};
+
 /// The largest number of logs in one [`StoreOp::Tidy`]. It is small so that appends do not wait
 /// long behind it.
 pub const TIDIED_AT_ONCE: usize = 16;
@@ -34,7 +36,7 @@ pub enum StoreOp {
     Append {
         /// The log.
         log: LogId,
-        /// What to write.
+        /// What to write. It may be nothing if `roll` is set.
         batches: Vec<Batch>,
         /// Whether to start a new segment, whose base offset is the log end offset.
         roll: bool,
@@ -120,6 +122,12 @@ pub enum StoreOp {
         /// The log.
         log: LogId,
     },
+    /// Removes a log that another directory has taken over. Its `.damaged` and `.diverged` files
+    /// are kept in a directory whose name ends with `.aside`.
+    Vacate {
+        /// The log.
+        log: LogId,
+    },
     /// Takes a log out of use and keeps its files. Its directory gets a name that ends with
     /// `.aside`.
     SetAside {
@@ -165,7 +173,9 @@ pub enum StoreOp {
         /// The new id.
         directory_id: [u8; 16],
     },
-    /// Forgets [`Recovered::crash`], because no election depends on it any more.
+    /// Stores which directory has which log, durably, unless [`Stored::lacks_placements`] is set.
+    Place(PlacementChanges),
+    /// Forgets [`Recovered::crash`], because no election depends on it any more. Each lane gets it.
     ForgetCrash,
     /// Writes the index files and leader epoch files of these logs, and releases memory and disk
     /// space that a log needs only while it is being written. Recovery works without these files.
@@ -199,12 +209,14 @@ impl StoreOp {
             | StoreOp::FinishCopy { log }
             | StoreOp::AbandonCopy { log }
             | StoreOp::Remove { log }
+            | StoreOp::Vacate { log }
             | StoreOp::SetAside { log }
             | StoreOp::Producers { log, .. }
             | StoreOp::Snapshot { log, .. } => Some(*log),
             StoreOp::HighWatermarks { .. }
             | StoreOp::Election { .. }
             | StoreOp::Directory { .. }
+            | StoreOp::Place(_)
             | StoreOp::ForgetCrash
             | StoreOp::Tidy { .. }
             | StoreOp::Checkpoint { .. } => None,
@@ -237,6 +249,8 @@ pub struct Stored {
     /// Whether every `Checkpoint` and `FinishCopy` of the round has moved the recovery point. On a
     /// full disk it stays where it was, and so do the log start offsets that `Trim` has moved.
     pub kept: bool,
+    /// Whether a `Place` has found the disk full. The next one stores its changes, too.
+    pub lacks_placements: bool,
     /// Whether removed files still use disk space. Each round frees some of it, even a round
     /// without operations on a log.
     pub more: bool,
@@ -273,6 +287,9 @@ pub struct Identity {
     pub node_id: i32,
     /// The id of this directory. A replaced or wiped disk has another id (KIP-858).
     pub directory_id: [u8; 16],
+    /// For a further directory of a broker, the id that the one with the metadata had at the last
+    /// start.
+    pub metadata_directory_id: Option<[u8; 16]>,
 }
 
 /// The result of opening a log directory.
@@ -307,6 +324,9 @@ pub struct Recovered {
     pub marks: BTreeMap<LogId, Offset>,
     /// Free and total bytes of the volume.
     pub space: (u64, u64),
+    /// The directories of a broker that has several. The other fields then cover all of them, but
+    /// for `identity`, `run`, `election` and `space`, which are those of the first.
+    pub log_dirs: Option<FoundLogDirs>,
 }
 
 /// A crash after which logs may be shorter than they were.

@@ -11,6 +11,8 @@ pub struct StoreOptions {
     /// count as stored although a power loss may remove them, and only truncations, recovery points
     /// and the metadata log are synced.
     pub synced: bool,
+    /// The number of lanes that write partitions.
+    pub lanes: u32,
     /// `index.interval.bytes` for logs that are found without a recovery point.
     pub index_interval_bytes: u32,
     /// The largest number of segment files that are kept open. Files in use by the current round
@@ -25,7 +27,8 @@ pub struct StoreOptions {
     /// `journal_from_segments`: so many bytes are appended ahead of their syncs. With 0, such
     /// segments are always synced themselves.
     pub ahead_bytes: u64,
-    /// The size of the append journal in bytes. There is none if this is 0 or without `synced`.
+    /// The size of the append journals of all lanes in bytes. There are none if this is 0 or
+    /// without `synced`.
     pub journal_bytes: u64,
     /// The number of segments from which on a round of small appends uses the whole journal.
     pub journal_from_segments: usize,
@@ -37,12 +40,15 @@ pub struct StoreOptions {
     /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at
     /// their first damage.
     pub salvage: Vec<String>,
+    /// The ids of the log directories that are gone for good, as `--replaced-log-dir` names them.
+    pub replaced_dirs: Vec<String>,
 }
 
 impl Default for StoreOptions {
     fn default() -> Self {
         StoreOptions {
             synced: true,
+            lanes: 1,
             index_interval_bytes: 4096,
             max_open_files: 1024,
             batches_at_once: MAX_BATCHES,
@@ -53,6 +59,7 @@ impl Default for StoreOptions {
             early_bytes: 4 << 20,
             rescan: false,
             salvage: Vec::new(),
+            replaced_dirs: Vec::new(),
         }
     }
 }

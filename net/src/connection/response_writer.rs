@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use quipu_core::exchange::replies::OpenRequest;
@@ -44,6 +45,12 @@ pub(crate) fn flush(conn: &Arc<Connection>, inline_bytes: usize) {
         }
         Err(reason) => conn.end(&reason),
     }
+}
+
+/// Does the same for a connection whose flush the caller has noted.
+pub(crate) fn flush_noted(conn: &Arc<Connection>, inline_bytes: usize) {
+    conn.noted.store(false, Relaxed);
+    flush(conn, inline_bytes);
 }
 
 fn flush_locked(

@@ -155,8 +155,9 @@ impl Connection {
 
     /// Returns whether responses are still to be written.
     pub(crate) fn is_writing(&self) -> bool {
-        let outbox = self.outbox();
-        !self.has_ended() && (outbox.is_busy() || outbox.ready_bytes() > 0)
+        let mut outbox = self.outbox();
+        !self.has_ended()
+            && (outbox.is_busy() || outbox.ready_bytes() > 0 || outbox.replies.front().is_some())
     }
 
     /// Ends the connection, from any thread. The reader task cleans up.

@@ -23,12 +23,13 @@ const CLOCK_LIMIT: &str = "quipu.clock.max.offset.ms";
 const DISK_FREE: &str = "quipu.disk.free.bytes";
 const DISK_RESERVE: &str = "quipu.disk.reserve.bytes";
 const STALLED: &str = "quipu.disk.stalled";
+const OFFLINE_DIRS: &str = "quipu.offline.log.dirs";
 const FAILING: &str = "quipu.failing.partitions";
 const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
-const REPORTED_CONFIGS: [&str; 12] = [
+const REPORTED_CONFIGS: [&str; 13] = [
     QUORUM_VOTERS,
     VOTERS,
     CLOCK_AHEAD,
@@ -36,6 +37,7 @@ const REPORTED_CONFIGS: [&str; 12] = [
     DISK_FREE,
     DISK_RESERVE,
     STALLED,
+    OFFLINE_DIRS,
     FAILING,
     DAMAGED,
     LOSSES,
@@ -60,6 +62,8 @@ pub struct BrokerReport {
     pub disk: Option<(i64, i64)>,
     /// Whether its disk has needed longer than `quipu.disk.timeout.ms`.
     pub is_stalled: bool,
+    /// Descriptions of its log directories that are offline.
+    pub offline_dirs: Vec<String>,
     /// The partitions that it keeps failing to read or write, by topic and number.
     pub failing: BTreeSet<(String, i32)>,
     /// The partitions whose logs are damaged on this broker, by topic and number.
@@ -108,6 +112,7 @@ impl BrokerReport {
                 .and_then(number)
                 .zip(values.get(DISK_RESERVE).and_then(number)),
             is_stalled: words(STALLED) == "true",
+            offline_dirs: words(OFFLINE_DIRS).lines().map(str::to_string).collect(),
             failing: words(FAILING).split(',').filter_map(partition).collect(),
             losses: descriptions(LOSSES),
             diverged: descriptions(DIVERGED),

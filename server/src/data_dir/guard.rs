@@ -1,15 +1,16 @@
-//! Checks regularly that this process still owns its data directory, and ends the process if it
-//! does not.
+//! Checks regularly that this process still owns a log directory, and stops writing there if it does
+//! not.
 
 use std::io::{self, Write};
 use std::process;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::disk::{Disk, DiskResult};
+use quipu_core::disk::{DiskError, DiskErrorKind};
 use quipu_core::time::Timestamp;
 
 use super::DataDir;
@@ -24,27 +25,39 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 /// Whether this process may still write into its data directory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Guard {
-    is_lost: Arc<AtomicBool>,
+    /// Set once the directory is lost.
+    loss: Arc<OnceLock<(OnLoss, String)>>,
+}
+
+/// What follows when a directory is taken over, moved or unmounted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OnLoss {
+    /// The process ends: the directory has the metadata.
+    EndProcess,
+    /// Its writes fail, so that only this directory goes offline.
+    FailWrites,
 }
 
 impl Guard {
-    /// Starts the thread that checks the ownership once a second. It ends the process if it finds
-    /// another owner.
+    /// Starts the thread that checks the ownership once a second.
     ///
     /// Since the thread is separate, it also works during recovery and during a clean stop. If a
     /// network file system does not answer, only this thread is blocked.
-    pub(crate) fn start(data_dir: &DataDir) -> Result<Guard, DataDirError> {
+    pub(crate) fn start(data_dir: &DataDir, on_loss: OnLoss) -> Result<Guard, DataDirError> {
         let failed =
             |cause: io::Error| DataDirError::Watch { path: data_dir.path.to_path_buf(), cause };
         let guard = Guard::default();
         let mut watched = data_dir.try_clone().map_err(failed)?;
-        let is_lost = Arc::clone(&guard.is_lost);
+        let loss = Arc::clone(&guard.loss);
         let watch = move || {
             loop {
                 thread::sleep(PAUSE);
                 if let Err(why) = watched.check() {
-                    is_lost.store(true, Ordering::SeqCst);
-                    end(&why);
+                    loss.get_or_init(|| (on_loss, why.to_string()));
+                    match on_loss {
+                        OnLoss::EndProcess => end(&why),
+                        OnLoss::FailWrites => return,
+                    }
                 }
             }
         };
@@ -53,11 +66,17 @@ impl Guard {
         Ok(guard)
     }
 
-    /// Returns at once while this process owns the directory. After that it never returns: the
-    /// process is about to end, and nothing that waits here is written or acknowledged.
-    fn pass(&self) {
-        while self.is_lost.load(Ordering::SeqCst) {
-            thread::park();
+    /// Returns at once while this process owns the directory. If the process is about to end, it never
+    /// returns, so that nothing that waits here is written or acknowledged.
+    fn pass(&self) -> DiskResult<()> {
+        match self.loss.get() {
+            None => Ok(()),
+            Some((OnLoss::FailWrites, why)) => {
+                Err(DiskError { kind: DiskErrorKind::Io, message: why.clone() })
+            }
+            Some((OnLoss::EndProcess, _)) => loop {
+                thread::park();
+            },
         }
     }
 }
@@ -87,9 +106,8 @@ impl<D: Disk> GuardedDisk<D> {
         GuardedDisk { disk, guard }
     }
 
-    fn writable(&self) -> &D {
-        self.guard.pass();
-        &self.disk
+    fn writable(&self) -> DiskResult<&D> {
+        self.guard.pass().map(|()| &self.disk)
     }
 }
 
@@ -101,14 +119,13 @@ impl<D: Disk> Disk for GuardedDisk<D> {
     }
 
     fn create(&self, path: &str) -> DiskResult<D::File> {
-        self.writable().create(path)
+        self.writable()?.create(path)
     }
 
     fn write_at(&self, file: &D::File, at: u64, parts: &[Bytes]) -> DiskResult<()> {
-        self.writable().write_at(file, at, parts)?;
+        self.writable()?.write_at(file, at, parts)?;
         // A write during which the directory was lost must not be acknowledged.
-        self.guard.pass();
-        Ok(())
+        self.guard.pass()
     }
 
     fn read_at(&self, file: &D::File, at: u64, len: usize) -> DiskResult<Bytes> {
@@ -116,7 +133,7 @@ impl<D: Disk> Disk for GuardedDisk<D> {
     }
 
     fn set_len(&self, file: &D::File, len: u64) -> DiskResult<()> {
-        self.writable().set_len(file, len)
+        self.writable()?.set_len(file, len)
     }
 
     fn len(&self, file: &D::File) -> DiskResult<u64> {
@@ -128,34 +145,33 @@ impl<D: Disk> Disk for GuardedDisk<D> {
     }
 
     fn sync(&self, files: &[D::File], dirs: &[&str]) -> DiskResult<()> {
-        self.writable().sync(files, dirs)?;
+        self.writable()?.sync(files, dirs)?;
         // Nor may a sync during which it was lost.
-        self.guard.pass();
-        Ok(())
+        self.guard.pass()
     }
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {
-        self.writable().create_dir(path)
+        self.writable()?.create_dir(path)
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
-        self.writable().rename(from, to)
+        self.writable()?.rename(from, to)
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
-        self.writable().remove(path)
+        self.writable()?.remove(path)
     }
 
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
-        self.writable().remove_dir(path)
+        self.writable()?.remove_dir(path)
     }
 
     fn empty_file(&self, path: &str) -> DiskResult<()> {
-        self.writable().empty_file(path)
+        self.writable()?.empty_file(path)
     }
 
     fn empty_dir(&self, path: &str) -> DiskResult<()> {
-        self.writable().empty_dir(path)
+        self.writable()?.empty_dir(path)
     }
 
     fn list(&self, path: &str) -> DiskResult<Vec<(String, Option<u64>)>> {

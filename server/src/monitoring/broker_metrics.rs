@@ -156,6 +156,8 @@ fn resources(page: &mut Page, node: &Monitor, summary: &Summary) {
         .each(volume.map(|(_, size)| ("", size)));
     page.gauge("quipu_disk_stalled", "1 while the disk needs longer than quipu.disk.timeout.ms.")
         .one(u8::from(summary.is_disk_stalled));
+    page.gauge("quipu_offline_log_dirs", "Log directories that have failed or are missing.")
+        .one(summary.offline_dirs.len());
     page.gauge("quipu_failing_logs", "Logs that cannot be read or written.")
         .one(summary.failing_logs);
     page.gauge("quipu_hot_tail_bytes", "Memory of the newest records.").one(summary.tail_bytes);

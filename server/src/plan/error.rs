@@ -26,8 +26,8 @@ pub(crate) enum PlanError {
     InvalidHttpAddress { cause: EndpointError },
     #[error("--data-dir must be UTF-8")]
     DataDirNotUtf8,
-    #[error("log.dirs names {count} directories; this version keeps its records in one")]
-    SeveralLogDirs { count: usize },
+    #[error("log.dirs names {one} and {other}: name each directory once, and none inside another")]
+    OverlappingLogDirs { one: String, other: String },
     #[error("cannot find the data volume in /proc/self/mounts: {cause}; set QUIPU_DATA_DIR")]
     UnreadableMounts { cause: io::Error },
     #[error("both {one} and {other} hold a broker's data; choose one with QUIPU_DATA_DIR")]

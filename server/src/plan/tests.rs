@@ -137,7 +137,7 @@ fn wrong_roles_and_directories_are_refused() {
         controller.contains("needs a cluster") && controller.lines().count() == 1,
         "{controller}"
     );
-    assert!(message(&[("log.dirs", "/a,/b")]).contains("names 2 directories"));
+    assert!(message(&[("log.dirs", "/a,/b,/a/c")]).contains("names /a and /a/c"));
 }
 
 const VOTERS: (&str, &str) = ("quipu.voters", "1@10.0.0.1:9192,2@10.0.0.2:9192");
@@ -250,8 +250,25 @@ fn kafkas_voters_form_a_cluster_unless_they_describe_one_broker() {
 
 #[test]
 fn all_wrong_settings_are_reported_together() {
-    let wrong = plan(&[("log.dirs", "/a,/b"), ("listeners", "nowhere:x")]).unwrap_err();
+    let wrong = plan(&[("log.dirs", "/a,/a/b"), ("listeners", "nowhere:x")]).unwrap_err();
     assert_eq!(wrong.len(), 2, "{wrong:?}");
+}
+
+#[test]
+fn several_directories_are_spelled_as_kafka_reports_them() {
+    let dirs = plan(&[("log.dirs", "/a/,/b//c/.,d")]).unwrap().config.settings().log_dirs();
+    let relative = std::env::current_dir().unwrap().join("d");
+
+    assert_eq!(dirs, ["/a", "/b/c", relative.to_str().unwrap()]);
+}
+
+#[test]
+fn data_dir_that_overrides_several_directories_gets_a_warning() {
+    let args = ServeArgs { data_dir: Some("/a".into()), ..ServeArgs::default() };
+    let environment = [("QUIPU_LOG_DIRS".into(), "/a,/b".into())];
+    let warnings = Draft::read(&args, environment.into_iter()).unwrap().warnings;
+
+    assert!(warnings.concat().contains("overrides log.dirs=/a,/b"), "{warnings:?}");
 }
 
 #[test]

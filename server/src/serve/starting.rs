@@ -4,10 +4,12 @@
 //! the system: Linux drops the signals for which it has no handler (pid_namespaces(7)).
 
 use std::process;
+use std::thread;
 use std::time::Duration;
 
-use tokio::runtime::Runtime;
-use tokio::task::JoinHandle;
+use tokio::runtime::Builder;
+use tokio::sync::oneshot;
+
 use tracing::info;
 
 use crate::signals::{SignalError, Signals};
@@ -19,21 +21,35 @@ const GRACE: Duration = Duration::from_secs(1);
 pub(super) struct Starting {
     /// The signals since the start began.
     pub(super) signals: Signals,
-    watcher: JoinHandle<()>,
+    /// The watcher ends when this is dropped.
+    _watched: oneshot::Sender<()>,
 }
 
 impl Starting {
-    /// Handles signals from now on.
-    pub(super) fn begin(runtime: &Runtime) -> Result<Starting, SignalError> {
-        let _entered = runtime.enter();
-        let watcher = runtime.spawn(end_after_signal(Signals::listen()?));
+    /// Handles signals from now on. A thread of its own watches them, because the broker's runtime
+    /// depends on configs, and reading those may block.
+    pub(super) fn begin() -> Result<Starting, SignalError> {
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(SignalError)?;
+        let entered = runtime.enter();
+        let signals = Signals::listen()?;
+        let end = end_after_signal(Signals::listen()?);
+        drop(entered);
 
-        Ok(Starting { signals: Signals::listen()?, watcher })
+        let (watched, finished) = oneshot::channel();
+        let watch = async {
+            tokio::select! {
+                biased;
+                _ = finished => {}
+                () = end => {}
+            }
+        };
+        thread::Builder::new().spawn(move || runtime.block_on(watch)).map_err(SignalError)?;
+
+        Ok(Starting { signals, _watched: watched })
     }
 
     /// Leaves the signals to the running broker, including one that has arrived already.
     pub(super) fn finish(self) -> Signals {
-        self.watcher.abort();
         self.signals
     }
 }

@@ -118,8 +118,9 @@ pub trait Claim {
 /// it is no replica of (L4), and the metadata quorum elects one leader that stays (L5). Nothing
 /// panics (P1), the same seed gives the same run (P10), and no broker runs apart from its cluster
 /// (P12). Partitions work while a minority is faulty (L6) and after the healing (L7), or health
-/// reports a problem (L8).
-const ELSEWHERE: [&str; 11] = ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "P1", "P10", "P12"];
+/// reports a problem (L8). Moves between disks end (L9).
+const ELSEWHERE: [&str; 12] =
+    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12"];
 
 /// The claims about heavy load.
 const OF_LOAD: [&str; 7] = ["B1", "B2", "B3", "B4", "B5", "B6", "B7"];
@@ -159,6 +160,7 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::compaction_needs_two_segments::CompactionNeedsTwoSegments::new(servers)),
         Box::new(state::recovery_is_idempotent::RecoveryIsIdempotent::default()),
         Box::new(state::no_false_losses::NoFalseLosses),
+        Box::new(state::logs_stay_on_their_disk::LogsStayOnTheirDisk::new(servers)),
         Box::new(state::failed_disk_acknowledges_nothing::FailedDiskAcknowledgesNothing::new(
             servers,
         )),

@@ -28,6 +28,13 @@ impl SimDisk {
     /// Returns the names in a directory that certainly survive a loss.
     pub fn names_after(&self, loss: Loss, dir: &str) -> Vec<String> {
         let world = self.lock();
+        if dir.is_empty() {
+            return world
+                .shown(|root| root.after(loss))
+                .map(|(name, _)| name.to_string())
+                .collect();
+        }
+
         let found = world.find_after(loss, dir).and_then(|node| world.dirs.get(&node));
         found.map(|d| d.after(loss).keys().cloned().collect()).unwrap_or_default()
     }
@@ -47,6 +54,19 @@ impl SimDisk {
         let world = self.lock();
         let file = world.find_after(loss, path).and_then(|node| world.files.get(&node))?;
         file.after(loss).get(at as usize..at as usize + len).map(<[u8]>::to_vec)
+    }
+
+    /// Returns the paths of the files in the roots of all volumes whose names begin like this.
+    pub fn root_files(&self, beginning: &str) -> Vec<String> {
+        let world = self.lock();
+        let names = world
+            .roots()
+            .flat_map(|(volume, root)| root.now.keys().map(move |name| (volume, name)));
+
+        names
+            .filter(|(_, name)| name.starts_with(beginning))
+            .map(|(volume, name)| format!("@{volume}/{name}"))
+            .collect()
     }
 
     /// Returns whether something is true of those contents of a file that certainly survive a loss.

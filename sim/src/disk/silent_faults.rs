@@ -2,7 +2,7 @@
 //! Also reads that fail now and then.
 
 use super::files::NodeId;
-use super::state::{DiskState, Image, ROOT, SilentFault};
+use super::state::{DiskState, Image, SilentFault, root_of};
 use super::{Loss, SimDisk};
 
 /// The file in which a broker notes how far its logs are synced.
@@ -27,7 +27,11 @@ impl SimDisk {
         let mut world = self.lock();
         let hit = std::mem::take(&mut world.betrayed);
         hit.into_iter()
-            .filter_map(|(node, at)| Some((world.path_of(ROOT, "", node)?, at)))
+            .filter_map(|(node, at)| {
+                let path =
+                    world.roots().find_map(|(volume, _)| world.path_of(root_of(volume), "", node));
+                Some((path?, at))
+            })
             .collect()
     }
 
@@ -49,13 +53,16 @@ impl SimDisk {
         file.sync();
     }
 
-    /// Makes a file in the root durable, as the operating system does by itself after a while.
+    /// Makes the files with this name in all roots durable, as the operating system does by itself after
+    /// a while.
     pub fn write_back(&self, name: &str) {
-        let mut world = self.lock();
-        let Ok(node) = world.find(name) else { return };
+        for volume in 0..self.volumes() {
+            let mut world = self.lock();
+            let Ok(node) = world.find(&format!("@{volume}/{name}")) else { continue };
 
-        world.files.get_mut(&node).expect("a file").sync();
-        world.dirs.get_mut(&ROOT).expect("the root").sync();
+            world.files.get_mut(&node).expect("a file").sync();
+            world.dirs.get_mut(&root_of(volume)).expect("a root").sync();
+        }
     }
 
     /// Makes one in so many reads fail; 0 ends that.

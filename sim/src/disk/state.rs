@@ -42,6 +42,24 @@ pub(super) struct DiskState {
     pub(super) image: Option<Image>,
     pub(super) open: usize,
     pub(super) most_open: usize,
+    /// The volume that has trouble.
+    pub(super) trouble: Option<(u32, Trouble)>,
+    /// The volume of each placed log, by the ending of its directory's name.
+    pub(super) homes: BTreeMap<String, u32>,
+}
+
+/// What is wrong with one of several volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// Every operation fails.
+    Failed,
+    /// It has no room.
+    Full,
+}
+
+/// Returns the root directory of a volume.
+pub(super) fn root_of(volume: u32) -> NodeId {
+    ROOT.wrapping_sub(volume.into())
 }
 
 /// What really happens to a write that the disk reports as done.
@@ -111,17 +129,54 @@ impl DiskState {
         self.up()
     }
 
+    /// Returns the root of the volume that a path leads to, and the path within it. Without a prefix
+    /// such as `@1/`, that is the volume on which its log is placed.
+    fn locate<'p>(&self, path: &'p str) -> (NodeId, &'p str) {
+        let (first, rest) = path.split_once('/').unwrap_or((path, ""));
+
+        match first.strip_prefix('@').and_then(|volume| volume.parse().ok()) {
+            Some(volume) => (root_of(volume), rest),
+            None => (root_of(self.home_of(first)), path),
+        }
+    }
+
+    fn home_of(&self, name: &str) -> u32 {
+        self.homes
+            .iter()
+            .find(|(ending, _)| name.ends_with(*ending))
+            .map_or(0, |(_, volume)| *volume)
+    }
+
+    /// Returns the root directory of each volume.
+    pub(super) fn roots(&self) -> impl Iterator<Item = (u32, &DirNode)> {
+        (0..).map_while(|volume| Some((volume, self.dirs.get(&root_of(volume))?)))
+    }
+
+    /// Returns the names in the roots that the machine as a whole shows.
+    pub(super) fn shown<'a>(
+        &'a self,
+        entries: impl Fn(&'a DirNode) -> &'a BTreeMap<String, NodeId>,
+    ) -> impl Iterator<Item = (&'a str, NodeId)> {
+        self.roots().flat_map(move |(volume, root)| {
+            let at_home =
+                entries(root).iter().filter(move |(name, _)| self.home_of(name) == volume);
+            at_home.map(|(name, node)| (name.as_str(), *node))
+        })
+    }
+
     pub(super) fn find(&self, path: &str) -> DiskResult<NodeId> {
         let missing =
             || error(DiskErrorKind::NotFound, &format!("{path}: no such file or directory"));
-        path.split('/').filter(|part| !part.is_empty()).try_fold(ROOT, |dir, part| {
+        let (root, inside) = self.locate(path);
+        inside.split('/').filter(|part| !part.is_empty()).try_fold(root, |dir, part| {
             self.dirs.get(&dir).and_then(|d| d.now.get(part)).copied().ok_or_else(missing)
         })
     }
 
     /// Returns the file or directory that a path certainly leads to after a loss.
     pub(super) fn find_after(&self, loss: Loss, path: &str) -> Option<NodeId> {
-        path.split('/').filter(|part| !part.is_empty()).try_fold(ROOT, |dir, part| {
+        let (root, inside) = self.locate(path);
+        inside.split('/').filter(|part| !part.is_empty()).try_fold(root, |dir, part| {
             self.dirs.get(&dir).and_then(|d| d.after(loss).get(part)).copied()
         })
     }
@@ -152,17 +207,20 @@ impl DiskState {
         Ok(self.files.get_mut(&file.handle.node).expect("files are never forgotten"))
     }
 
-    pub(super) fn collect(&self, dir: NodeId, prefix: &str, out: &mut BTreeMap<String, u64>) {
-        for (name, node) in &self.dirs[&dir].now {
-            match self.files.get(node) {
-                Some(file) => drop(out.insert(format!("{prefix}{name}"), file.now.len() as u64)),
-                None => self.collect(*node, &format!("{prefix}{name}/"), out),
+    /// Adds the length of a file, or of all files in a directory.
+    pub(super) fn collect(&self, path: &str, node: NodeId, out: &mut BTreeMap<String, u64>) {
+        match self.files.get(&node) {
+            Some(file) => drop(out.insert(path.to_string(), file.now.len() as u64)),
+            None => {
+                for (name, inside) in &self.dirs[&node].now {
+                    self.collect(&format!("{path}/{name}"), *inside, out);
+                }
             }
         }
     }
 
     pub(super) fn used(&self) -> u64 {
-        self.used_in(ROOT)
+        self.roots().map(|(volume, _)| self.used_in(root_of(volume))).sum()
     }
 
     fn used_in(&self, dir: NodeId) -> u64 {

@@ -7,6 +7,7 @@ mod compaction;
 mod compaction_races;
 mod costs;
 mod damage;
+mod disks;
 mod faults;
 mod guests;
 mod heartbeat_members;
@@ -74,6 +75,7 @@ impl Plan {
         .tuned()
         .with_strict_limits()
         .with_logins()
+        .with_disks()
     }
 }
 

@@ -103,6 +103,9 @@ pub enum Fault {
     /// A broker's machine comes back with an empty disk. All old data may be lost, and all new data
     /// must be right.
     Wipe { server: usize, down_ms: u64 },
+    /// One of a broker's further disks has a fault, for `ms`. If that takes its directory offline, an
+    /// operator restarts the broker some time later.
+    Volume { server: usize, volume: u32, how: VolumeFault, ms: u64 },
     /// No packets pass between a client and a broker, in one direction or both.
     Cut { user: usize, server: usize, up: bool, down: bool, ms: u64 },
     /// The connections between a client and a broker are reset. `tells` says whether the client and
@@ -128,6 +131,21 @@ pub enum Fault {
     StrikeLeader { blow: Blow, ms: u64 },
     /// An operator makes a mistake, or acts at a bad moment.
     Mistake(Mistake),
+}
+
+/// What happens to one of several disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VolumeFault {
+    /// Every operation fails.
+    Fails,
+    /// It has no room.
+    Full,
+    /// It completes no write.
+    Hangs,
+    /// The broker goes down, and starts without it.
+    Unmounted,
+    /// The broker goes down, and is started with an empty one and the flag that says so.
+    Replaced,
 }
 
 /// The pattern of a network partition.
@@ -186,6 +204,11 @@ impl Fault {
             Fault::BetrayWrite { elsewhere: true, .. } => "misdirected write",
             Fault::RollBack { .. } => "older disk",
             Fault::Wipe { .. } => "wiped disk",
+            Fault::Volume { how: VolumeFault::Fails, .. } => "one disk fails",
+            Fault::Volume { how: VolumeFault::Full, .. } => "one disk is full",
+            Fault::Volume { how: VolumeFault::Hangs, .. } => "one disk hangs",
+            Fault::Volume { how: VolumeFault::Unmounted, .. } => "one disk is unmounted",
+            Fault::Volume { how: VolumeFault::Replaced, .. } => "one disk is replaced",
             Fault::Cut { .. } => "cut",
             Fault::Reset { .. } => "reset",
             Fault::Storm { .. } => "storm",
@@ -228,6 +251,7 @@ impl Fault {
             | Fault::BetrayWrite { server, .. }
             | Fault::RollBack { server, .. }
             | Fault::Wipe { server, .. }
+            | Fault::Volume { server, .. }
             | Fault::Cut { server, .. }
             | Fault::Reset { server, .. }
             | Fault::Jump { server, .. } => *server = at,
@@ -253,11 +277,25 @@ impl Fault {
                 | Fault::BetrayWrite { .. }
                 | Fault::RollBack { .. }
                 | Fault::Wipe { .. }
+                | Fault::Volume { how: VolumeFault::Replaced, .. }
         )
     }
 
+    /// Returns the broker whose disk it damages, if the plan names one.
+    pub fn damaged_server(&self) -> Option<usize> {
+        match *self {
+            Fault::Flip { server, .. }
+            | Fault::FlipRecord { server, .. }
+            | Fault::BetrayWrite { server, .. }
+            | Fault::RollBack { server, .. }
+            | Fault::Wipe { server, .. }
+            | Fault::Volume { server, how: VolumeFault::Replaced, .. } => Some(server),
+            _ => None,
+        }
+    }
+
     /// The names of all faults, in order.
-    pub const NAMES: [&'static str; 40] = [
+    pub const NAMES: [&'static str; 45] = [
         "kill",
         "power loss",
         "crash while writing",
@@ -278,6 +316,11 @@ impl Fault {
         "misdirected write",
         "older disk",
         "wiped disk",
+        "one disk fails",
+        "one disk is full",
+        "one disk hangs",
+        "one disk is unmounted",
+        "one disk is replaced",
         "cut",
         "reset",
         "storm",

@@ -27,6 +27,7 @@ use crate::workload::heartbeat_members::{HeartbeatMembers, HeartbeatMembersPlan}
 use crate::workload::hostile_client::{HostileClient, HostileClientPlan};
 use crate::workload::offset_auditor::{OffsetAuditor, OffsetAuditorPlan};
 use crate::workload::producer::{Producer, ProducerPlan};
+use crate::workload::replica_mover::{ReplicaMover, ReplicaMoverPlan};
 use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan};
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
@@ -220,6 +221,8 @@ pub enum Deeds {
     Bulk(BulkProducerPlan),
     /// Changes passwords and quotas.
     Secure(SecurityOperatorPlan),
+    /// Moves replicas between the disks of brokers.
+    Move(ReplicaMoverPlan),
 }
 
 impl Deeds {
@@ -241,6 +244,7 @@ impl Deeds {
             Deeds::Share(plan) => Box::new(ShareWorker::new(plan)),
             Deeds::Bulk(plan) => Box::new(BulkProducer::new(plan)),
             Deeds::Secure(plan) => Box::new(SecurityOperator::new(plan)),
+            Deeds::Move(plan) => Box::new(ReplicaMover::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

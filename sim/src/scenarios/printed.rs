@@ -76,6 +76,8 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::KeepTail { log, from, to } => {
             format!("disk: keep {} {from}..{to}", name(broker, *log))
         }
+        StoreOp::Vacate { log } => format!("disk: vacate {}", name(broker, *log)),
+        StoreOp::Place(_) => "disk: store the placements".to_string(),
         StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),
         StoreOp::Tidy { logs } => {
             let logs: Vec<String> = logs.iter().map(|log| name(broker, *log)).collect();

@@ -237,6 +237,9 @@ impl Process {
             | Effect::Peers(_)
             | Effect::Identity { .. }
             | Effect::OldestProtocol(_) => {}
+            Effect::StoreCopy { .. } | Effect::Placed { .. } => {
+                unreachable!("there is one directory")
+            }
             Effect::Stopped => told.push("it has stopped".into()),
         }
     }

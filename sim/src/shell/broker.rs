@@ -57,8 +57,12 @@ async fn start(stage: &Stage, id: usize) -> Result<Node, String> {
         directory_id: [id as u8 + 1; 16],
     };
     let synced = is_synced(server);
-    let options =
-        StoreOptions { batches_at_once: server.batches_at_once, synced, ..StoreOptions::default() };
+    let options = StoreOptions {
+        batches_at_once: server.batches_at_once,
+        synced,
+        lanes: config.disks.lanes.unwrap_or(1),
+        ..StoreOptions::default()
+    };
     let (store, found) = match Store::open(machine.disk.clone(), options, &fresh, wall()) {
         Ok(opened) => opened,
         Err(why) => return Err(format!("its log directory cannot be opened: {why}")),

@@ -35,9 +35,10 @@ pub(super) fn fitted(mut plan: Plan) -> Plan {
     let keeps = |(name, _): &(String, String)| !FORGETFUL.contains(&name.as_str());
     for server in &mut plan.servers {
         server.configs.retain(keeps);
+        server.configs.retain(|(name, _)| name != "log.dirs");
     }
-    // Its nodes have no listener with SASL.
-    plan.users.retain(|user| !matches!(user.does, Deeds::Secure(_)));
+    // Its nodes have one log directory, and no listener with SASL.
+    plan.users.retain(|user| !matches!(user.does, Deeds::Secure(_) | Deeds::Move(_)));
     for user in &mut plan.users {
         user.login = None;
         if let Deeds::Operate(operator) = &mut user.does {
@@ -98,6 +99,7 @@ fn fit(FaultPlan { at_ms, what }: FaultPlan, count: usize) -> Option<FaultPlan> 
         Fault::SlowDisk { .. }
         | Fault::SlowCleaner { .. }
         | Fault::Stall { .. }
+        | Fault::Volume { .. }
         | Fault::FailReads { .. }
         | Fault::FailOpens { .. }
         | Fault::Jump { .. }

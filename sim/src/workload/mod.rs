@@ -20,6 +20,7 @@ pub mod produce_by_hand;
 pub mod producer;
 pub mod progress_probe;
 pub mod reassignments;
+pub mod replica_mover;
 pub mod security_operator;
 pub mod share_worker;
 pub(crate) mod streams_requests;

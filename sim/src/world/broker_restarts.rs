@@ -34,10 +34,15 @@ impl World {
             // A disk that has failed is not trusted until it was checked, so the machine is
             // switched off.
             self.end_server(id, true, down_ms);
+        } else {
+            self.plan_repair(id);
         }
     }
 
     pub(super) fn end_server(&mut self, id: usize, power: bool, down_ms: u64) {
+        // A disk that has failed is not trusted until it was checked.
+        let power = power || self.servers[id].has_offline_dir();
+
         let place = Place::Server(id);
         for link in self.network.links_of(place) {
             if power {

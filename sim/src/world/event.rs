@@ -83,6 +83,13 @@ pub enum Event {
         /// How long the broker is down for that, in milliseconds.
         down_ms: u64,
     },
+    /// An operator restarts a broker that runs with an offline directory.
+    Repair {
+        /// The broker.
+        server: usize,
+        /// The life of its process.
+        life: u64,
+    },
     /// An operator checks whether a broker may be removed permanently now.
     Retire {
         /// The broker.

@@ -133,6 +133,9 @@ impl World {
                 self.end_fault_in(index, ms);
             }
             Fault::Wipe { server, down_ms } => self.roll_back(server, true, down_ms),
+            Fault::Volume { server, volume, how, ms } => {
+                self.strike_volume(index, server, volume, how, ms)
+            }
             Fault::Jump { server, by_ms } => self.servers[server].clock.off_ms += by_ms,
             _ => self.hamper_server(index, fault),
         }
@@ -201,6 +204,7 @@ impl World {
         self.relieve_peers(index);
         match self.plan.faults[index].what.clone() {
             Fault::Full { server, .. } => self.servers[server].disk.set_room(None),
+            Fault::Volume { server, .. } => self.relieve_volumes(server),
             Fault::FailReads { server, .. } => self.servers[server].disk.fail_reads(0),
             Fault::FailOpens { server, .. } => self.servers[server].disk.refuse_opens(false),
             Fault::RollBack { server, down_ms, .. } if self.phase == Phase::Load => {

@@ -79,6 +79,7 @@ fn own_problem(server: &Server, broker: &Broker) -> Option<&'static str> {
     let reserve = BrokerConfig::new(settings(&server.configs)).disk_reserve_bytes;
 
     match () {
+        () if !summary.offline_dirs.is_empty() => Some("has an offline log directory"),
         () if summary.is_disk_stalled => Some("has a stalled disk"),
         () if summary.disk.0 < reserve => Some("has a full disk"),
         () if summary.failing_logs > 0 => Some("keeps failing to read or write"),

@@ -33,6 +33,8 @@ mod servers;
 mod settling;
 mod shards;
 mod tombstone_retention;
+mod volume_faults;
+mod volumes;
 
 use std::collections::BTreeMap;
 
@@ -294,6 +296,10 @@ impl World {
             }
             Event::Echo { .. } => {}
             Event::ReplaceDisk { server, down_ms } => self.replace_disk(server, down_ms),
+            Event::Repair { server, life } if self.servers[server].life == life => {
+                self.repair(server)
+            }
+            Event::Repair { .. } => {}
             Event::Retire { server } => self.retire(server),
             Event::Flap { fault, stands, until } => self.flap(fault, stands, until),
             Event::Fault(index) if self.phase == Phase::Load => self.strike(index),
@@ -454,6 +460,10 @@ impl World {
             server.stalled_until = 0;
             server.crash_in_checkpoint = None;
             server.crash_in_load = server::crash_in_load::CrashInLoad::No;
+        }
+        for server in 0..self.servers.len() {
+            self.relieve_volumes(server);
+            self.repair(server);
         }
         self.crashes.iter_mut().for_each(|c| *c = None);
 

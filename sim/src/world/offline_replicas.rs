@@ -1,6 +1,6 @@
-//! Partitions whose only eligible replica is offline, and has records that no other one has. No
-//! broker can know that these were never acknowledged, so an operator holds an unclean election. It
-//! must lose no acknowledged record.
+//! Partitions whose only eligible replica is offline and has records that no other one has, or was on
+//! a replaced disk. No broker can know that its last records were never acknowledged, so an operator
+//! holds an unclean election. It must lose no acknowledged record.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -49,6 +49,13 @@ impl World {
 
     fn waits_for_offline_replica(&self, log: LogId, state: &PartitionState) -> bool {
         let (None, [only]) = (state.leader, &state.elr[..]) else { return false };
+
+        let is_on_replaced_disk = |broker: &Broker| {
+            !broker.is_online(broker.placement(log).dir) && !broker.has_offline_dir()
+        };
+        if self.servers[place(*only)].broker().is_some_and(is_on_replaced_disk) {
+            return true;
+        }
 
         let end_at = |id: &BrokerId| Some(self.servers.get(place(*id))?.broker()?.log(log)?.end());
         let is_shorter = |id: &BrokerId| end_at(id).is_some_and(|end| Some(end) < end_at(only));

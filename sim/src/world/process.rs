@@ -13,15 +13,12 @@ use quipu_core::exchange::producer_queue::ProducerQueue;
 use quipu_core::exchange::quota_charges::QuotaMeter;
 use quipu_core::exchange::replies::{OpenRequest, Replies};
 use quipu_core::exchange::sasl;
-use quipu_core::ids::{BrokerId, ConnId};
+use quipu_core::ids::{BrokerId, ConnId, LaneId};
 use quipu_core::peer::handshake::{Me, PeerIdentity};
 use quipu_core::record::check::Rules;
-use quipu_core::storage::Store;
-use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::compaction::progress::{CleanerOrder, Progress};
-use quipu_core::storage::lanes::LaneLayout;
+use quipu_core::storage::log_dirs::{Cleaners, LogDirParts, LogDirs, Readers};
 use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::reader::Reader;
 use quipu_core::time::Instant;
 use quipu_core::wire;
 use quipu_core::wire::version_flags::VersionFlags;
@@ -39,10 +36,10 @@ pub(super) struct Process {
     pub(super) broker: Broker,
     /// Its greeting for other brokers.
     pub(super) greeting: PeerIdentity,
-    /// The lanes of its disk, by id.
-    pub(super) lanes: Vec<Lane>,
-    pub(super) reader: Reader<SimDisk>,
-    pub(super) cleaner: Cleaner<SimDisk>,
+    /// The lanes of its directories that were online at the start.
+    pub(super) lanes: BTreeMap<LaneId, Lane>,
+    pub(super) reader: Readers<SimDisk>,
+    pub(super) cleaner: Cleaners<SimDisk>,
     /// The order that the cleaner is carrying out.
     pub(super) cleaning: Option<CleanerOrder>,
     /// The merged segment that a slow cleaner has not handed over yet.
@@ -113,11 +110,12 @@ impl Process {
         config: BrokerConfig,
         supports: FeatureLevel,
         seed: u64,
-        store: Store<SimDisk>,
+        dirs: LogDirs<SimDisk>,
         found: Recovered,
     ) -> Process {
         let addresses = config.voters.clone();
-        let layout = LaneLayout::of_broker(config.is_alone());
+        let layout = dirs.layout(config.is_alone());
+        let LogDirParts { lanes, readers, cleaners } = dirs.into_parts(layout);
         let broker = Broker::new(config, seed, found).with_lanes(layout).supporting(supports);
         let Me { cluster, id, directory, incarnation, runs, .. } = broker.me();
         let protocol = supports.oldest_protocol();
@@ -126,11 +124,11 @@ impl Process {
             addresses,
             greeting: PeerIdentity { id, cluster, directory, incarnation, protocol, runs },
             broker,
-            reader: store.reader(),
-            cleaner: store.cleaner(),
+            reader: readers,
+            cleaner: cleaners,
             cleaning: None,
             merged: None,
-            lanes: store.into_lanes(layout).into_iter().map(Lane::new).collect(),
+            lanes: lanes.into_iter().map(|store| (store.lane(), Lane::new(store))).collect(),
             rules: Arc::default(),
             meter: QuotaMeter::default(),
             claims: Vec::new(),

@@ -18,6 +18,7 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input, Note};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::ConnId;
+use quipu_core::ids::LogRange;
 use quipu_core::peer::handshake::PeerIdentity;
 
 use self::cleaner::CleanerDelays;
@@ -30,6 +31,7 @@ use super::event::{Event, Read, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
 use super::network::{Network, Packet};
 use super::process::Process;
+use super::volumes::Volumes;
 use crate::accounts::SimRealm;
 use crate::claims::connections::Traffic;
 use crate::claims::load::work_per_step::{self, WorkAccount};
@@ -110,6 +112,8 @@ pub struct Server {
     rng: Rng,
     echo_rng: Rng,
     overlap_rng: Rng,
+    /// The state of its further volumes.
+    pub(super) volumes: Volumes,
 }
 
 /// The part of the world that a server acts upon.
@@ -175,6 +179,7 @@ impl Server {
             rng,
             echo_rng: Rng::new(!seed),
             overlap_rng: Rng::new(seed.rotate_left(32)),
+            volumes: Volumes::new(seed),
         }
     }
 
@@ -187,6 +192,13 @@ impl Server {
     pub fn waits_until(&self, what: &ServerEvent) -> Moment {
         match what {
             ServerEvent::Wake | ServerEvent::Dial(..) | ServerEvent::Resume(_) => self.paused_until,
+            ServerEvent::RoundDone(lane)
+                if self
+                    .broker()
+                    .is_some_and(|broker| self.volumes.hangs(broker.lanes().dir_of(*lane))) =>
+            {
+                Moment::MAX
+            }
             ServerEvent::RoundDone(_) | ServerEvent::Read(_) | ServerEvent::Cleaned => {
                 self.paused_until.max(self.stalled_until)
             }
@@ -196,6 +208,11 @@ impl Server {
     /// Returns the broker's state machine, if the process runs.
     pub fn broker(&self) -> Option<&Broker> {
         self.process.as_ref().map(|p| &p.broker)
+    }
+
+    /// Returns whether its process runs with a log directory that is offline.
+    pub fn has_offline_dir(&self) -> bool {
+        self.broker().is_some_and(Broker::has_offline_dir)
     }
 
     /// Ends the process at once. The disk shows whether a write was interrupted.
@@ -320,18 +337,25 @@ impl Server {
 
     fn read(&mut self, around: &mut Around<'_>, read: Read) {
         let Some(process) = &mut self.process else { return };
-        let reader = process.reader.clone();
+        let readers = process.reader.clone();
+        let records = |range: LogRange| readers.of(range.log, |reader| reader.read(range));
+
         let input = match read {
-            Read::Load(load, range) => Input::Loaded { load, result: reader.batches(range) },
-            Read::Share(load, range) => Input::Read { load, result: reader.read(range) },
+            Read::Load(load, range) => Input::Loaded {
+                load,
+                result: readers.of(range.log, |reader| reader.batches(range)),
+            },
+            Read::Share(load, range) => Input::Read { load, result: records(range) },
             Read::DeadLetters(load, order) => {
-                Input::DeadLettersBuilt { load, result: order.build(|range| reader.read(range)) }
+                Input::DeadLettersBuilt { load, result: order.build(records) }
             }
-            Read::Look(lookup, log, what, below) => {
-                Input::Looked { lookup, result: reader.look(log, what, below) }
-            }
-            Read::Answer(conn) => return self.answer_read(around, conn, &reader),
+            Read::Look(lookup, log, what, below) => Input::Looked {
+                lookup,
+                result: readers.of(log, |reader| reader.look(log, what, below)),
+            },
+            Read::Answer(conn) => return self.answer_read(around, conn, records),
         };
+
         self.step(around, [input]);
     }
 
@@ -395,9 +419,10 @@ impl Server {
                 }
             }
             Effect::Close { conn, .. } => cut.push(conn),
-            Effect::Store { lane, mark, op } => {
-                process.lanes[lane.0 as usize].queue.push((mark, op))
+            Effect::Store { lane, mark, op } | Effect::StoreCopy { lane, mark, op } => {
+                process.lanes.get_mut(&lane).expect("a lane that is online").queue.push((mark, op))
             }
+            Effect::Placed { log, dir } => process.reader.place(log, dir),
             Effect::Load { load, range } => {
                 self.crash_in_load.note_load(&process.broker, range.log);
                 self.plan_read(around.queue, Read::Load(load, range));

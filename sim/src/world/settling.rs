@@ -35,7 +35,10 @@ impl World {
 
         let are_up = self.servers.iter().all(|server| server.is_up() || server.is_retired);
         let are_done = self.restless().next().is_none();
-        let at_rest = are_up && (are_done || self.gives_up_clients()) && self.has_converged();
+        let at_rest = are_up
+            && (are_done || self.gives_up_clients())
+            && self.have_moves_ended()
+            && self.has_converged();
         let is_hopeless =
             self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
 

@@ -1,6 +1,8 @@
-//! Two lanes in one log directory, and the files that they share.
+//! Several lanes in one log directory, and the files that they share.
 
-use quipu_core::storage::lanes::LaneLayout;
+use quipu_core::disk::Disk;
+use quipu_core::storage::lanes::METADATA_DIR;
+use quipu_core::storage::log_dirs::LogDirs;
 
 use super::*;
 
@@ -20,10 +22,15 @@ fn two_lanes(disk: &SimDisk) -> [Store<SimDisk>; 2] {
     }
     drop(store);
 
-    let Ok(stores) = open(disk).0.into_lanes(LaneLayout::SeparateMetadata).try_into() else {
-        panic!("not two lanes")
-    };
+    let Ok(stores) = lanes(open(disk).0, false).try_into() else { panic!("not two lanes") };
     stores
+}
+
+fn lanes(store: Store<SimDisk>, is_alone: bool) -> Vec<Store<SimDisk>> {
+    let dirs = LogDirs::from(store);
+    let layout = dirs.layout(is_alone);
+
+    dirs.into_parts(layout).lanes
 }
 
 fn ends(found: &Recovered) -> [Option<i64>; 3] {
@@ -93,5 +100,36 @@ fn removals_survive_a_checkpoint_of_either_lane() {
         disk.lose_power();
 
         assert_eq!(ends(&open(&disk).1), [None, None, Some(1)]);
+    }
+}
+
+#[test]
+fn journals_of_any_number_of_lanes_are_replayed_by_any_other_number() {
+    let logs: Vec<LogId> = (0..12).map(|partition| LogId { partition, ..LOG }).collect();
+    let disk = SimDisk::new(0);
+    run(
+        &mut open(&disk).0,
+        logs.iter().flat_map(|log| [create(*log), append_to(*log, 0)]).collect(),
+    );
+
+    for (at, count) in (1..).zip([4, 1, 3, 2, 4, 1]) {
+        let change = |options: &mut StoreOptions| {
+            options.lanes = count;
+            options.journal_bytes = 1 << 20;
+        };
+        let (store, found) = try_open(&disk, change).expect("starts");
+        assert!(found.logs.iter().all(|log| log.end == Offset(at)), "{found:?}");
+
+        let dirs = LogDirs::from(store);
+        let layout = dirs.layout(true);
+        for (lane, mut store) in layout.lanes().zip(dirs.into_parts(layout).lanes) {
+            let own = logs.iter().filter(|log| layout.of_log(METADATA_DIR, **log) == lane);
+            run(&mut store, own.map(|log| append_to(*log, at)).collect());
+        }
+
+        let journals = disk.list("").expect("readable");
+        let journals = journals.iter().filter(|(name, _)| name.starts_with("append-journal"));
+        assert_eq!(journals.count(), count as usize);
+        disk.lose_power();
     }
 }

@@ -10,6 +10,7 @@ mod full;
 mod gaps;
 mod kept;
 mod lanes;
+mod log_dirs;
 mod lookups;
 mod many_logs;
 mod outdated;
@@ -38,16 +39,19 @@ const LOG: LogId = LogId { topic: TopicId([5; 16]), partition: 3 };
 const ELECTION: &str = "quorum-state";
 const FIRST: &str = "orders-3-BQUFBQUFBQUFBQUFBQUFBQ/00000000000000000000.log";
 
-fn try_open(
-    disk: &SimDisk,
-    change: impl Fn(&mut StoreOptions),
-) -> Result<(Store<SimDisk>, Recovered), String> {
-    let fresh = FreshIdentity {
+fn fresh() -> FreshIdentity {
+    FreshIdentity {
         cluster_id: None,
         new_cluster_id: "sim".into(),
         node_id: 1,
         directory_id: [3; 16],
-    };
+    }
+}
+
+fn try_open(
+    disk: &SimDisk,
+    change: impl Fn(&mut StoreOptions),
+) -> Result<(Store<SimDisk>, Recovered), String> {
     let mut options = StoreOptions {
         max_open_files: 8,
         // Tests damage segments, which a start would restore from the journal.
@@ -56,7 +60,7 @@ fn try_open(
         ..StoreOptions::default()
     };
     change(&mut options);
-    Store::open(disk.clone(), options, &fresh, Timestamp(1000)).map_err(|e| e.to_string())
+    Store::open(disk.clone(), options, &fresh(), Timestamp(1000)).map_err(|e| e.to_string())
 }
 
 fn open(disk: &SimDisk) -> (Store<SimDisk>, Recovered) {

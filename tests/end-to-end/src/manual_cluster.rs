@@ -72,8 +72,8 @@ impl ManualCluster {
         self.directory.path().join(id.to_string())
     }
 
-    /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if it is
-    /// missing, and `--peer-listen` if there are `--voters`.
+    /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if they
+    /// name no directory, and `--peer-listen` if there are `--voters`.
     pub fn start(&mut self, id: i32, flags: &[&str]) {
         self.start_in(id, flags, &[]);
     }
@@ -86,7 +86,7 @@ impl ManualCluster {
         let lives = member.lives + 1;
         let mut words = vec!["serve".to_string(), "--log-format".into(), "text".into()];
         words.extend(["--node-id".into(), id.to_string(), "--listen".into(), clients.to_string()]);
-        if !flags.contains(&"--data-dir") {
+        if !flags.iter().any(|flag| *flag == "--data-dir" || flag.starts_with("log.dirs=")) {
             words.extend(["--data-dir".into(), self.home(id).to_string_lossy().into_owned()]);
         }
         // A single broker has no peers.

@@ -1,18 +1,23 @@
-//! DescribeLogDirs: the only log directory of this broker, with the size of every replica in it and
-//! the free space of its volume.
+//! DescribeLogDirs: the log directories of this broker, with the size of every replica in them and
+//! the free space of their volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::log_dirs::LogDir;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::request_context::RequestContext;
-use crate::ids::LogId;
+use crate::ids::{LogDirId, LogId};
+use crate::storage::placement::LogDirState;
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+
+/// The replicas in one directory, by topic.
+type Topics<'a> = BTreeMap<&'a str, Vec<DescribeLogDirsPartition>>;
 
 /// Handles DescribeLogDirs.
 pub(crate) fn handle(
@@ -21,48 +26,81 @@ pub(crate) fn handle(
     logs: &Logs,
     request: DescribeLogDirsRequest,
 ) {
-    let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     let asked: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
         topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic.as_str(), *p))).collect()
     });
+    let is_asked = |(log, partition): &(&LogId, &Replica)| {
+        let name = (partition.topic.as_str(), log.partition);
+        **log != LogId::METADATA && asked.as_ref().is_none_or(|asked| asked.contains(&name))
+    };
 
-    for (log, partition) in logs.partitions.iter().filter(|(log, _)| **log != LogId::METADATA) {
-        if asked
-            .as_ref()
-            .is_none_or(|asked| asked.contains(&(partition.topic.as_str(), log.partition)))
-        {
-            topics.entry(&partition.topic).or_default().push(entry(*log, partition));
+    let mut by_dir: BTreeMap<LogDirId, Topics<'_>> = BTreeMap::new();
+    for (log, partition) in logs.partitions.iter().filter(is_asked) {
+        let mut add = |dir, entry| {
+            by_dir.entry(dir).or_default().entry(&partition.topic).or_default().push(entry);
+        };
+
+        add(logs.lanes.placements.dir_of(*log), entry(*log, partition));
+        if let Some(target) = logs.lanes.placements.get(*log).and_then(|placed| placed.target) {
+            add(target, future_entry(logs, *log, partition));
         }
     }
 
-    // A file system may report no size. Kafka's value for an unknown one is -1.
-    let has_size = logs.space.total > 0;
-    let reported = |bytes| if has_size { i64::try_from(bytes).unwrap_or(i64::MAX) } else { -1 };
+    let listed = logs.dirs.iter().filter(|(_, dir)| dir.state != LogDirState::Replaced);
+    let results = listed
+        .map(|(id, dir)| describe(metadata, logs, dir, by_dir.remove(&id).unwrap_or_default()))
+        .collect();
 
-    let dead = logs.is_dead();
+    context.reply(metadata, DescribeLogDirsResponse { results, ..Default::default() }.into());
+}
+
+fn describe(
+    metadata: &Metadata,
+    logs: &Logs,
+    dir: &LogDir,
+    topics: Topics<'_>,
+) -> DescribeLogDirsResult {
+    // A file system may report no size. Kafka's value for an unknown one is -1.
+    let has_size = dir.total > 0 && dir.is_online();
+    let reported = |bytes| if has_size { signed(bytes) } else { -1 };
+
+    let has_failed = logs.is_dead() || !dir.is_online();
     let topics = topics
         .into_iter()
+        .filter(|_| dir.is_online())
         .map(|(name, partitions)| DescribeLogDirsTopic { name: name.to_string(), partitions });
-    let result = DescribeLogDirsResult {
-        error_code: if dead { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
-        log_dir: metadata.config().settings().log_dir(),
-        topics: topics.collect(),
-        total_bytes: reported(logs.space.total),
-        usable_bytes: reported(logs.space.free),
-        is_cordoned: metadata.image().is_cordoned(metadata.me()),
-    };
 
-    context.reply(
-        metadata,
-        DescribeLogDirsResponse { results: vec![result], ..Default::default() }.into(),
-    );
+    DescribeLogDirsResult {
+        error_code: if has_failed { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
+        log_dir: dir.path.clone(),
+        topics: topics.collect(),
+        total_bytes: reported(dir.total),
+        usable_bytes: reported(dir.free),
+        is_cordoned: metadata.config().settings().cordons_dir(&dir.path),
+    }
 }
 
 fn entry(log: LogId, partition: &Replica) -> DescribeLogDirsPartition {
     DescribeLogDirsPartition {
         partition_index: log.partition,
-        partition_size: i64::try_from(partition.log.segments().bytes()).unwrap_or(i64::MAX),
+        partition_size: signed(partition.log.segments().bytes()),
         offset_lag: 0,
         is_future_key: false,
     }
+}
+
+/// Returns the entry for the copy of a replica that moves.
+fn future_entry(logs: &Logs, log: LogId, partition: &Replica) -> DescribeLogDirsPartition {
+    let (end, bytes) = logs.moves.progress(log).unwrap_or((partition.log.start(), 0));
+
+    DescribeLogDirsPartition {
+        partition_index: log.partition,
+        partition_size: signed(bytes),
+        offset_lag: (partition.log.end() - end).max(0),
+        is_future_key: true,
+    }
+}
+
+fn signed(bytes: u64) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
 }

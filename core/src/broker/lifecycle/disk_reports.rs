@@ -62,7 +62,9 @@ pub(crate) fn ask_for_hand_over(
             .partition(*log)
             .is_some_and(|state| state.leader == Some(metadata.me()) && state.isr.len() > 1)
     };
-    let failing: Vec<LogId> = logs.failing.lasting().into_iter().filter(can_move).collect();
+    let mut failing = logs.failing.lasting();
+    failing.extend(logs.logs_without_space(metadata));
+    let failing: Vec<LogId> = failing.into_iter().filter(can_move).collect();
     let requests = if logs.disk_is_low(metadata) {
         vec![HandOver::DiskFull]
     } else {
@@ -91,6 +93,11 @@ pub(crate) fn ask_to_be_replaced(
         let state = metadata.image().partition(*log).filter(|state| state.replicas.len() > 1)?;
         let is_offline =
             logs.partitions.get(log).is_some_and(|partition| partition.offline.is_some());
+
+        // A log stays in an offline directory after it was replaced.
+        if !logs.dir_of(*log).is_online() && logs.damaged.may_go(*log, state, metadata.me()) {
+            return None;
+        }
 
         // The only in-sync replica may have records that the others can still copy.
         (is_offline || state.isr != [metadata.me()]).then_some((*log, state.leader_epoch))

@@ -8,6 +8,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata_log;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::moves;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::quorum::Quorum;
@@ -28,6 +29,7 @@ pub(crate) fn stop_at_once(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
 
     if logs.is_ready() {
+        moves::stop(logs, step);
         if metadata.is_alone() {
             metadata_log::snapshots::keep_snapshot(metadata, logs, step);
         }

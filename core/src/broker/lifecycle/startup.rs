@@ -7,6 +7,7 @@ use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata::active_brokers;
+use crate::broker::partitions::log_placement;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::roles::NO_ROLE;
 use crate::broker::partitions::{roles, stray_logs};
@@ -33,11 +34,15 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     StateTopic::ALL
         .into_iter()
         .for_each(|topic| shard_loading::count_shards(metadata, coordinators, topic));
+    log_placement::open_dirs(&parts.metadata, &mut parts.logs, step);
     open_partitions(parts, step, logs);
+    log_placement::partitions_opened(&mut parts.logs, step);
     parts.metadata_log.quorum_mut().into_iter().for_each(Quorum::trust_log);
     periodic_tasks::start_timers(&parts.metadata, &mut parts.logs, step);
     step.note(Note::Ready);
-    parts.logs.watch_space(&parts.metadata, step);
+    for dir in parts.logs.dirs.online().map(|(dir, _)| dir).collect::<Vec<_>>() {
+        parts.logs.watch_space(&parts.metadata, step, dir);
+    }
 
     while let Some(held) = parts.waiting.held.pop_front() {
         requests::receive(parts, step, held);
@@ -63,6 +68,12 @@ fn open_partitions(
     for (log, name, epoch) in wanted {
         let high = parts.logs.marks.get(&log).copied().unwrap_or_default();
         let found = logs.remove(&log);
+
+        if let Some(why) = parts.logs.dir_of(log).outage() {
+            parts.logs.damaged.note(log, NO_ROLE);
+            roles::open(parts, step, Replica::new(Log::empty(log), name, NO_ROLE, Some(why)));
+            continue;
+        }
         let is_truncated = match &found {
             Some(found) => parts.logs.truncations.found(step, &name, found, high),
             None => parts.logs.truncations.missing(step, &name, log, high),

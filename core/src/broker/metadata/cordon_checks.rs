@@ -4,7 +4,7 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::step_context::StepContext;
 use crate::caller::ReplyTo;
-use crate::cluster::cordon::STATIC_CORDON;
+use crate::cluster::cordon::{LOG_DIR_COUNT, STATIC_CORDON};
 use crate::config::AlterOp;
 use crate::config::cordon::CORDONED_LOG_DIRS;
 use crate::wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
@@ -49,8 +49,8 @@ fn wrong_cordon(
     value: Option<&str>,
 ) -> Option<String> {
     match (name, value) {
-        (STATIC_CORDON, _) => {
-            Some(format!("{STATIC_CORDON} cannot be altered; alter {CORDONED_LOG_DIRS}"))
+        (STATIC_CORDON | LOG_DIR_COUNT, _) => {
+            Some(format!("{name} cannot be altered; alter {CORDONED_LOG_DIRS}"))
         }
         (CORDONED_LOG_DIRS, Some(_)) if resource.is_empty() => Some(format!(
             "Cannot update these configs at default cluster level, broker id must be specified: \

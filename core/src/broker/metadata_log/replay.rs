@@ -134,7 +134,11 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
     let mut logs: BTreeMap<LogId, RecoveredLog> =
         std::mem::take(logs).into_iter().map(|l| (l.log, l)).collect();
     let metadata = logs.remove(&LogId::METADATA);
-    let is_empty = logs.is_empty();
+    // A broker whose first directory was replaced joins as a new one, with the logs in the others.
+    let is_replaced = parts.logs.dirs.are_several()
+        && parts.lifecycle.runs().is_empty()
+        && parts.metadata.has_other_voters();
+    let is_empty = logs.is_empty() || is_replaced;
     parts.logs.phase = Phase::Replaying { logs };
 
     let found = match metadata {

@@ -21,7 +21,6 @@ use crate::broker::waiting::state::DelayedRequests;
 use crate::cluster::image::MetadataImage;
 use crate::ids::{LogId, Offset};
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::storage::lanes::LaneLayout;
 use crate::storage::ops::StoreOp;
 use crate::wire::ErrorCode;
 
@@ -196,7 +195,7 @@ fn store_snapshot(
 
     // The restart at a fetched snapshot advances the metadata's recovery point, which must not
     // pass the partitions'.
-    if is_fetched && logs.lanes.layout != LaneLayout::Single {
+    if is_fetched && logs.lanes.layout.has_metadata_lane {
         logs.move_recovery_point(step, Completion::BeforeSnapshot);
     } else {
         write_snapshot(metadata_log, logs, step);

@@ -14,18 +14,18 @@ pub(crate) fn level(metadata: &Metadata, logs: &Logs) -> Option<Backpressure> {
     let lanes = &logs.lanes;
     let bounds = metadata.bounds();
 
-    let queued_bytes = lanes.queued_bytes();
-    let own_bytes = queued_bytes.saturating_sub(lanes.fetched.bytes());
+    let queued = lanes.queued_bytes();
+    let own_bytes = queued.all.saturating_sub(queued.fetched);
     let share = follower_backlog_bytes(metadata, logs).div_ceil(PRODUCERS_SHARE);
 
     // A follower that has paused for its disk gets new records only a round trip after the disk
     // is done.
-    let copies_much = lanes.fetched_in_sync.recent_bytes() >= share;
+    let copies_much = own_bytes >= share && lanes.recently_fetched_in_sync() >= share;
     let own_limit = if copies_much { share } else { 2 * round_bytes(metadata, logs) };
 
     if logs.is_dead() {
         None
-    } else if queued_bytes >= bounds.disk_backlog_bytes {
+    } else if queued.all >= bounds.disk_backlog_bytes {
         Some(Backpressure::Writers)
     } else {
         (own_bytes >= own_limit).then_some(Backpressure::Producers)
@@ -36,11 +36,11 @@ pub(crate) fn level(metadata: &Metadata, logs: &Logs) -> Option<Backpressure> {
 pub(crate) fn follower_backlog_bytes(metadata: &Metadata, logs: &Logs) -> usize {
     let bounds = metadata.bounds();
 
-    logs.lanes.speed.scale(bounds.follower_backlog_bytes, bounds.round_bytes)
+    logs.lanes.speed().scale(bounds.follower_backlog_bytes, bounds.round_bytes)
 }
 
 /// Returns the bytes that a lane may take into [one
 /// round](crate::storage::lanes::round_length).
 pub(crate) fn round_bytes(metadata: &Metadata, logs: &Logs) -> usize {
-    logs.lanes.speed.round_bytes(metadata.bounds().round_bytes)
+    logs.lanes.speed().round_bytes(metadata.bounds().round_bytes)
 }

@@ -8,8 +8,6 @@ use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LaneId, LogId};
-use crate::replica::log_copy::LogCopy;
-use crate::storage::lanes::RECORDS_LANE;
 use crate::storage::ops::{StoreOp, Stored, TIDIED_AT_ONCE};
 
 impl Logs {
@@ -31,17 +29,13 @@ impl Logs {
         }
         logs.retain(|log| self.partitions.contains_key(log));
 
-        let layout = self.lanes.layout;
-        for log in logs.extract_if(.., |log| layout.of_log(*log) != RECORDS_LANE) {
-            self.lanes.store(step, StoreOp::Tidy { logs: vec![log] });
-        }
-
-        let tidy = StoreOp::Tidy { logs };
         if let Some(last) = last {
             self.tasks.checkpoints.step = Stage::Tidying(last);
-            return self.lanes.store_and_wait(step, tidy, Completion::Tidied);
+            return self.lanes.tidy(step, logs, Some(Completion::Tidied));
         }
-        self.lanes.store(step, tidy);
+
+        self.lanes.tidy(step, logs, None);
+
         self.tasks.checkpoints.step = Stage::Moving;
         self.move_recovery_point(step, Completion::Moved);
     }
@@ -50,7 +44,7 @@ impl Logs {
     /// last stored.
     pub(crate) fn move_recovery_point(&mut self, step: &mut StepContext, who: Completion) {
         (self.tasks.checkpoints.bytes, self.tasks.checkpoints.is_wanted) = (0, false);
-        self.lanes.store_and_wait(step, StoreOp::Checkpoint { clean: false }, who);
+        self.lanes.checkpoint(step, who);
     }
 
     /// Stores the current producers of all logs that have changed, so that recovery need not read
@@ -98,11 +92,12 @@ impl Logs {
         if metadata.is_alone() || !std::mem::take(&mut self.tasks.marks_moved) {
             return;
         }
-        // A start would find the outdated log of a copy that is incomplete.
-        let logs = self
-            .partitions
-            .values()
-            .map(|p| p.copy.as_ref().and_then(LogCopy::outdated).unwrap_or(&p.log));
+        // A start would find the outdated log of a copy that is incomplete. The marks may overtake the
+        // operation in another lane that finishes a copy or restarts a log.
+        let logs = self.partitions.values().filter_map(|partition| match &partition.copy {
+            Some(copy) => copy.outdated(),
+            None => Some(&partition.log).filter(|log| log.flushed() >= log.start()),
+        });
 
         let mut marks = self.marks.clone();
         for log in logs.filter(|log| log.id() != LogId::METADATA) {

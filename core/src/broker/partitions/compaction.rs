@@ -18,7 +18,7 @@ use crate::broker::partitions::compaction_state::{Current, Stage};
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
-use crate::broker::partitions::{compaction_reports, disk_errors};
+use crate::broker::partitions::{compaction_reports, write_completions};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
@@ -44,7 +44,7 @@ impl Logs {
         log: LogId,
     ) {
         let config = metadata.topic_config(log.topic);
-        if !config.compacts || log == LogId::METADATA {
+        if !config.compacts || log == LogId::METADATA || self.moves.is_copying(log) {
             return;
         }
 
@@ -83,7 +83,7 @@ impl Logs {
         let allowed = metadata.config().cleaner.enabled
             && supports_gaps(metadata)
             && lifecycle.clock_is_trusted(metadata, step.now);
-        let is_idle = self.compactions.current.is_none();
+        let is_idle = self.compactions.current.is_none() && !self.moves.is_copying(log);
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;
         };
@@ -91,6 +91,7 @@ impl Logs {
 
         self.compactions.current = Some(Current {
             log,
+            dir: self.lanes.placements.dir_of(log),
             stage: Stage::Cleaning,
             resumes: None,
             unsaved_bytes: 0,
@@ -183,7 +184,7 @@ impl Logs {
             Stage::Placing => {}
             Stage::Freeing | Stage::Ending(_) => {
                 let logs = Some(current.log).filter(|log| self.partitions.contains_key(log));
-                self.lanes.store(step, StoreOp::Tidy { logs: logs.into_iter().collect() });
+                self.lanes.tidy(step, logs.into_iter().collect(), None);
                 self.move_recovery_point(step, Completion::CompactionSaved);
             }
         }
@@ -193,7 +194,10 @@ impl Logs {
     fn place_segment(&mut self, step: &mut StepContext, log: LogId, with: CleanedSegment) {
         self.enter_stage(step, Stage::Placing);
 
-        if self.partitions.contains_key(&log) {
+        // A log that was removed may be back in another directory.
+        let dir = self.lanes.placements.dir_of(log);
+        let is_same_dir = self.compactions.current.is_some_and(|current| current.dir == dir);
+        if self.partitions.contains_key(&log) && is_same_dir && self.dirs.get(dir).is_online() {
             self.lanes.store_and_wait(step, StoreOp::Replace { log, with }, Completion::Replaced);
         } else {
             self.segment_placed(step);
@@ -295,6 +299,9 @@ pub(crate) fn cleaned(
             // back.
             parts.logs.enter_stage(step, Stage::Ending(None));
         }
-        Err(CleanerError::Dead(why)) => disk_errors::disk_died(parts, step, &why),
+        Err(CleanerError::Dead(why)) => {
+            write_completions::dir_failed(parts, step, current.dir, &why);
+            parts.logs.enter_stage(step, Stage::Ending(None));
+        }
     }
 }

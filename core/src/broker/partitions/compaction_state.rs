@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{LogId, Offset};
+use crate::ids::{LogDirId, LogId, Offset};
 use crate::log::cleanable_range::Cleanable;
 use crate::time::Instant;
 
@@ -20,6 +20,8 @@ pub(crate) struct Compactions {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Current {
     pub(crate) log: LogId,
+    /// The directory that the cleaner works in.
+    pub(crate) dir: LogDirId,
     pub(crate) stage: Stage,
     /// When the next step is due, while the cleaner rests or the disk is too full for a recovery
     /// point.

@@ -28,9 +28,13 @@ use crate::replica::Role;
 impl Logs {
     /// Returns the partitions with damaged logs on this broker, as `topic-partition`: those that
     /// are offline, and those with unreadable records. A log that has more than its leader's is
-    /// offline, but not damaged.
+    /// offline, but not damaged. Nor is one whose directory is offline.
     pub(crate) fn damaged_partitions(&self) -> impl Iterator<Item = String> {
         let is_damaged = |log: &LogId, partition: &Replica| {
+            if !self.dir_of(*log).is_online() {
+                return false;
+            }
+
             let below = self.damaged.beyond_repair.get(log);
             partition.offline.is_some() && !self.truncations.is_ahead(*log)
                 || self.damaged.heard_in.contains_key(log)

@@ -93,17 +93,24 @@ pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &
     if failure.log == LogId::METADATA {
         return disk_died(parts, step, &format!("the metadata log: {}", failure.message));
     }
-    let Parts { metadata, lifecycle, logs, loads, replication, coordinators, shares, .. } = parts;
+    if let Some(partition) = parts.logs.partitions.get(&failure.log).filter(|p| p.offline.is_none())
+    {
+        step.warn(Subject::replica(partition).line(format!(
+            "{}-{} is offline: {}",
+            partition.topic, failure.log.partition, failure.message
+        )));
+    }
+    stop_serving(parts, step, failure);
+}
 
+/// Does the same without a line in the log.
+pub(crate) fn stop_serving(parts: &mut Parts, step: &mut StepContext, failure: &LogFailure) {
+    let Parts { metadata, lifecycle, logs, loads, replication, coordinators, shares, .. } = parts;
     let Some(partition) = logs.partitions.get_mut(&failure.log) else { return };
     if partition.offline.is_some() {
         return;
     }
 
-    step.warn(Subject::replica(partition).line(format!(
-        "{}-{} is offline: {}",
-        partition.topic, failure.log.partition, failure.message
-    )));
     partition.offline = Some(failure.message.clone());
     logs.damaged.note(failure.log, partition.epoch);
     lifecycle.beat_at(step.now.mono);
@@ -129,7 +136,8 @@ pub(crate) fn take_offline(parts: &mut Parts, step: &mut StepContext, failure: &
     }
 }
 
-/// Ends all service after the log directory has failed, and refuses the requests that waited.
+/// Ends all service after the directory with the metadata has failed, and refuses the requests that
+/// waited.
 pub(crate) fn disk_died(parts: &mut Parts, step: &mut StepContext, cause: &dyn Display) {
     let why = cause.to_string();
     failure::die(parts, step, format!("the log directory has failed: {why}"));
@@ -236,9 +244,14 @@ pub(crate) fn time_disk(parts: &mut Parts, step: &mut StepContext) {
         true => "Nothing is acknowledged until it does",
         false => "Brokers whose disks work take over its partitions",
     };
+    let busy =
+        logs.dirs.online().filter_map(|(id, dir)| Some((logs.lanes.dir_busy_since(id)?, dir)));
+    let slowest = busy.min_by_key(|(since, _)| *since).filter(|_| logs.dirs.are_several());
+    let volume = slowest.map_or("the data directory", |(_, dir)| &dir.path);
+
     step.warn(format!(
         "the disk is stalled: it has not completed an operation for {} ms \
-         (quipu.disk.timeout.ms). {outlook}. Check the volume of the data directory",
+         (quipu.disk.timeout.ms). {outlook}. Check the volume of {volume}",
         disk_timing::disk_busy_for(logs, loads, now).as_millis()
     ));
 }

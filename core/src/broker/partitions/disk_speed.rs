@@ -3,7 +3,12 @@
 //! With fixed sizes, a slow disk would need many seconds for a round. It would count as stalled,
 //! and followers would report nothing for so long that they leave the ISR.
 
+use std::ops::Range;
 use std::time::Duration;
+
+use crate::ids::{LaneId, LogDirId};
+use crate::storage::lanes::LaneLayout;
+use crate::time::Instant;
 
 /// The time that a round should take at most.
 const ROUND_TIME: Duration = Duration::from_millis(250);
@@ -53,6 +58,83 @@ impl DiskSpeed {
     }
 }
 
+/// The speed of each log directory, from the rounds of all its lanes.
+#[derive(Debug)]
+pub(crate) struct LaneSpeeds {
+    layout: LaneLayout,
+    dirs: Vec<DiskSpeed>,
+    /// The directory whose speed sets the limits.
+    slowest: LogDirId,
+    /// The latest round of each lane that writes partitions.
+    rounds: Vec<EndedRound>,
+    /// The number of rounds so far.
+    count: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct EndedRound {
+    number: u64,
+    at: Instant,
+    bytes: usize,
+}
+
+impl LaneSpeeds {
+    pub(super) fn new(layout: LaneLayout) -> LaneSpeeds {
+        LaneSpeeds {
+            layout,
+            dirs: (0..layout.dirs).map(|_| DiskSpeed::default()).collect(),
+            slowest: LogDirId(0),
+            rounds: layout.record_lanes().map(|_| EndedRound::default()).collect(),
+            count: 0,
+        }
+    }
+
+    /// Notes that a lane has stored so many bytes. Those that the other lanes of its directory have
+    /// stored meanwhile count too, since they share the disk.
+    pub(super) fn measure(
+        &mut self,
+        lane: LaneId,
+        time: Range<Instant>,
+        bytes: usize,
+        largest: usize,
+    ) {
+        self.count += 1;
+        self.rounds[lane.0 as usize] = EndedRound { number: self.count, at: time.end, bytes };
+
+        let dir = self.layout.dir_of(lane);
+        let first = self.layout.first_of(dir).0 as usize;
+        let of_dir = &self.rounds[first..first + self.layout.lanes_per_dir as usize];
+        let meanwhile =
+            of_dir.iter().filter(|round| round.number == self.count || round.at > time.start);
+
+        let bytes = meanwhile.map(|round| round.bytes).sum();
+        self.dirs[dir.0 as usize].measure(bytes, time.end.since(time.start), largest);
+    }
+
+    /// Lets the slowest directory set the limits, among the one just measured and those that are busy.
+    pub(super) fn choose(
+        &mut self,
+        measured: LogDirId,
+        largest: usize,
+        is_busy: impl Fn(LogDirId) -> bool,
+    ) {
+        let written =
+            (0..self.layout.dirs).map(LogDirId).filter(|dir| *dir == measured || is_busy(*dir));
+        let slowest = written.min_by_key(|dir| self.dirs[dir.0 as usize].round_bytes(largest));
+
+        self.slowest = slowest.unwrap_or(measured);
+    }
+
+    pub(super) fn slowest(&self) -> &DiskSpeed {
+        &self.dirs[self.slowest.0 as usize]
+    }
+
+    /// Returns whether a lane has ended one of the latest rounds, of which there is one for each lane.
+    pub(super) fn has_recent_round(&self, lane: LaneId) -> bool {
+        self.count - self.rounds[lane.0 as usize].number < self.rounds.len() as u64
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,6 +161,17 @@ mod tests {
     fn limits_double_with_each_fast_round() {
         assert_eq!(after(&[(8_000_000, 60_000), (100_000, 1)]).round_bytes(LARGEST), 2_000_000);
         assert_eq!(after(&[(100_000, 1); 9]).round_bytes(LARGEST), LARGEST);
+    }
+
+    #[test]
+    fn lanes_of_one_disk_add_up_to_its_speed() {
+        let mut speeds = LaneSpeeds::new(LaneLayout { lanes_per_dir: 2, ..LaneLayout::SINGLE });
+        let second = Instant(0)..Instant(1_000_000);
+
+        speeds.measure(LaneId(0), second.clone(), 4_000_000, LARGEST);
+        speeds.measure(LaneId(1), second, 4_000_000, LARGEST);
+
+        assert_eq!(speeds.slowest().round_bytes(LARGEST), 2_000_000);
     }
 
     #[test]

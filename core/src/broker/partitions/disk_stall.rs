@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::ids::WriteSequence;
 use crate::time::Instant;
 
 /// How slow the disk is, or has recently been.
@@ -10,8 +9,8 @@ use crate::time::Instant;
 pub(crate) struct DiskStall {
     /// Set while the disk is stalled: when the operation began that it did not complete in time.
     pub(super) since: Option<Instant>,
-    /// The checkpoint that tests a stalled disk, and when it was sent.
-    pub(super) test: Option<(WriteSequence, Instant)>,
+    /// When the checkpoint was sent that tests a stalled disk.
+    pub(super) test: Option<Instant>,
     /// The duration of the slowest recent operation.
     pub(super) slowest: Duration,
     /// Until when that operation counts as recent.

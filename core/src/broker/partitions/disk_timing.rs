@@ -7,13 +7,12 @@
 use std::time::Duration;
 
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
-use crate::ids::{LaneId, WriteSequence};
-use crate::storage::lanes::RECORDS_LANE;
-use crate::storage::ops::StoreOp;
+
 use crate::time::Instant;
 
 /// Returns since when the disk owes a result: of the round of writes under way, or of the
@@ -44,27 +43,21 @@ pub(crate) fn disk_stalls_at(metadata: &Metadata, logs: &Logs, loads: &Loads) ->
     Some(since + metadata.config().disk_timeout)
 }
 
-/// Notes that a lane has completed the operations up to `done`.
-pub(crate) fn round_ended(
+/// Ends the stall if the checkpoint that tests it has been quick.
+pub(crate) fn test_ended(
     metadata: &Metadata,
     logs: &mut Logs,
     loads: &Loads,
-    replication: &mut Replication,
     step: &mut StepContext,
-    lane: LaneId,
-    done: WriteSequence,
 ) {
     let now = step.now.mono;
-    let began = logs.lanes.end_round(now, lane, done, metadata.bounds().round_bytes);
 
-    if let Some((_, sent_at)) =
-        logs.stall.test.take_if(|(mark, _)| lane == RECORDS_LANE && *mark <= done)
+    if let Some(sent_at) = logs.stall.test.take()
         && now.since(sent_at) < metadata.config().disk_timeout
         && !disk_hangs(metadata, logs, loads, now)
     {
         end_stall(logs, step);
     }
-    disk_responded(metadata, logs, loads, replication, step, began);
 }
 
 /// Notes that the disk has completed a round of writes or a read that began at `began`.
@@ -111,12 +104,15 @@ pub(crate) fn test_stalled_disk(
     if !logs.is_ready() {
         return end_stall(logs, step);
     }
-    let mark = logs.lanes.store(step, StoreOp::Checkpoint { clean: false });
-    logs.stall.test = Some((mark, now));
+    logs.lanes.checkpoint(step, Completion::StallTest);
+    logs.stall.test = Some(now);
 }
 
 fn end_stall(logs: &mut Logs, step: &mut StepContext) {
     let Some(since) = logs.stall.since.take() else { return };
     let stalled_ms = step.now.mono.since(since).as_millis();
-    step.info(format!("the disk works again; it was stalled for {stalled_ms} ms"));
+    step.info(match logs.dirs.are_several() {
+        true => format!("the stall is over after {stalled_ms} ms: all disks that are online work"),
+        false => format!("the disk works again; it was stalled for {stalled_ms} ms"),
+    });
 }

@@ -14,6 +14,7 @@ use crate::ids::{BrokerId, LogId};
 use crate::log::Log;
 use crate::peer::message::ToController;
 use crate::storage::ops::StoreOp;
+use crate::storage::placement::LogDirState;
 
 impl Logs {
     /// Follows a change of a partition that this broker has.
@@ -61,12 +62,28 @@ impl Logs {
             && self.is_ready()
             && self.reports.crash.take().is_some()
         {
-            self.lanes.store(step, StoreOp::ForgetCrash);
+            for lane in self.lanes.layout.lanes() {
+                self.lanes.store_in(step, lane, StoreOp::ForgetCrash);
+            }
+        }
+    }
+
+    /// Returns false if a report would make a log in an offline directory look empty to an election
+    /// that depends on it. The election then waits as for an absent broker.
+    fn can_describe(&self, metadata: &Metadata, log: LogId) -> bool {
+        let Some(state) = metadata.image().partition(log) else { return true };
+        let is_candidate =
+            [&state.elr, &state.last_known_elr].iter().any(|ids| ids.contains(&metadata.me()));
+
+        match self.dir_of(log).state {
+            LogDirState::Online => true,
+            LogDirState::Offline(_) => !is_candidate,
+            LogDirState::Replaced => !is_candidate || state.elr.len() > 1,
         }
     }
 
     fn report(&self, metadata: &Metadata, log: LogId) -> Option<LogReport> {
-        let partition = self.partitions.get(&log)?;
+        let partition = self.partitions.get(&log).filter(|_| self.can_describe(metadata, log))?;
         let tells_tails = metadata.image().level() >= FeatureLevel::DAMAGED_TAILS;
         let condition = match self.reports.unverified.get(&log) {
             _ if partition.offline.is_some() => Condition::Offline,

@@ -68,7 +68,7 @@ impl DamagedLogs {
 
     /// Returns whether the log may be replaced: `me` is neither in the ISR nor in the ELR, and the
     /// leader does not know what the log contains.
-    pub(super) fn may_go(&self, log: LogId, state: &PartitionState, me: BrokerId) -> bool {
+    pub(crate) fn may_go(&self, log: LogId, state: &PartitionState, me: BrokerId) -> bool {
         let by_another = state.leader.is_some_and(|leader| leader != me);
         let counts = state.isr.contains(&me) || state.elr.contains(&me);
         by_another

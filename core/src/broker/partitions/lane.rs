@@ -27,6 +27,11 @@ pub(crate) struct Lane {
     trims: VecDeque<(WriteSequence, LogId, Offset)>,
     checkpoints: VecDeque<WriteSequence>,
     queued: Backlog,
+    /// The queued bytes that came from leaders, and those among them for in-sync replicas.
+    pub(super) fetched: Backlog,
+    pub(super) fetched_in_sync: Backlog,
+    /// True once its directory is offline. It gets no more operations, and its results are ignored.
+    pub(super) is_offline: bool,
 }
 
 /// An append, restart or truncation of a log that is under way.
@@ -48,8 +53,16 @@ pub(crate) enum Completion {
     Answer(AnswerId),
     /// The clean checkpoint of an orderly shutdown.
     Stop,
-    /// The same checkpoint in the records' lane, if the metadata's lane has to follow.
+    /// The same checkpoint in the lanes of the partitions, if the metadata's lane has to follow.
     RecordsClosed { clean: bool },
+    /// One of several lanes that something waits for. The mark is that of the first operation.
+    Barrier(WriteSequence),
+    /// The checkpoint that tests a stalled disk.
+    StallTest,
+    /// The directories of some logs.
+    Placements,
+    /// The move with this number, which copies a log to another directory.
+    Move(u64),
     /// Nothing: only the end of the operation matters.
     Nothing,
     /// A checkpoint that continues with other logs.
@@ -76,36 +89,79 @@ pub(crate) enum Completion {
 }
 
 impl Lane {
-    pub(super) fn new(id: LaneId) -> Lane {
-        Lane { id, ..Lane::default() }
+    /// Creates a lane. The start may have found no room for the recovery point of its partitions.
+    pub(super) fn new(id: LaneId, has_records: bool) -> Lane {
+        Lane { id, has_changes: has_records, ..Lane::default() }
     }
 
     pub(super) fn send(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
+        if self.admit(step.now.mono, mark, &op) {
+            step.emit(Effect::Store { lane: self.id, mark, op });
+        }
+    }
+
+    /// Sends an operation on a log that is placed in another directory.
+    pub(super) fn send_copy(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
+        if self.admit(step.now.mono, mark, &op) {
+            step.emit(Effect::StoreCopy { lane: self.id, mark, op });
+        }
+    }
+
+    /// Counts an operation. Returns false if the lane is offline.
+    fn admit(&mut self, now: Instant, mark: WriteSequence, op: &StoreOp) -> bool {
+        if self.is_offline {
+            return false;
+        }
+
         self.sent = mark;
-        self.busy_since.get_or_insert(step.now.mono);
+        self.busy_since.get_or_insert(now);
         self.queued.add(mark, op.weight());
 
         self.has_changes = !matches!(op, StoreOp::Checkpoint { .. });
         if !self.has_changes {
             self.checkpoints.push_back(mark);
         }
+        true
+    }
 
-        step.emit(Effect::Store { lane: self.id, mark, op });
+    /// Takes the lane offline. Returns what has waited for its operations.
+    pub(super) fn take_offline(&mut self) -> impl Iterator<Item = Completion> + use<> {
+        let offline = Lane { is_offline: true, ..Lane::new(self.id, false) };
+
+        std::mem::replace(self, offline).waits.into_iter().map(|(_, who)| who)
     }
 
     /// Notes where a log ends after the operation that was sent last.
     pub(super) fn note_append(&mut self, log: LogId, end: Offset, truncations: u64) {
-        self.appends.push_back(Append { mark: self.sent, log, end, truncations });
+        if !self.is_offline {
+            self.appends.push_back(Append { mark: self.sent, log, end, truncations });
+        }
     }
 
     /// Notes where a log starts after the operation that was sent last.
     pub(super) fn note_trim(&mut self, log: LogId, start: Offset) {
-        self.trims.push_back((self.sent, log, start));
+        if !self.is_offline {
+            self.trims.push_back((self.sent, log, start));
+        }
+    }
+
+    /// Notes that the operation that was sent last carries so many bytes from a leader.
+    pub(super) fn note_fetched(&mut self, bytes: usize, is_in_sync: bool) {
+        if self.is_offline {
+            return;
+        }
+
+        self.fetched.add(self.sent, bytes);
+        if is_in_sync {
+            self.fetched_in_sync.add(self.sent, bytes);
+        }
     }
 
     /// Notes what waits for the operation that was sent last.
     pub(super) fn note_wait(&mut self, who: Completion) {
-        self.waits.push_back((self.sent, who));
+        if !self.is_offline {
+            self.waits.push_back((self.sent, who));
+        }
     }
 
     /// Notes that the operations up to `done` are completed. Returns when their round began, and
@@ -115,6 +171,8 @@ impl Lane {
 
         let before = self.queued.bytes();
         self.queued.shorten(done);
+        self.fetched.shorten(done);
+        self.fetched_in_sync.shorten(done);
 
         (began.unwrap_or(now), before - self.queued.bytes())
     }
@@ -144,6 +202,11 @@ impl Lane {
     /// this mark.
     pub(super) fn has_changes_only_before(&self, mark: WriteSequence) -> bool {
         self.has_changes && self.sent < mark
+    }
+
+    /// Returns whether everything that was sent is below the recovery point.
+    pub(super) fn is_checkpointed(&self) -> bool {
+        !self.has_changes && self.busy_since.is_none()
     }
 
     pub(super) fn queued_bytes(&self) -> usize {

@@ -77,7 +77,7 @@ impl Logs {
                 .image()
                 .partition(log)
                 .is_some_and(|state| state.isr.contains(&metadata.me()));
-            self.lanes.add_to_backlog(batch.size(), is_in_sync);
+            self.lanes.add_to_backlog(step, log, batch.size(), is_in_sync);
         }
 
         Ok(())

@@ -39,6 +39,8 @@ pub(crate) enum LoadPurpose {
     Follower(u64, Offset),
     /// To continue the copy of this log, which ends at this offset, with records of its old log.
     OldRecords(LogId, Offset),
+    /// To copy the log to another directory, in the move with this number.
+    Move(u64),
 }
 
 impl Loads {
@@ -75,6 +77,12 @@ impl Loads {
         self.under_way.values().next().map(|load| load.began)
     }
 
+    /// Returns the reads of some logs, each with the time at which it began.
+    pub(crate) fn of_logs(&self, is_wanted: impl Fn(LogId) -> bool) -> Vec<(LoadId, Instant)> {
+        let wanted = self.under_way.iter().filter(|(_, load)| is_wanted(load.log));
+        wanted.map(|(id, load)| (*id, load.began)).collect()
+    }
+
     /// Schedules another replay of a log.
     pub(crate) fn retry_at(&mut self, log: LogId, at: Instant) {
         self.retries.insert(log, at);
@@ -91,10 +99,12 @@ impl Loads {
     }
 
     /// Cancels the reads of a log: their results are ignored. Reads for followers continue, since
-    /// the other partitions in the same answer wait for them.
+    /// the other partitions in the same answer wait for them. So does the read of a move.
     pub(crate) fn cancel(&mut self, log: LogId) {
-        self.under_way
-            .retain(|_, load| load.log != log || matches!(load.purpose, LoadPurpose::Follower(..)));
+        self.under_way.retain(|_, load| {
+            load.log != log
+                || matches!(load.purpose, LoadPurpose::Follower(..) | LoadPurpose::Move(_))
+        });
         self.retries.remove(&log);
     }
 }

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::broker::counters::Counters;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::partitions::compaction_state::Compactions;
-use crate::broker::partitions::disk_space::DiskSpace;
 use crate::broker::partitions::disk_stall::DiskStall;
 use crate::broker::partitions::election_report_state::LogReports;
 use crate::broker::partitions::failing_logs::FailingLogs;
 use crate::broker::partitions::known_damage::DamagedLogs;
 use crate::broker::partitions::lanes::Lanes;
+use crate::broker::partitions::log_dirs::{LogDir, LogDirs};
+use crate::broker::partitions::move_state::Moves;
 use crate::broker::partitions::pending_truncations::TruncateRetries;
 use crate::broker::partitions::replica_map::ReplicaMap;
 use crate::broker::partitions::replica_type::Replica;
@@ -53,7 +54,8 @@ pub(crate) struct Logs {
     /// The lags of the followers of the partitions that are led here.
     pub(crate) follower_lags: FollowerLags,
     pub(crate) counters: Counters,
-    pub(crate) space: DiskSpace,
+    pub(crate) dirs: LogDirs,
+    pub(crate) moves: Moves,
     pub(crate) stall: DiskStall,
     pub(crate) failing: FailingLogs,
     /// True if the metadata log has changed since the quorum last looked at it.
@@ -72,12 +74,19 @@ pub(crate) struct DecisionAnswer {
 impl Logs {
     /// Returns the state after a start has scanned the disk, before any log is open.
     pub(crate) fn new(config: &BrokerConfig, found: &mut Recovered) -> Logs {
+        let dirs = LogDirs::new(config, found);
+        let mut lanes =
+            Lanes::new(LaneLayout { dirs: dirs.iter().count() as u32, ..LaneLayout::SINGLE });
+        if let Some(found) = found.log_dirs.take() {
+            lanes.placements.found(found.placements, found.unplaced);
+        }
+
         Logs {
             phase: Phase::Found { logs: std::mem::take(&mut found.logs) },
             partitions: ReplicaMap::new(),
             gaps: Gaps::default(),
             tails: TailSpace::new(usize::try_from(config.hot_tail_bytes).unwrap_or(usize::MAX)),
-            lanes: Lanes::new(LaneLayout::Single),
+            lanes,
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
@@ -93,7 +102,8 @@ impl Logs {
             changed_for_followers: Vec::new(),
             follower_lags: FollowerLags::default(),
             counters: Counters::default(),
-            space: DiskSpace::new(found.space),
+            dirs,
+            moves: Moves::default(),
             stall: DiskStall::default(),
             failing: FailingLogs::default(),
             metadata_changed: false,
@@ -101,7 +111,24 @@ impl Logs {
         }
     }
 
-    /// Returns whether the log directory has failed, or the broker has refused to start.
+    /// Sets the lanes, before any operation is sent.
+    pub(crate) fn set_lanes(&mut self, layout: LaneLayout) {
+        assert_eq!(layout.dirs, self.lanes.layout.dirs, "the lanes are for other directories");
+        let before = std::mem::replace(&mut self.lanes, Lanes::new(layout));
+        self.lanes.placements = before.placements;
+
+        for (dir, _) in self.dirs.iter().filter(|(_, dir)| !dir.is_online()) {
+            self.lanes.take_offline(dir);
+        }
+    }
+
+    /// Returns the directory of a log.
+    #[inline]
+    pub(crate) fn dir_of(&self, log: LogId) -> &LogDir {
+        self.dirs.get(self.lanes.placements.dir_of(log))
+    }
+
+    /// Returns whether the directory with the metadata has failed, or the broker has refused to start.
     pub(crate) fn is_dead(&self) -> bool {
         matches!(self.phase, Phase::Dead(_))
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::broker::interface::Produce;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata::topic_ids;
+use crate::broker::partitions::log_dirs::LogDir;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::produce_acks::{ALL, Waits, acknowledge};
 use crate::broker::request_context::RequestContext;
@@ -276,13 +277,15 @@ fn refuse_request(
         return Some((ErrorCode::INVALID_REQUIRED_ACKS, why.into()));
     }
 
-    logs.disk_is_low(metadata).then(|| {
-        let why = format!(
-            "the disk is nearly full: {} bytes are free; free some space on the broker",
-            logs.space.free
-        );
-        (ErrorCode::KAFKA_STORAGE_ERROR, why)
-    })
+    logs.disk_is_low(metadata).then(|| nearly_full(logs.dirs.fullest()))
+}
+
+fn nearly_full(dir: &LogDir) -> Refusal {
+    let why = format!(
+        "the disk is nearly full: {} bytes are free; free some space on the broker",
+        dir.free
+    );
+    (ErrorCode::KAFKA_STORAGE_ERROR, why)
 }
 
 fn validate_and_append(
@@ -347,7 +350,9 @@ fn writable(
         _ => Ok(()),
     };
 
+    let dir = logs.dir_of(log);
     match enough {
+        Ok(()) if dir.is_low(metadata.config()) => Err(nearly_full(dir)),
         Ok(()) => Ok(log),
         Err(TooFew { in_sync, needed }) => {
             let why = format!(

@@ -6,6 +6,7 @@ use crate::broker::interface::Note;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::log_placement;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
@@ -24,6 +25,7 @@ use crate::replica::leader::{Leadership, Leading};
 use crate::replica::refused_batches::Gaps;
 use crate::replica::{Partition, Role};
 use crate::storage::ops::StoreOp;
+use crate::storage::placement::LogDirState;
 use crate::time::Instant;
 use crate::wire::ErrorCode;
 
@@ -63,7 +65,7 @@ pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: L
 /// `why`.
 pub(crate) fn remove_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) {
     if close_log(parts, step, log, why).is_some() {
-        parts.logs.lanes.store(step, StoreOp::Remove { log });
+        log_placement::take_out(&mut parts.logs, step, StoreOp::Remove { log });
     }
 }
 
@@ -71,6 +73,8 @@ pub(crate) fn remove_log(parts: &mut Parts, step: &mut StepContext, log: LogId, 
 pub(crate) fn make_log(parts: &mut Parts, step: &mut StepContext, log: LogId, name: String) {
     let index_interval_bytes = parts.metadata.topic_config(log.topic).index_interval_bytes;
     let known_at = parts.metadata.position();
+
+    log_placement::place_log(&parts.metadata, &mut parts.logs, step, log);
     parts
         .logs
         .lanes
@@ -328,15 +332,22 @@ fn may_copy_again(
 ) -> bool {
     let is_offline =
         parts.logs.partitions.get(&log).is_some_and(|partition| partition.offline.is_some());
-    if !is_offline || !parts.logs.damaged.may_go(log, state, parts.metadata.me()) {
+    if !is_offline {
         return false;
+    }
+
+    let may_go = parts.logs.damaged.may_go(log, state, parts.metadata.me());
+    match parts.logs.dir_of(log).state {
+        LogDirState::Online if may_go => {}
+        LogDirState::Online | LogDirState::Offline(_) => return false,
+        LogDirState::Replaced => return recreate_replaced(parts, step, log, state, may_go),
     }
 
     give_up_role(parts, step, log);
     let Some(topic) = close_log(parts, step, log, "its log here is damaged") else {
         return false;
     };
-    parts.logs.lanes.store(step, StoreOp::SetAside { log });
+    log_placement::take_out(&mut parts.logs, step, StoreOp::SetAside { log });
 
     let leader = state.leader.map_or(-1, |leader| leader.0);
     step.warn(Subject::partition(&topic, log.partition).line(format!(
@@ -345,6 +356,39 @@ fn may_copy_again(
          sync",
         log.partition
     )));
+    make_log(parts, step, log, topic);
+    true
+}
+
+/// Creates a log again whose disk was replaced, once it can be copied or no replica may have more.
+/// Returns whether it did.
+fn recreate_replaced(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    log: LogId,
+    state: &PartitionState,
+    may_go: bool,
+) -> bool {
+    let is_elected_anyway = state.leader == Some(parts.metadata.me())
+        && parts.metadata.image().unclean_election(log) == Some(state.leader_epoch);
+    if !may_go && state.replicas.len() > 1 && !is_elected_anyway {
+        return false;
+    }
+
+    let path = parts.logs.dir_of(log).path.clone();
+    let Some(topic) = close_log(parts, step, log, "its disk was replaced") else { return false };
+    log_placement::take_out(&mut parts.logs, step, StoreOp::Remove { log });
+
+    let subject = Subject::partition(&topic, log.partition);
+    let was = format!("{topic}-{} was on the replaced disk of {path}", log.partition);
+    if may_go {
+        step.info(subject.line(format!("{was}: it is copied again from its leader")));
+    } else {
+        let description = format!("{was}: it begins again, and its records are lost");
+        step.warn(subject.line(description.clone()));
+        parts.logs.truncations.lost(log, description);
+    }
+
     make_log(parts, step, log, topic);
     true
 }

@@ -1,9 +1,11 @@
-//! Watching the free space on the disk. Each round of writes measures it. Below the reserve,
-//! produce requests are refused and there may be no more rounds, so a timer asks for empty ones.
+//! Watching the free space in the log directories. Each round of writes measures it. Below the
+//! reserve, produce requests are refused and there may be no more rounds, so a timer asks for empty
+//! ones.
 
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
+use crate::ids::{LogDirId, LogId};
 use crate::storage::ops::StoreOp;
 
 /// How often the space is measured while it is below the reserve, in milliseconds.
@@ -12,36 +14,60 @@ const MEASURE_MS: i64 = 1_000;
 impl Logs {
     /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while
     /// it is below.
-    pub(crate) fn watch_space(&mut self, metadata: &Metadata, step: &mut StepContext) {
-        let low = self.disk_is_low(metadata);
-        if low && !self.space.was_low {
+    pub(crate) fn watch_space(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        id: LogDirId,
+    ) {
+        let are_several = self.dirs.are_several();
+        let dir = self.dirs.get_mut(id);
+        let low = dir.is_low(metadata.config());
+        let was_low = std::mem::replace(&mut dir.was_low, low);
+
+        let disk =
+            || if are_several { format!("the disk of {}", dir.path) } else { "the disk".into() };
+        if low && !was_low {
             step.warn(format!(
-                "the disk is nearly full: {} bytes are free, {} are kept in reserve \
+                "{} is nearly full: {} bytes are free, {} are kept in reserve \
                  (quipu.disk.reserve.bytes). Produce requests are refused until there is space; \
                  clients can still read and delete",
-                self.space.free,
+                disk(),
+                dir.free,
                 metadata.config().disk_reserve_bytes
             ));
-        } else if self.space.was_low && !low {
-            step.info(format!(
-                "there is space on the disk again: {} bytes are free",
-                self.space.free
-            ));
+        } else if was_low && !low {
+            step.info(format!("there is space on {} again: {} bytes are free", disk(), dir.free));
         }
 
-        self.space.was_low = low;
-        self.space.measure_at = low.then(|| step.now.mono.after_ms(MEASURE_MS));
+        if low {
+            self.dirs.measure_at.get_or_insert(step.now.mono.after_ms(MEASURE_MS));
+        }
     }
 
-    /// Starts an empty round if the space is due to be measured.
+    /// Starts an empty round in each directory whose space is due to be measured.
     pub(crate) fn measure_space(&mut self, step: &mut StepContext) {
-        if self.space.measure_at.take_if(|at| *at <= step.now.mono).is_some() && self.is_ready() {
-            self.lanes.store(step, StoreOp::Tidy { logs: Vec::new() });
+        if self.dirs.measure_at.take_if(|at| *at <= step.now.mono).is_none() || !self.is_ready() {
+            return;
+        }
+
+        for (dir, _) in self.dirs.online().filter(|(_, dir)| dir.was_low) {
+            let lane = self.lanes.layout.first_of(dir);
+            self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
         }
     }
 
-    /// Returns whether less space is free than the reserve.
+    /// Returns whether every directory that is online has less space free than the reserve.
+    #[inline]
     pub(crate) fn disk_is_low(&self, metadata: &Metadata) -> bool {
-        self.space.free < metadata.config().disk_reserve_bytes
+        self.dirs.online().all(|(_, dir)| dir.is_low(metadata.config()))
+    }
+
+    /// Returns the logs in the directories that have less space free than the reserve.
+    pub(crate) fn logs_without_space(&self, metadata: &Metadata) -> Vec<LogId> {
+        let low = self.dirs.online().filter(|(_, dir)| dir.is_low(metadata.config()));
+        let in_dir = |(dir, _)| self.lanes.placements.iter().filter(move |(_, at)| at.dir == dir);
+
+        low.flat_map(in_dir).map(|(log, _)| log).collect()
     }
 }

@@ -4,6 +4,7 @@
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::log_placement;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LeaderEpoch, LogId, Offset};
@@ -26,7 +27,7 @@ pub(crate) fn remove_stray_log(
         step.info(Subject::log(log).line(format!(
             "removing the log {log:?}: its topic has been deleted, or it has other replicas"
         )));
-        logs.lanes.store(step, StoreOp::Remove { log });
+        log_placement::take_out(logs, step, StoreOp::Remove { log });
         return;
     }
 
@@ -51,7 +52,7 @@ pub(crate) fn remove_stray_log(
         log.topic, log.partition, log.partition, log.topic
     )));
 
-    logs.lanes.store(step, StoreOp::SetAside { log });
+    log_placement::take_out(logs, step, StoreOp::SetAside { log });
 }
 
 /// Returns whether this broker's metadata includes the metadata that ended at this offset and

@@ -83,7 +83,7 @@ fn has_room_for_tail(logs: &Logs, log: LogId, from: Offset) -> bool {
     let before: u64 =
         segments.closed().filter(|(_, end)| *end <= from).map(|(span, _)| span.bytes).sum();
 
-    segments.bytes() - before < logs.space.free
+    segments.bytes() - before < logs.dir_of(log).free
 }
 
 fn truncate_unreadable_tail(parts: &mut Parts, step: &mut StepContext, log: LogId, from: Offset) {

@@ -88,7 +88,7 @@ pub(crate) fn fetch_from_leaders(
     let round_bytes = u32::try_from(backpressure::round_bytes(metadata, logs)).unwrap_or(u32::MAX);
 
     let partitions = &mut logs.partitions;
-    let is_disk_behind = logs.lanes.fetched.bytes() >= backlog_bytes;
+    let is_disk_behind = logs.lanes.queued_bytes().fetched >= backlog_bytes;
 
     replication.try_for_room(now);
     replication.try_for_quota(now);

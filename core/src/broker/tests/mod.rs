@@ -38,6 +38,7 @@ mod quorum;
 mod reading;
 mod refusals;
 mod replicas;
+mod samples;
 mod security;
 mod shares;
 mod snapshots;
@@ -61,6 +62,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use found::recovered;
+use samples::{batch, idempotent, io_error};
 
 use crate::broker::Broker;
 use crate::broker::interface::{
@@ -71,11 +73,9 @@ use crate::ids::{
     BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
 };
 use crate::peer::message::PeerMessage;
+use crate::record::Batch;
 use crate::record::check::Refused;
-use crate::record::{Batch, BatchBuilder};
 use crate::storage::compaction::progress::CleanerOrder;
-use crate::storage::disk::{DiskError, DiskErrorKind};
-use crate::storage::error::LogDirFailure;
 use crate::storage::ops::BothSlotsDamaged;
 use crate::storage::ops::{Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored};
 use crate::time::{Instant, Now, Timestamp};
@@ -138,6 +138,7 @@ fn identity() -> Identity {
         cluster_id: "AAAAAAAAAAAAAAAAAAAAAg".into(),
         node_id: 1,
         directory_id: [1; 16],
+        metadata_directory_id: None,
     }
 }
 
@@ -178,6 +179,7 @@ impl Rig {
             identity.node_id = id.parse().unwrap();
         }
         let found = Recovered {
+            log_dirs: None,
             identity,
             run: 0,
             clean: true,
@@ -239,6 +241,7 @@ impl Rig {
                 assert!(self.replies.insert(to, response).is_none(), "{to:?} was answered twice");
             }
             Effect::Close { reason, .. } => self.closed.push(reason),
+            Effect::StoreCopy { .. } | Effect::Placed { .. } => panic!("it has one log directory"),
             Effect::Store { mark, op, .. } => self.queued.push((mark, op)),
             Effect::Load { load, range } if self.hold_loads => self.loads.push((load, range)),
             Effect::Load { load, range } => self.load(load, range),
@@ -316,6 +319,7 @@ impl Rig {
                 failed,
                 kept: true,
                 more: false,
+                lacks_placements: false,
                 replaced,
                 free_bytes,
                 total_bytes,
@@ -334,6 +338,7 @@ impl Rig {
             failed,
             kept: true,
             more: false,
+            lacks_placements: false,
             replaced: Vec::new(),
             free_bytes: 1 << 40,
             total_bytes: 1 << 40,
@@ -486,21 +491,4 @@ impl Rig {
             ..Default::default()
         }
     }
-}
-
-fn batch(values: &[&str]) -> Batch {
-    let records: Vec<_> =
-        values.iter().map(|v| (None, Some(Bytes::copy_from_slice(v.as_bytes())))).collect();
-    BatchBuilder::plain(Timestamp(1_700_000_000_000), &records)
-}
-
-fn idempotent(epoch: i16, sequence: i32, value: &str) -> Batch {
-    let mut builder = BatchBuilder::new().producer(crate::ids::ProducerId(9), epoch, sequence);
-    builder.push(Timestamp(1_700_000_000_000), None, Some(value.as_bytes()));
-    builder.build()
-}
-
-/// Returns the failure of a round whose disk has reported this error.
-fn io_error(message: &str) -> LogDirFailure {
-    DiskError { kind: DiskErrorKind::Io, message: message.into() }.into()
 }

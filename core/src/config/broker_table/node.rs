@@ -24,9 +24,11 @@ pub(super) const IDENTITY: &[ConfigDef] = &[
         .valid(Valid::NonEmpty)
         .at_start()
         .doc("The data directory."),
-    unset("log.dirs", List).at_start().doc("The data directory, when log.dir is not used; one."),
+    unset("log.dirs", List).at_start().doc("The log directories, one on each disk, when log.dir is not used. The first has the metadata."),
     def("cordoned.log.dirs", List, "")
-        .doc("The data directory, or *: this broker gets no new replicas (KIP-1066)."),
+        .doc("Log directories that get no new replicas, or * for all (KIP-1066)."),
+    def("log.dir.failure.timeout.ms", Long, "30000").at_least(1).at_start().doc("One of several log directories goes offline after it has hung for so long."),
+    def("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807").at_least(0).hidden().doc("The rate at which replicas are copied between log directories."),
     unset("process.roles", List)
         .at_start()
         .doc("With only 'controller', this node votes and holds no partitions."),
@@ -113,6 +115,8 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
         .at_least(100)
         .at_start()
         .doc("A disk that hangs or fails for longer is reported, and other brokers take over."),
+    def("quipu.disk.lanes", Int, "0").valid(Valid::Between(0, 64)).at_start().doc("The threads that write to each log directory; with 0, half of the processors write, at most 8 to each."),
+    def("quipu.network.threads", Int, "0").valid(Valid::Between(0, 1_024)).at_start().doc("The threads that serve connections; with 0, one for each processor."),
     def("quipu.connection.max.requests", Int, "128")
         .valid(Valid::Between(1, 65_536))
         .at_start()

@@ -8,7 +8,7 @@ use crate::files::names;
 use crate::ops::LogFailure;
 
 pub use damage::{BatchDefect, ChecksumError, LogDamage, ReadError};
-pub use refusal::{IdentityError, RecoveryPointError, Refusal, SalvageRefusal};
+pub use refusal::{IdentityError, LogDirsRefusal, RecoveryPointError, Refusal, SalvageRefusal};
 
 /// The reason why a log directory cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,6 +20,12 @@ pub enum StorageError {
     /// The disk failed.
     #[error("the disk failed: {0}")]
     Disk(DiskError),
+}
+
+impl From<LogDirsRefusal> for StorageError {
+    fn from(refusal: LogDirsRefusal) -> StorageError {
+        StorageError::Refused(refusal.into())
+    }
 }
 
 impl From<DiskError> for StorageError {

@@ -52,6 +52,9 @@ pub enum Refusal {
              log whole (it cuts a log at the first bad batch of its last segment, and takes a log \
              with an earlier bad batch offline)", file = names::RECOVERY_POINT)]
     RecoveryPoint(RecoveryPointError),
+    /// The directories of the broker do not fit together.
+    #[error(transparent)]
+    LogDirs(#[from] LogDirsRefusal),
     /// `--salvage` names a partition without a log here.
     #[error(
         "--salvage {name:?}: no partition of a topic has a log of that name here. Write \
@@ -71,6 +74,57 @@ pub enum Refusal {
     },
 }
 
+/// The reason why a broker does not start on its list of log directories.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LogDirsRefusal {
+    /// The first directory is one of the further ones of a broker.
+    #[error(
+        "it is one of several log directories of a broker, but not the one with the metadata. Name \
+         that one first in log.dirs"
+    )]
+    NotFirst,
+    /// A further directory has metadata.
+    #[error(
+        "{path} has the metadata of a broker, so it cannot be a further log directory. Name it \
+         first in log.dirs"
+    )]
+    HasMetadata {
+        /// The further directory.
+        path: String,
+    },
+    /// The first directory is empty, and another one is not.
+    #[error(
+        "it is empty, but {other} shows that it has had the metadata of this broker. Mount its \
+         disk. If the disk is gone for good, a single broker needs a backup of it; in a cluster, \
+         start once with --replaced-log-dir={id}"
+    )]
+    FirstIsEmpty {
+        /// A directory that is not empty.
+        other: String,
+        /// The id that the first one had.
+        id: String,
+    },
+    /// A directory that the broker has not used before cannot be used.
+    #[error("the new log directory {path} cannot be used: {why}")]
+    Unusable {
+        /// The directory.
+        path: String,
+        /// The reason.
+        why: String,
+    },
+    /// Two directories have the same id.
+    #[error("{0} and {1} are the same log directory, or copies of one. Take one out of log.dirs")]
+    Twice(String, String),
+    /// The file that names the directory of each log is missing or invalid.
+    #[error("the file {file}, which names the directory of each partition, is missing or damaged. \
+             Make sure that all disks are mounted and in log.dirs, and start once with --rescan",
+            file = names::PLACEMENTS)]
+    Placements,
+    /// The disk has no room to store a change of the directories.
+    #[error("it has no room to store the changed list of log directories. Free some space")]
+    NoRoom,
+}
+
 /// The reason why `meta.properties` cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
@@ -84,11 +138,13 @@ pub enum IdentityError {
     #[error("its {0} is no number")]
     NotANumber(&'static str),
     /// The directory has another data format.
-    #[error("its data format is version {found}, this program knows only version {expected}")]
+    #[error(
+        "its data format is version {found}, this program knows only versions up to {expected}"
+    )]
     OtherFormat {
         /// The version of the directory.
         found: i64,
-        /// The version that this program reads.
+        /// The newest version that this program reads.
         expected: u32,
     },
     /// The checksum is wrong.

@@ -12,8 +12,15 @@ use crate::files::checksummed_file::{self, Durability};
 use crate::files::names;
 use crate::ops::Identity;
 
-/// The version of the data format that this program writes, and the newest one that it reads.
+/// The version of the data format of a broker's only directory.
 pub const FORMAT: u32 = 1;
+
+/// The version of each directory of a broker that has several. Releases that know only one would
+/// take the logs in the others for empty.
+pub const SEVERAL_DIRS_FORMAT: u32 = 2;
+
+/// The key that names the directory with the metadata, in the other ones.
+const METADATA_DIRECTORY: &str = "metadata.directory.id";
 
 /// The identity that a new log directory gets, and that an existing one must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +44,7 @@ impl FreshIdentity {
             cluster_id: self.cluster_id.clone().unwrap_or_else(|| self.new_cluster_id.clone()),
             node_id: self.node_id,
             directory_id: self.directory_id,
+            metadata_directory_id: None,
         }
     }
 
@@ -94,7 +102,7 @@ pub(crate) fn change_directory_id<D: Disk>(
 }
 
 fn format(identity: &Identity) -> String {
-    let body = format!(
+    let mut body = format!(
         "# Whose log directory this is. Made by the first start; do not edit.\n\
          version={}\ncluster.id={}\nnode.id={}\ndirectory.id={}\n",
         identity.format,
@@ -102,6 +110,10 @@ fn format(identity: &Identity) -> String {
         identity.node_id,
         base64::encode16(&identity.directory_id)
     );
+
+    if let Some(id) = &identity.metadata_directory_id {
+        body += &format!("{METADATA_DIRECTORY}={}\n", base64::encode16(id));
+    }
 
     let crc = crc32c(body.as_bytes());
     format!("{body}crc32c={crc:08x}\n")
@@ -116,10 +128,10 @@ fn parse(bytes: &[u8]) -> Result<Identity, IdentityError> {
     let number = |key| field(key)?.parse::<i64>().map_err(|_| IdentityError::NotANumber(key));
 
     // Another format may have another checksum, so the version comes first.
-    let format = number("version")?;
-    if format != i64::from(FORMAT) {
-        return Err(IdentityError::OtherFormat { found: format, expected: FORMAT });
-    }
+    let found = number("version")?;
+    let format = [FORMAT, SEVERAL_DIRS_FORMAT].into_iter().find(|known| i64::from(*known) == found);
+    let format =
+        format.ok_or(IdentityError::OtherFormat { found, expected: SEVERAL_DIRS_FORMAT })?;
 
     let sum = u32::from_str_radix(field("crc32c")?, 16)
         .map_err(|_| IdentityError::NotANumber("crc32c"))?;
@@ -128,12 +140,13 @@ fn parse(bytes: &[u8]) -> Result<Identity, IdentityError> {
         return Err(IdentityError::ChecksumMismatch);
     }
 
+    let id = |text| base64::decode16(text).ok_or(IdentityError::InvalidDirectoryId);
     Ok(Identity {
-        format: FORMAT,
+        format,
         cluster_id: field("cluster.id")?.to_string(),
         node_id: i32::try_from(number("node.id")?).map_err(|_| IdentityError::NodeIdTooLarge)?,
-        directory_id: base64::decode16(field("directory.id")?)
-            .ok_or(IdentityError::InvalidDirectoryId)?,
+        directory_id: id(field("directory.id")?)?,
+        metadata_directory_id: field(METADATA_DIRECTORY).ok().map(id).transpose()?,
     })
 }
 
@@ -142,7 +155,13 @@ mod tests {
     use super::*;
 
     fn sample() -> Identity {
-        Identity { format: FORMAT, cluster_id: "abc".into(), node_id: 3, directory_id: [9; 16] }
+        Identity {
+            format: FORMAT,
+            cluster_id: "abc".into(),
+            node_id: 3,
+            directory_id: [9; 16],
+            metadata_directory_id: None,
+        }
     }
 
     #[test]
@@ -154,13 +173,21 @@ mod tests {
     }
 
     #[test]
+    fn further_directory_names_the_one_with_the_metadata() {
+        let further = Identity { format: 2, metadata_directory_id: Some([1; 16]), ..sample() };
+
+        assert!(format(&further).contains("\nmetadata.directory.id=AQEBAQEBAQEBAQEBAQEBAQ\n"));
+        assert_eq!(parse(format(&further).as_bytes()), Ok(further));
+    }
+
+    #[test]
     fn a_newer_format_is_refused_by_its_number() {
-        let newer = format(&Identity { format: 2, ..sample() });
+        let newer = format(&Identity { format: 3, ..sample() });
         assert!(
             parse(newer.as_bytes())
                 .unwrap_err()
                 .to_string()
-                .contains("version 2, this program knows only version 1")
+                .contains("version 3, this program knows only versions up to 2")
         );
     }
 

@@ -9,6 +9,7 @@ pub(crate) mod high_watermark_file;
 pub(crate) mod journal_frames;
 pub mod meta_properties;
 pub mod names;
+pub(crate) mod placements;
 pub(crate) mod producer_file;
 pub(crate) mod recovery_point;
 pub(crate) mod snapshot_file;

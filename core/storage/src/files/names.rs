@@ -10,10 +10,10 @@ pub(crate) const IDENTITY: &str = "meta.properties";
 pub(crate) const ELECTION: &str = "quorum-state";
 /// The recovery points of all logs.
 pub(crate) const RECOVERY_POINT: &str = "recovery-point";
-/// Small appends that are not synced to their segments yet. The two files are written in turns.
-pub(crate) const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
-/// The journal of the last start that has found it damaged.
-pub(crate) const DAMAGED_JOURNAL: &str = "append-journal.damaged";
+/// Small appends that are not synced to their segments yet. A number follows.
+const JOURNAL: &str = "append-journal-";
+/// The directories of a broker that has several, and the directory of each log.
+pub(crate) const PLACEMENTS: &str = "log-dirs";
 /// Up to where each log was synced.
 pub(crate) const SYNCED_ENDS: &str = "synced-ends";
 /// Where reads have met damage.
@@ -47,6 +47,26 @@ pub(crate) const TMP: &str = ".tmp";
 const TOPIC_CHARS: usize = 200;
 /// The length of a topic id as text.
 const ID_CHARS: usize = 22;
+
+/// Returns the two files of an append journal. Each lane of a directory has a journal, and they
+/// count from zero.
+pub(crate) fn journal_files(journal: u32) -> [String; 2] {
+    [1, 2].map(|file| format!("{JOURNAL}{}", 2 * u64::from(journal) + file))
+}
+
+/// Returns the append journal that a file belongs to.
+pub(crate) fn parse_journal_file(name: &str) -> Option<u32> {
+    let number: u32 = name.strip_prefix(JOURNAL)?.parse().ok()?;
+    Some(number.checked_sub(1)? / 2)
+}
+
+/// Returns the name under which a start keeps a damaged file of an append journal.
+pub(crate) fn damaged_journal(journal: u32) -> String {
+    match journal {
+        0 => "append-journal.damaged".to_string(),
+        _ => format!("append-journal.{journal}.damaged"),
+    }
+}
 
 /// Returns the name of a log's directory: `<topic>-<partition>-<topic id>`. Only the last two parts
 /// identify the log.

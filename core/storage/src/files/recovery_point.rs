@@ -22,6 +22,10 @@ const STOPPED: u32 = 1;
 /// refuse it: they would lose what is only there.
 const RUNNING: u32 = 2;
 
+/// The version while a broker runs with several lanes, with the same contents. Releases that know
+/// only one journal refuse it.
+const RUNNING_WITH_LANES: u32 = 3;
+
 /// The contents of the recovery point file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecoveryPoint {
@@ -117,20 +121,23 @@ pub(crate) struct Witness {
     pub(crate) crc: u32,
 }
 
-/// Writes the recovery point in place of the previous one: the file is synced and renamed, then the
-/// directory is synced. If the disk is full, the previous recovery point stays. Each lane
-/// contributes one of the `parts`.
-pub(crate) fn save<D: Disk>(disk: &D, parts: &[&RecoveryPoint]) -> DiskResult<()> {
-    checksummed_file::replace(disk, names::RECOVERY_POINT, encode(parts), Durability::Synced)?;
+/// Writes an encoded recovery point in place of the previous one: the file is synced and renamed,
+/// then the directory is synced. If the disk is full, the previous recovery point stays.
+pub(crate) fn save<D: Disk>(disk: &D, file: Bytes) -> DiskResult<()> {
+    checksummed_file::replace(disk, names::RECOVERY_POINT, file, Durability::Synced)?;
     disk.sync(&[], &[""])
 }
 
 /// Records in the existing file that another run has begun, without using disk space. The `ending`
 /// and the checksum are in the first sector, which a disk writes whole or not at all.
-pub(crate) fn reopen_in_place<D: Disk>(disk: &D, ending: Ending) -> Result<(), StorageError> {
+pub(crate) fn reopen_in_place<D: Disk>(
+    disk: &D,
+    ending: Ending,
+    lanes: u32,
+) -> Result<(), StorageError> {
     let Some(mut point) = load(disk)? else { return Ok(()) };
     point.ending = ending;
-    let first = encode(&[&point]);
+    let first = encode(&[&point], point.removals, lanes);
     let file = disk.open(names::RECOVERY_POINT)?;
     disk.write_at(&file, 0, &[first.slice(..first.len().min(512))])?;
     Ok(disk.sync(&[file], &[])?)
@@ -144,13 +151,13 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<RecoveryPoint>, StorageEr
     Ok(Some(parse(&file).map_err(Refusal::RecoveryPoint)?))
 }
 
-fn encode(parts: &[&RecoveryPoint]) -> Bytes {
+/// Returns the file with the logs of all `parts`, for a run with so many lanes.
+pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64, lanes: u32) -> Bytes {
     let is_of_a_part = |ending: &Ending| parts.iter().any(|part| part.ending == *ending);
     let ending = [Ending::Unsynced, Ending::Killed]
         .into_iter()
         .find(is_of_a_part)
         .unwrap_or(Ending::InOrder);
-    let removals = parts.iter().map(|part| part.removals).max().unwrap_or_default();
 
     let mut all: Vec<&LogPoint> = parts.iter().flat_map(|part| &part.logs).collect();
     all.sort_by_key(|point| point.log);
@@ -173,13 +180,18 @@ fn encode(parts: &[&RecoveryPoint]) -> Bytes {
         contents.extend(postcard::to_stdvec(&compactions).expect("plain values always encode"));
     }
 
-    let version = if ending == Ending::InOrder { STOPPED } else { RUNNING };
+    let version = match (ending, lanes) {
+        (Ending::InOrder, _) => STOPPED,
+        (_, ..=1) => RUNNING,
+        _ => RUNNING_WITH_LANES,
+    };
     checksummed_file::seal(version, &contents)
 }
 
 fn parse(file: &Bytes) -> Result<RecoveryPoint, RecoveryPointError> {
     let contents = checksummed_file::unseal(STOPPED, file)
-        .or_else(|why| checksummed_file::unseal(RUNNING, file).map_err(|_| why))?;
+        .or_else(|why| checksummed_file::unseal(RUNNING, file).map_err(|_| why))
+        .or_else(|why| checksummed_file::unseal(RUNNING_WITH_LANES, file).map_err(|_| why))?;
 
     let (mut point, rest): (RecoveryPoint, &[u8]) =
         postcard::take_from_bytes(&contents).map_err(RecoveryPointError::Undecodable)?;

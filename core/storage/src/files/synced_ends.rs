@@ -4,23 +4,28 @@
 //! An entry is written after the sync of its records and before their acknowledgement. It is not
 //! synced itself, so a power loss may leave an older entry, which hides a loss but never invents
 //! one. For the same reason, an entry is cleared durably before its log becomes shorter on purpose.
+//!
+//! Each slot belongs to one lane for a whole run. A lane's writes run later, and never cover a slot
+//! of another lane, which may have changed by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::{LaneId, LogDirId, LogId, Offset};
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::{self, FRAME_BYTES};
 use crate::files::names;
+use crate::lanes::{FIRST_LANE, LaneLayout};
 use crate::ops::{RecoveredLog, SyncedEnd};
 
 /// The version of an entry.
 const VERSION: u32 = 1;
 /// The size of an entry. It divides a sector, so a power loss tears none.
 const SLOT_BYTES: usize = 64;
-/// Changed entries that are at most so many slots apart share one write.
+/// Changed entries that are at most so many slots apart share one write. With several lanes, each
+/// takes so many slots at once.
 const NEARBY_SLOTS: usize = 64;
 
 /// The file and its contents.
@@ -31,7 +36,11 @@ pub(crate) struct SyncedEnds<D: Disk> {
     contents: Vec<u8>,
     /// The slot of each log that has an entry.
     slots: BTreeMap<LogId, usize>,
-    free_slots: Vec<usize>,
+    /// The lane that each slot belongs to.
+    owners: Vec<LaneId>,
+    free_slots: BTreeMap<LaneId, Vec<usize>>,
+    /// The lanes that have not stopped.
+    running: BTreeSet<LaneId>,
     /// The entries that the start has found beyond their logs. They stay until the logs have made
     /// up for the loss.
     lost: BTreeMap<LogId, SyncedEnd>,
@@ -65,7 +74,9 @@ impl<D: Disk> SyncedEnds<D> {
             file: None,
             contents: Vec::new(),
             slots: BTreeMap::new(),
-            free_slots: Vec::new(),
+            owners: Vec::new(),
+            free_slots: BTreeMap::new(),
+            running: BTreeSet::new(),
             lost: BTreeMap::new(),
         }
     }
@@ -85,7 +96,7 @@ impl<D: Disk> SyncedEnds<D> {
         // Of two entries for one log, the later one counts. Their writes are covered by that of all
         // slots.
         entries.sort_by_key(|(_, synced)| synced.end);
-        self.advance(entries.iter().copied())?;
+        self.advance(FIRST_LANE, entries.iter().copied())?;
         self.overwrite((0..self.contents.len() / SLOT_BYTES).collect())?;
 
         let ends: BTreeMap<LogId, Offset> =
@@ -104,6 +115,7 @@ impl<D: Disk> SyncedEnds<D> {
         };
         self.file = Some(self.disk.open(names::SYNCED_ENDS)?);
         self.contents = vec![0; stored.len().next_multiple_of(SLOT_BYTES)];
+        self.owners = vec![FIRST_LANE; self.contents.len() / SLOT_BYTES];
 
         for slot in 0..self.contents.len() / SLOT_BYTES {
             // Without a crash, the file belongs to another run than the logs, as after restoring a
@@ -115,11 +127,35 @@ impl<D: Disk> SyncedEnds<D> {
                     self.slots.insert(log, slot);
                     entries.push((log, synced));
                 }
-                None => self.free_slots.push(slot),
+                None => self.free_slots.entry(FIRST_LANE).or_default().push(slot),
             }
         }
 
         Ok(entries)
+    }
+
+    /// Gives each slot to a lane of the directory: that of its log, or else that of the slot before.
+    pub(crate) fn divide(&mut self, layout: LaneLayout, dir: LogDirId) {
+        let used: BTreeMap<usize, LaneId> =
+            self.slots.iter().map(|(log, slot)| (*slot, layout.of_log(dir, *log))).collect();
+        self.running = layout.of_dir(dir).collect();
+        self.free_slots.clear();
+
+        let mut lane = layout.first_of(dir);
+        for (slot, owner) in self.owners.iter_mut().enumerate() {
+            match used.get(&slot) {
+                Some(of_log) => lane = *of_log,
+                None => self.free_slots.entry(lane).or_default().push(slot),
+            }
+            *owner = lane;
+        }
+    }
+
+    /// Returns the logs of a lane that no longer reach their synced ends.
+    pub(crate) fn lost_in(&self, lane: LaneId) -> impl Iterator<Item = LogId> {
+        let is_its =
+            move |log: &LogId| self.slots.get(log).is_none_or(|at| self.owners[*at] == lane);
+        self.lost.keys().copied().filter(is_its)
     }
 
     /// Returns the synced ends that the logs no longer reach.
@@ -131,6 +167,7 @@ impl<D: Disk> SyncedEnds<D> {
     /// synced, in the order of these calls.
     pub(crate) fn advance(
         &mut self,
+        lane: LaneId,
         ends: impl Iterator<Item = (LogId, SyncedEnd)>,
     ) -> DiskResult<Vec<SlotWrite<D>>> {
         let mut changed = Vec::new();
@@ -145,7 +182,7 @@ impl<D: Disk> SyncedEnds<D> {
             }
             self.lost.remove(&log);
 
-            let slot = self.slot_for(log);
+            let slot = self.slot_for(lane, log);
             self.contents[bytes_of(slot)].copy_from_slice(&encode(log, synced));
             changed.push(slot);
         }
@@ -159,44 +196,51 @@ impl<D: Disk> SyncedEnds<D> {
         Ok(self.writes(changed))
     }
 
-    /// Removes the entries of these logs durably, with one sync at most.
-    pub(crate) fn clear(&mut self, logs: &BTreeSet<LogId>) -> DiskResult<()> {
+    /// Removes the entries of these logs. Returns the file if the caller must sync it.
+    pub(crate) fn clear(&mut self, logs: &BTreeSet<LogId>) -> DiskResult<Option<D::File>> {
         let cleared: Vec<usize> = logs.iter().filter_map(|log| self.slots.remove(log)).collect();
         for slot in &cleared {
             self.contents[bytes_of(*slot)].fill(0);
+            self.free_slots.entry(self.owners[*slot]).or_default().push(*slot);
         }
-        self.free_slots.extend(&cleared);
         self.lost.retain(|log, _| !logs.contains(log));
 
         if cleared.is_empty() || self.file.is_none() {
-            return Ok(());
+            return Ok(None);
         }
         self.overwrite(cleared)?;
-        self.disk.sync(self.file.as_slice(), &[])
+        Ok(self.file.clone())
     }
 
-    /// Removes the file before an orderly stop, unless it shows a loss: older releases would not
-    /// keep it up to date. The caller syncs the directory.
-    pub(crate) fn remove_unless_needed(&mut self) -> DiskResult<()> {
-        if self.lost.is_empty() { self.remove() } else { Ok(()) }
+    /// Removes the file when the last lane stops in order, unless it shows a loss: older releases
+    /// would not keep it up to date. The caller syncs the directory.
+    pub(crate) fn lane_stops(&mut self, lane: LaneId) -> DiskResult<()> {
+        self.running.remove(&lane);
+        if self.running.is_empty() && self.lost.is_empty() { self.remove() } else { Ok(()) }
     }
 
     fn remove(&mut self) -> DiskResult<()> {
         *self = SyncedEnds {
             lost: std::mem::take(&mut self.lost),
+            running: std::mem::take(&mut self.running),
             ..SyncedEnds::empty(self.disk.clone())
         };
-
         checksummed_file::remove_if_there(&self.disk, names::SYNCED_ENDS)
     }
 
-    fn slot_for(&mut self, log: LogId) -> usize {
-        let new_slot = || {
-            self.contents.extend([0; SLOT_BYTES]);
-            self.contents.len() / SLOT_BYTES - 1
-        };
-
-        *self.slots.entry(log).or_insert_with(|| self.free_slots.pop().unwrap_or_else(new_slot))
+    fn slot_for(&mut self, lane: LaneId, log: LogId) -> usize {
+        *self.slots.entry(log).or_insert_with(|| {
+            let free = self.free_slots.entry(lane).or_default();
+            if free.is_empty() {
+                let is_alone = self.running.len() < 2 || log == LogId::METADATA;
+                let first = self.owners.len();
+                let end = first + if is_alone { 1 } else { NEARBY_SLOTS };
+                self.owners.resize(end, lane);
+                self.contents.resize(end * SLOT_BYTES, 0);
+                free.extend((first..end).rev());
+            }
+            free.pop().expect("there is a free slot")
+        })
     }
 
     /// Writes slots whose old contents must not stay. If the disk has no room for that, the file is
@@ -223,12 +267,9 @@ impl<D: Disk> SyncedEnds<D> {
             SlotWrite { file: file.clone(), position: from as u64, bytes }
         };
 
-        // Another lane may change the metadata's entry before these writes run, so they must not
-        // repeat it.
-        let metadata = if slots.len() > 1 { self.slots.get(&LogId::METADATA) } else { None };
         let share_a_write = |slot: &usize, next: &usize| {
-            next - slot <= NEARBY_SLOTS
-                && !metadata.is_some_and(|between| slot < between && between < next)
+            let is_same_lane = |owner: &LaneId| *owner == self.owners[*slot];
+            next - slot <= NEARBY_SLOTS && self.owners[*slot..=*next].iter().all(is_same_lane)
         };
 
         slots.chunk_by(share_a_write).map(write).collect()

@@ -1,6 +1,6 @@
-//! Writing what the append journal has to the segments again, at a start.
+//! Writing what the append journals have to the segments again, at a start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
@@ -15,67 +15,87 @@ use crate::recovery::journal_holes::Holes;
 /// The most frames that are checked after an invalid one.
 const MAX_SEARCHED: usize = 16;
 
-/// A journal whose appends are in their segments.
+/// The journals whose appends are in their segments.
+#[derive(Default)]
 pub(crate) struct Replayed {
-    /// Whether there was a journal.
-    exists: bool,
-    /// A file in which synced frames follow an invalid one. They were not replayed.
-    pub(crate) damaged: Option<&'static str>,
+    /// Their files.
+    files: Vec<String>,
+    /// For some journals, a file in which synced frames follow an invalid one. They were not
+    /// replayed.
+    damaged: BTreeMap<u32, String>,
 }
 
 impl Replayed {
-    /// Removes the journal, durably. Returns the name under which a damaged file is kept.
+    /// Returns whether a journal was damaged.
+    pub(crate) fn has_damage(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
+    /// Removes the journals, durably. Returns the names under which damaged files are kept.
     pub(crate) fn remove<D: Disk>(self, disk: &D) -> DiskResult<Option<String>> {
-        if !self.exists {
+        if self.files.is_empty() {
             return Ok(None);
         }
 
-        if let Some(damaged) = self.damaged {
-            disk.rename(damaged, names::DAMAGED_JOURNAL)?;
+        let mut kept = Vec::new();
+        for (journal, file) in &self.damaged {
+            let name = names::damaged_journal(*journal);
+            disk.rename(file, &name)?;
+            kept.push(name);
         }
-        names::JOURNAL.iter().try_for_each(|name| checksummed_file::remove_if_there(disk, name))?;
-        disk.sync(&[], &[""])?;
 
-        Ok(self.damaged.map(|_| names::DAMAGED_JOURNAL.to_string()))
+        self.files.iter().try_for_each(|name| checksummed_file::remove_if_there(disk, name))?;
+        disk.sync(&[], &[""])?;
+        Ok(self.has_damage().then(|| kept.join(" and ")))
     }
 }
 
-/// Writes what the journal has to the segments again, durably. `dirs` are the directories of the
-/// logs. Segments that no longer exist were trimmed or removed.
+/// Writes what these journals have to the segments again, durably. No two of them have the same
+/// log. `dirs` are the directories of the logs. Segments that no longer exist were trimmed or
+/// removed.
 pub(crate) fn replay<D: Disk>(
     disk: &D,
+    journals: &BTreeSet<u32>,
     dirs: &BTreeMap<LogId, String>,
     point: &RecoveryPoint,
     at_once: usize,
 ) -> DiskResult<Replayed> {
-    let mut found = Vec::new();
-    for name in names::JOURNAL {
-        found.extend(checksummed_file::read_whole(disk, name)?.map(|file| (name, file)));
-    }
-
-    let mut replayed = Replayed { exists: !found.is_empty(), damaged: None };
-    if !replayed.exists {
+    let mut replayed = Replayed::default();
+    if journals.is_empty() {
         return Ok(replayed);
     }
 
-    // The file with the earlier appends comes first.
-    found.sort_by_key(|(_, file)| journal_frames::decode(file).map(|(head, ..)| head.generation));
     let mut files = BTreeMap::new();
     let mut holes = Holes::below(point);
-
-    for (name, file) in found {
-        let generation = journal_frames::decode(&file).map(|(head, ..)| head.generation);
-        let rest = replay_file(disk, dirs, file, at_once, &mut files, &mut holes)?;
-
-        if has_later_frame(&rest, generation) {
-            replayed.damaged = Some(name);
+    for &journal in journals {
+        for (name, file) in read_in_order(disk, journal)? {
+            let generation = generation_of(&file);
+            let rest = replay_file(disk, dirs, file, at_once, &mut files, &mut holes)?;
+            if has_later_frame(&rest, generation) {
+                replayed.damaged.insert(journal, name.clone());
+            }
+            replayed.files.push(name);
         }
     }
 
     sync_all(disk, &mut files)?;
     holes.truncate(disk, dirs)?;
-
     Ok(replayed)
+}
+
+/// Returns the files of a journal with their names, the one with the earlier appends first.
+fn read_in_order<D: Disk>(disk: &D, journal: u32) -> DiskResult<Vec<(String, Bytes)>> {
+    let mut found = Vec::new();
+    for name in names::journal_files(journal) {
+        found.extend(checksummed_file::read_whole(disk, &name)?.map(|file| (name, file)));
+    }
+
+    found.sort_by_cached_key(|(_, file)| generation_of(file));
+    Ok(found)
+}
+
+fn generation_of(file: &Bytes) -> Option<u64> {
+    journal_frames::decode(file).map(|(head, ..)| head.generation)
 }
 
 /// Returns whether a frame of this generation follows the invalid bytes that `rest` begins with.

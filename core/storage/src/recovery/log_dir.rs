@@ -22,7 +22,7 @@ use crate::recovery::outdated_dir::OutdatedDir;
 use crate::recovery::{journal_replay, salvage};
 use crate::segment::shared_logs::SharedLogs;
 use crate::writer::pending_deletions::Deleted;
-use crate::writer::removal_numbers::Removals;
+use crate::writer::shared_point::SharedPoint;
 use crate::writer::store::{RunState, Store};
 
 /// The directories in the root of the log directory.
@@ -35,6 +35,8 @@ struct Root {
     aside: Vec<(LogId, u64)>,
     /// The logs that were being copied anew.
     outdated: Vec<OutdatedDir>,
+    /// The append journals that have files.
+    journals: BTreeSet<u32>,
 }
 
 /// See [`Store::open`].
@@ -44,8 +46,40 @@ pub(crate) fn open<D: Disk>(
     fresh: &FreshIdentity,
     now: Timestamp,
 ) -> Result<(Store<D>, Recovered), StorageError> {
-    let mut root = list_root(&disk)?;
-    let identity = identify(&disk, &root, fresh)?;
+    let root = list_root(&disk)?;
+    let identity = identify(&disk, &root, fresh.make())?;
+    fresh.check(&identity)?;
+
+    recover(disk, options, root, identity, now)
+}
+
+/// Opens a directory of a broker after its first one, and gives it this identity.
+pub(crate) fn open_further<D: Disk>(
+    disk: D,
+    options: StoreOptions,
+    identity: Identity,
+    now: Timestamp,
+) -> Result<(Store<D>, Recovered), StorageError> {
+    let root = list_root(&disk)?;
+
+    // The first directory gets another id when it is replaced. Only messages depend on that id.
+    if identify(&disk, &root, identity.clone())? != identity {
+        match meta_properties::save(&disk, &identity) {
+            Err(StorageError::Disk(error)) if error.is_shortage() => {}
+            saved => saved?,
+        }
+    }
+
+    recover(disk, options, root, identity, now)
+}
+
+fn recover<D: Disk>(
+    disk: D,
+    options: StoreOptions,
+    mut root: Root,
+    identity: Identity,
+    now: Timestamp,
+) -> Result<(Store<D>, Recovered), StorageError> {
     let (mut point, rescan) = load_point(&disk, &options)?;
 
     // Elections must compare a salvaged log with the other replicas, as after a crash.
@@ -54,8 +88,9 @@ pub(crate) fn open<D: Disk>(
         point.ending = Ending::Killed;
     }
 
-    let journal = journal_replay::replay(&disk, &root.logs, &point, options.max_open_files)?;
-    let crash = crash_file::find(&disk, &point, journal.damaged.is_some())?;
+    let journal =
+        journal_replay::replay(&disk, &root.journals, &root.logs, &point, options.max_open_files)?;
+    let crash = crash_file::find(&disk, &point, journal.has_damage())?;
     let mut unsaved_crash = crash;
     crash_file::keep(&disk, &mut unsaved_crash)?;
     let damaged_journal = journal.remove(&disk)?;
@@ -70,7 +105,7 @@ pub(crate) fn open<D: Disk>(
     let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
 
     let mut store = Store::new(shared, options);
-    store.removals = Removals::after(removals);
+    store.point = SharedPoint::new(removals, store.options.lanes);
     store.lost_tail = lost_tail;
     store.unsaved_crash = unsaved_crash;
     store.first_cleaned = first_cleaned(&point);
@@ -112,6 +147,7 @@ pub(crate) fn open<D: Disk>(
         election,
         marks,
         space: store.space,
+        log_dirs: None,
     };
 
     Ok((store, recovered))
@@ -132,6 +168,7 @@ fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
     let mut root = Root::default();
     for (name, bytes) in disk.list("")? {
         if bytes.is_some() {
+            root.journals.extend(names::parse_journal_file(&name));
             continue;
         }
 
@@ -151,13 +188,9 @@ fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
     Ok(root)
 }
 
-fn identify<D: Disk>(
-    disk: &D,
-    root: &Root,
-    fresh: &FreshIdentity,
-) -> Result<Identity, StorageError> {
+/// Returns the identity of the directory. A new one gets the identity `fresh`.
+fn identify<D: Disk>(disk: &D, root: &Root, fresh: Identity) -> Result<Identity, StorageError> {
     if let Some(found) = meta_properties::load(disk)? {
-        fresh.check(&found)?;
         return Ok(found);
     }
     if let Some(dir) = root.logs.values().next() {
@@ -167,14 +200,11 @@ fn identify<D: Disk>(
     // Create these files before the identity: a directory with an identity must have a recovery
     // point, and disk space for election state.
     election::make(disk)?;
-    recovery_point::save(
-        disk,
-        &[&RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() }],
-    )?;
+    let empty = RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() };
+    recovery_point::save(disk, recovery_point::encode(&[&empty], 0, 1))?;
 
-    let identity = fresh.make();
-    meta_properties::save(disk, &identity)?;
-    Ok(identity)
+    meta_properties::save(disk, &fresh)?;
+    Ok(fresh)
 }
 
 /// Loads the recovery point. The flag is true if there is no usable one and `rescan` allows to
@@ -231,7 +261,7 @@ fn save_recovered_point<D: Disk>(store: &mut Store<D>) -> Result<bool, StorageEr
 
     // A full disk must not keep a broker from starting. The existing recovery point is still right,
     // except for how the run ended.
-    recovery_point::reopen_in_place(&store.shared.disk, store.ending())?;
+    recovery_point::reopen_in_place(&store.shared.disk, store.ending(), store.options.lanes)?;
     Ok(false)
 }
 

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 
+use crate::disk::Disk;
 use crate::error::LogDamage;
 use crate::error::{Refusal, SalvageRefusal};
 use crate::files::names;
-use crate::files::recovery_point::RecoveryPoint;
+use crate::files::recovery_point::{self, RecoveryPoint};
 use crate::ops::SyncedEnd;
 
 /// A log to salvage.
@@ -70,10 +71,7 @@ pub(crate) fn named_logs(
     let mut logs = BTreeMap::new();
 
     for argument in partitions {
-        let with_offset = argument
-            .split_once(':')
-            .and_then(|(name, from)| Some((name, Some(Offset(from.parse().ok()?)))));
-        let (name, from) = with_offset.unwrap_or((argument, None));
+        let (name, from) = parse(argument);
 
         let mut known = dirs.iter().chain(point.logs.iter().map(|entry| (&entry.log, &entry.dir)));
         let Some((log, _)) = known.find(|(log, dir)| is_named(name, **log, dir)) else {
@@ -90,6 +88,32 @@ pub(crate) fn named_logs(
     }
 
     Ok(logs)
+}
+
+/// Returns those of the partitions that have a log in one of several log directories.
+pub(crate) fn among<D: Disk>(partitions: &[String], disk: &D) -> Vec<String> {
+    if partitions.is_empty() {
+        return Vec::new();
+    }
+
+    // Opening the directory reports these errors.
+    let listed = disk.list("").unwrap_or_default().into_iter().map(|(name, _)| name);
+    let point = recovery_point::load(disk).ok().flatten().unwrap_or_default();
+    let dirs: Vec<String> = listed.chain(point.logs.into_iter().map(|entry| entry.dir)).collect();
+
+    let is_here = |argument: &&String| {
+        let (name, _) = parse(argument);
+        dirs.iter().any(|dir| names::parse_log_dir(dir).is_some_and(|log| is_named(name, log, dir)))
+    };
+    partitions.iter().filter(is_here).cloned().collect()
+}
+
+/// Returns the partition and the offset in an argument of `--salvage`.
+fn parse(argument: &str) -> (&str, Option<Offset>) {
+    let with_offset = argument
+        .split_once(':')
+        .and_then(|(name, from)| Some((name, Some(Offset(from.parse().ok()?)))));
+    with_offset.unwrap_or((argument, None))
 }
 
 fn is_named(name: &str, log: LogId, dir: &str) -> bool {

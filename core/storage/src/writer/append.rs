@@ -67,7 +67,7 @@ impl<D: Disk> Store<D> {
         self.round.segments_written.insert(key, (file, dir));
     }
 
-    /// Ends the active segment of a log, and adds batches to the first write of the next one.
+    /// Ends the active segment of a log, and adds any batches to the first write of the next one.
     pub(crate) fn append_to_new_segment(
         &mut self,
         log: LogId,
@@ -76,8 +76,7 @@ impl<D: Disk> Store<D> {
         self.check_usable(log)?;
         self.flush(log)?;
         self.roll(log)?;
-
-        self.append(log, batches)
+        if batches.is_empty() { Ok(()) } else { self.append(log, batches) }
     }
 
     /// Adds batches to the next write of a log.

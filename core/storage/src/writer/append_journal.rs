@@ -44,9 +44,11 @@ const SYNCS_A_ROUND: usize = 512;
 /// sync.
 const BYTES_A_SEGMENT: usize = 16 << 10;
 
-/// The journal of a log directory: two files, which are written in turns. One is emptied once all
+/// The journal of a lane: two files, which are written in turns. One is emptied once all
 /// segments that its appends belong to are synced.
 pub(crate) struct AppendJournal<F> {
+    /// Its number among the journals of the directory.
+    number: u32,
     files: [JournalFile<F>; 2],
     /// Which of them takes the next frame.
     current: usize,
@@ -67,20 +69,20 @@ struct JournalFile<F> {
     segments: BTreeSet<(LogId, Offset)>,
 }
 
-impl<F> Default for AppendJournal<F> {
-    fn default() -> Self {
+impl<F: Clone> AppendJournal<F> {
+    pub(crate) fn new(number: u32) -> AppendJournal<F> {
         let file =
             |generation| JournalFile { file: None, end: 0, generation, segments: BTreeSet::new() };
+
         AppendJournal {
+            number,
             files: [file(1), file(2)],
             current: 0,
             generation: 2,
             journaled_bytes: BYTES_A_SEGMENT,
         }
     }
-}
 
-impl<F: Clone> AppendJournal<F> {
     /// Returns whether no append depends on the journal.
     pub(crate) fn is_empty(&self) -> bool {
         self.files.iter().all(|file| file.segments.is_empty())
@@ -209,7 +211,7 @@ impl<F: Clone> AppendJournal<F> {
         let current = &mut self.files[self.current];
         let mut dirs = Vec::new();
         if current.file.is_none() {
-            match disk.create(names::JOURNAL[self.current]) {
+            match disk.create(&names::journal_files(self.number)[self.current]) {
                 Err(e) if e.is_shortage() => return Ok(false),
                 created => current.file = Some(created?),
             }
@@ -312,8 +314,11 @@ impl<F: Clone> AppendJournal<F> {
     /// The caller syncs that.
     pub(crate) fn remove<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
         assert!(self.is_empty(), "its appends are synced");
-        *self = AppendJournal { journaled_bytes: self.journaled_bytes, ..AppendJournal::default() };
+        *self = AppendJournal {
+            journaled_bytes: self.journaled_bytes,
+            ..AppendJournal::new(self.number)
+        };
 
-        names::JOURNAL.iter().try_for_each(|name| remove_if_there(disk, name))
+        names::journal_files(self.number).iter().try_for_each(|name| remove_if_there(disk, name))
     }
 }

@@ -6,9 +6,8 @@ use quipu_protocol::ids::LogId;
 
 use crate::disk::{Disk, DiskResult};
 use crate::error::StoreError;
-use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
+use crate::files::recovery_point::{Ending, LogPoint, RecoveryPoint};
 use crate::files::{crash_file, unreadable_records};
-use crate::lanes::RECORDS_LANE;
 use crate::locks::{read, write};
 use crate::ops::TIDIED_AT_ONCE;
 use crate::writer::index_files::Activity;
@@ -53,7 +52,7 @@ impl<D: Disk> Store<D> {
 
     /// Writes `unreadable-records` and `last-crash`, if there is anything to write.
     fn save_damage_and_crash(&mut self) -> DiskResult<()> {
-        if self.id == RECORDS_LANE {
+        if self.is_first {
             unreadable_records::save(&self.shared)?;
         }
         crash_file::keep(&self.shared.disk, &mut self.unsaved_crash)
@@ -97,17 +96,12 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Removes the files that only a running broker has. The metadata's lane is the last one to
-    /// stop.
+    /// Removes the files that only a running broker has.
     fn remove_files_of_run(&mut self) -> DiskResult<()> {
         self.round.moved.clear();
+        write(&self.synced_ends).lane_stops(self.id)?;
+        self.journal.remove(&self.shared.disk)?;
 
-        if self.id == self.layout.metadata() {
-            write(&self.synced_ends).remove_unless_needed()?;
-        }
-        if self.id == RECORDS_LANE {
-            self.journal.remove(&self.shared.disk)?;
-        }
         self.shared.disk.sync(&[], &[""])
     }
 
@@ -117,7 +111,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Returns a recovery point with the current state of this lane's logs.
-    fn own_point(&self, run: RunState) -> RecoveryPoint {
+    pub(crate) fn own_point(&self, run: RunState) -> RecoveryPoint {
         let logs =
             self.logs.iter().filter_map(|(log, writer)| self.point_of(*log, writer)).collect();
         let ending = match run {
@@ -128,25 +122,13 @@ impl<D: Disk> Store<D> {
             RunState::Running => self.ending(),
         };
 
-        RecoveryPoint { ending, removals: self.removals.last(), logs }
-    }
-
-    /// Writes the recovery point. The logs of other lanes keep their entries.
-    fn write_point(&self, own: RecoveryPoint) -> DiskResult<()> {
-        let mut points = write(&self.points);
-        let others = points.iter().filter(|(lane, _)| **lane != self.id).map(|(_, point)| point);
-        recovery_point::save(&self.shared.disk, &others.chain([&own]).collect::<Vec<_>>())?;
-
-        if let Some(entry) = points.get_mut(&self.id) {
-            *entry = own;
-        }
-        Ok(())
+        RecoveryPoint { ending, logs, ..RecoveryPoint::default() }
     }
 
     /// Writes a recovery point with the current state of this lane's logs. Returns false if the
     /// disk is full.
     pub(crate) fn save_point(&mut self, run: RunState) -> DiskResult<bool> {
-        match self.write_point(self.own_point(run)) {
+        match self.point.save(&self.shared.disk, self.id, self.own_point(run)) {
             Ok(()) => {}
             Err(e) if e.is_shortage() => return Ok(false),
             Err(e) => return Err(e),
@@ -163,19 +145,11 @@ impl<D: Disk> Store<D> {
         Ok(true)
     }
 
-    /// Lets the recovery points that other lanes write describe this lane's logs as they are now.
-    /// They must be durable.
-    pub(crate) fn share_point(&self) {
-        let point = self.own_point(RunState::Running);
-
-        write(&self.points).insert(self.id, point);
-    }
-
     /// Returns the recovery point's entry for a log: that of the outdated log, while its copy is
     /// not complete.
     fn point_of(&self, log: LogId, writer: &LogWriter) -> Option<LogPoint> {
         match self.outdated.get(&log).filter(|old| !old.is_superseded) {
-            Some(old) => Some(LogPoint { dir: old.outdated_dir(), ..old.writer.log_point(log)? }),
+            Some(old) => old.log_point(log),
             None => writer.log_point(log),
         }
     }

@@ -46,16 +46,15 @@ impl<D: Disk> Store<D> {
         let replaced = self.replacements.take_of_log(log);
         let trimmed = self.deletions.take_segments(&dir);
         let known_at = writer.known_at;
-        let old = OutdatedLog {
-            writer,
-            number: self.removals.next(),
-            replaced,
-            trimmed,
-            is_superseded: false,
-        };
+        let disk = &self.shared.disk;
+        let old = self.point.remove(self.id, log, |number| {
+            let old = OutdatedLog { writer, number, replaced, trimmed, is_superseded: false };
+            disk.rename(&dir, &old.outdated_dir())?;
+            let entry = old.log_point(log);
+            Ok((old, entry))
+        })?;
+        disk.sync(&[], &[""])?;
 
-        self.shared.disk.rename(&dir, &old.outdated_dir())?;
-        self.shared.disk.sync(&[], &[""])?;
         let state = LogState { dir: old.outdated_dir().into(), ..read(&old.writer.state).clone() };
         self.shared.put(log.outdated(), state);
         self.outdated.insert(log, old);
@@ -116,8 +115,10 @@ impl<D: Disk> Store<D> {
     /// the recovery point.
     pub(crate) fn remove_outdated(&mut self, log: LogId) -> DiskResult<()> {
         let Some(old) = self.outdated.remove(&log) else { return Ok(()) };
-        let number = self.removals.next();
-        self.delete_outdated(log, &old, number)
+        let gone = self
+            .point
+            .remove(self.id, log, |number| Ok((self.rename_outdated(log, &old, number)?, None)))?;
+        self.delete_renamed(gone)
     }
 
     /// Removes the outdated logs whose copies the recovery point on disk describes.
@@ -130,17 +131,22 @@ impl<D: Disk> Store<D> {
             if keep_tails_aside(&self.shared.disk, &old.outdated_dir(), &aside)? {
                 self.shared.take(log.outdated());
             } else {
-                self.delete_outdated(log, &old, old.number)?;
+                let gone = self.rename_outdated(log, &old, old.number)?;
+                self.delete_renamed(gone)?;
             }
         }
         Ok(())
     }
 
-    fn delete_outdated(&mut self, log: LogId, old: &OutdatedLog, removal: u64) -> DiskResult<()> {
+    fn rename_outdated(&self, log: LogId, old: &OutdatedLog, removal: u64) -> DiskResult<String> {
         self.shared.take(log.outdated());
 
         let gone = names::deleted_dir(&old.own_dir(), removal);
         self.shared.disk.rename(&old.outdated_dir(), &gone)?;
+        Ok(gone)
+    }
+
+    fn delete_renamed(&mut self, gone: String) -> DiskResult<()> {
         self.shared.disk.sync(&[], &[""])?;
         self.deletions.push(Deleted::Directory(gone));
         Ok(())

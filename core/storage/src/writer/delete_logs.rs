@@ -5,8 +5,8 @@ use quipu_protocol::ids::LogId;
 use crate::disk::{Disk, DiskErrorKind};
 use crate::error::StoreError;
 use crate::files::{crash_file, names};
-use crate::lanes::RECORDS_LANE;
 use crate::locks::read;
+use crate::writer::outdated_log::{files_beside_tails, remove_renamed};
 use crate::writer::pending_deletions::Deleted;
 use crate::writer::store::Store;
 
@@ -15,6 +15,21 @@ impl<D: Disk> Store<D> {
     pub(crate) fn remove(&mut self, log: LogId) -> Result<(), StoreError> {
         if let Some(gone) = self.take_out(log, names::deleted_dir)? {
             self.deletions.push(Deleted::Directory(gone));
+        }
+        Ok(())
+    }
+
+    /// Removes a log, and keeps the truncated tails in its directory.
+    pub(crate) fn vacate(&mut self, log: LogId) -> Result<(), StoreError> {
+        let dir = read(&self.writer(log).state).dir.to_string();
+        let others = match files_beside_tails(&self.shared.disk, &dir) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => None,
+            listed => listed?,
+        };
+        let Some(others) = others else { return self.remove(log) };
+
+        if let Some(aside) = self.take_out(log, names::aside_dir)? {
+            remove_renamed(&self.shared.disk, &aside, &others)?;
         }
         Ok(())
     }
@@ -31,12 +46,6 @@ impl<D: Disk> Store<D> {
 
         self.take_out(log, names::aside_dir)?;
 
-        // A recovery point with a later removal by the records' lane must not name this log. That
-        // lane is still idle: only a start sets the metadata aside.
-        if self.id != RECORDS_LANE {
-            self.sync_everything()?;
-            self.share_point();
-        }
         Ok(())
     }
 
@@ -67,15 +76,19 @@ impl<D: Disk> Store<D> {
         self.unsynced.remove_log(log, &dir);
         self.deletions.forget_superseded(&dir);
 
-        let gone = renamed(&dir, self.removals.next());
-        match self.shared.disk.rename(&dir, &gone) {
-            Ok(()) => {}
-            Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(e.into()),
-        }
+        let gone = self.point.remove(self.id, log, |number| {
+            let gone = renamed(&dir, number);
+            match self.shared.disk.rename(&dir, &gone) {
+                Ok(()) => Ok((Some(gone), None)),
+                Err(e) if e.kind == DiskErrorKind::NotFound => Ok((None, None)),
+                Err(e) => Err(e),
+            }
+        })?;
 
-        self.deletions.take_segments(&dir);
-        self.round.dirs.insert(String::new());
-        Ok(Some(gone))
+        if gone.is_some() {
+            self.deletions.take_segments(&dir);
+            self.round.dirs.insert(String::new());
+        }
+        Ok(gone)
     }
 }

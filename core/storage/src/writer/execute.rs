@@ -14,6 +14,7 @@ use crate::error::{LogDirFailure, StoreError};
 use crate::files::{crash_file, election, high_watermark_file, meta_properties, synced_ends};
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
+use crate::placement::PlacementChanges;
 use crate::writer::diverged_tails::save_diverged_tails;
 use crate::writer::pending_reset::NewStart;
 use crate::writer::round::Round;
@@ -137,6 +138,7 @@ impl<D: Disk> Store<D> {
             done,
             failed,
             kept,
+            lacks_placements: round.lacks_placements,
             more,
             replaced,
             free_bytes: self.space.0,
@@ -178,16 +180,18 @@ impl<D: Disk> Store<D> {
                 | StoreOp::Restart { log, .. }
                 | StoreOp::BeginCopy { log }
                 | StoreOp::Remove { log }
+                | StoreOp::Vacate { log }
                 | StoreOp::SetAside { log } => {
                     logs.insert(*log);
                 }
-                StoreOp::ForgetCrash => logs.extend(read(&self.synced_ends).lost().keys()),
+                StoreOp::ForgetCrash => logs.extend(read(&self.synced_ends).lost_in(self.id)),
                 _ => {}
             }
         }
 
         if !logs.is_empty() {
-            write(&self.synced_ends).clear(&logs)?;
+            let cleared = write(&self.synced_ends).clear(&logs)?;
+            self.shared.disk.sync(cleared.as_slice(), &[])?;
             self.round.moved.extend(logs);
         }
         Ok(())
@@ -234,6 +238,7 @@ impl<D: Disk> Store<D> {
             StoreOp::FinishCopy { log } => self.finish_copy(log),
             StoreOp::AbandonCopy { log } => self.abandon_copy(log),
             StoreOp::Remove { log } => self.remove(log),
+            StoreOp::Vacate { log } => self.vacate(log),
             StoreOp::SetAside { log } => self.set_aside(log),
             StoreOp::HighWatermarks { marks } => {
                 Ok(high_watermark_file::save(&self.shared.disk, &marks)?)
@@ -248,6 +253,7 @@ impl<D: Disk> Store<D> {
             StoreOp::Directory { directory_id } => {
                 Ok(meta_properties::change_directory_id(&self.shared.disk, directory_id)?)
             }
+            StoreOp::Place(changes) => self.place(changes),
             StoreOp::ForgetCrash => {
                 self.unsaved_crash = None;
                 crash_file::forget(&self.shared.disk).map_err(StoreError::from)
@@ -259,6 +265,15 @@ impl<D: Disk> Store<D> {
                 kept.map(|_| ())
             }
         }
+    }
+
+    /// Changes the file `log-dirs`, durably. On a full disk, a later operation writes the changes.
+    fn place(&mut self, changes: PlacementChanges) -> Result<(), StoreError> {
+        let file = self.placements.as_mut().expect("only several directories have placements");
+        file.apply(changes);
+
+        self.round.lacks_placements = !file.save(&self.shared.disk)?;
+        Ok(())
     }
 
     /// Writes the election state and syncs it at once, because the round itself is not synced if

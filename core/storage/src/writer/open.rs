@@ -1,22 +1,24 @@
 //! Opening a log directory, and splitting it into one store for each lane.
 //!
 //! Lanes share the caches, the recovery point and `synced-ends`, so the files do not depend on the
-//! number of lanes. All other files of the directory have one lane that writes them.
+//! number of lanes. Each has an append journal of its own, which the next start replays and removes.
+//! All other files of the directory have one lane that writes them.
 
 use std::sync::Arc;
 
-use quipu_protocol::ids::LaneId;
+use quipu_protocol::ids::{LaneId, LogDirId, LogId};
 use quipu_protocol::time::Timestamp;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::meta_properties::FreshIdentity;
 use crate::lanes::LaneLayout;
-use crate::locks::read;
+use crate::locks::{read, write};
 use crate::ops::Recovered;
 use crate::options::StoreOptions;
 use crate::recovery::log_dir;
-use crate::writer::store::Store;
+use crate::writer::append_journal::AppendJournal;
+use crate::writer::store::{RunState, Store};
 
 impl<D: Disk> Store<D> {
     /// Opens the log directory and recovers its logs. A new directory is created.
@@ -43,30 +45,44 @@ impl<D: Disk> Store<D> {
         log_dir::open(disk, options, fresh, now)
     }
 
-    /// Splits a store that was just opened into one for each lane, in the order of their ids.
-    pub fn into_lanes(mut self, layout: LaneLayout) -> Vec<Store<D>> {
-        self.layout = layout;
-        let others: Vec<Store<D>> = layout.lanes().skip(1).map(|id| self.split_off(id)).collect();
-        let stores: Vec<Store<D>> = std::iter::once(self).chain(others).collect();
+    /// Splits the store of a directory that was just opened into one for each of its lanes.
+    pub(crate) fn into_lanes(mut self, layout: LaneLayout, dir: LogDirId) -> Vec<Store<D>> {
+        let lanes = layout.lanes_per_dir;
+        assert_eq!(lanes, self.options.lanes, "the recovery point was written for other lanes");
+
+        // The lanes share the bounds of the directory.
+        self.options.max_open_files = self.options.max_open_files.div_ceil(lanes as usize);
+        self.options.journal_bytes /= u64::from(lanes);
+        self.id = layout.first_of(dir);
+        write(&self.synced_ends).divide(layout, dir);
+
+        let others = layout.of_dir(dir).zip(0..).skip(1);
+        let mut stores: Vec<Store<D>> =
+            others.map(|(id, journal)| self.split_off(layout, id, journal)).collect();
+        stores.insert(0, self);
 
         if stores.len() > 1 {
-            stores.iter().for_each(Store::share_point);
+            for store in &stores {
+                store.point.add_lane(store.id, store.own_point(RunState::Running));
+            }
         }
         stores
     }
 
-    fn split_off(&mut self, id: LaneId) -> Store<D> {
-        let layout = self.layout;
+    fn split_off(&mut self, layout: LaneLayout, id: LaneId, journal: u32) -> Store<D> {
+        let is_its = |log: &LogId| layout.of_log(layout.dir_of(id), *log) == id;
+        let has_metadata = layout.metadata() == id;
         let mut store = Store {
             id,
-            layout,
-            logs: self.logs.extract_if(.., |log, _| layout.of_log(*log) == id).collect(),
-            full: self.full.extract_if(.., |log| layout.of_log(*log) == id).collect(),
-            election: self.election.take_if(|_| layout.metadata() == id),
+            is_first: false,
+            point: self.point.clone(),
+            logs: self.logs.extract_if(.., |log, _| is_its(log)).collect(),
+            full: self.full.extract_if(.., is_its).collect(),
+            election: self.election.take_if(|_| has_metadata),
+            placements: self.placements.take_if(|_| has_metadata),
             failure: Arc::clone(&self.failure),
-            points: Arc::clone(&self.points),
+            journal: AppendJournal::new(journal),
             synced_ends: Arc::clone(&self.synced_ends),
-            removals: self.removals.clone(),
             last_generation: self.last_generation,
             lost_tail: self.lost_tail,
             space: self.space,
@@ -77,5 +93,10 @@ impl<D: Disk> Store<D> {
             self.deletions.hand_over(&read(&log.state).dir, &mut store.deletions);
         }
         store
+    }
+
+    /// Returns the lane that this store belongs to.
+    pub fn lane(&self) -> LaneId {
+        self.id
     }
 }

@@ -1,11 +1,14 @@
 //! A log that is out of use while it is copied anew, and the changes to its directory (see
 //! `copy_logs.rs`).
 
+use quipu_protocol::ids::LogId;
+
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::checksummed_file::remove_dir_if_there;
+use crate::files::checksummed_file::{remove_dir_if_there, remove_if_there};
 use crate::files::names::{self, Named};
+use crate::files::recovery_point::LogPoint;
 use crate::locks::read;
 use crate::ops::TailKind;
 use crate::writer::log_writer::LogWriter;
@@ -35,6 +38,11 @@ impl OutdatedLog {
         Arc::clone(&read(&self.writer.state).dir)
     }
 
+    /// Returns the recovery point's entry for the log, until its copy is complete.
+    pub(crate) fn log_point(&self, log: LogId) -> Option<LogPoint> {
+        Some(LogPoint { dir: self.outdated_dir(), ..self.writer.log_point(log)? })
+    }
+
     /// Returns the current name of the directory.
     pub(crate) fn outdated_dir(&self) -> String {
         format!("{}.{}{OUTDATED}", self.own_dir(), self.number)
@@ -44,6 +52,15 @@ impl OutdatedLog {
 /// Sets the directory of a replaced log aside if it has truncated tails that only people may
 /// remove, and removes its other files. Returns whether it did.
 pub(crate) fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> DiskResult<bool> {
+    let Some(others) = files_beside_tails(disk, dir)? else { return Ok(false) };
+
+    disk.rename(dir, aside)?;
+    remove_renamed(disk, aside, &others)?;
+    Ok(true)
+}
+
+/// Returns the other files of a directory if it has truncated tails that are worth keeping.
+pub(crate) fn files_beside_tails<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Vec<String>>> {
     let is_kept = |name: &str| match names::parse(name) {
         Some(Named::Tail(.., kind)) => kind != TailKind::Torn,
         _ => false,
@@ -51,19 +68,20 @@ pub(crate) fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> Dis
 
     let entries = match disk.list(dir) {
         Ok(entries) if entries.iter().any(|(name, _)| is_kept(name)) => entries,
-        Ok(_) => return Ok(false),
+        Ok(_) => return Ok(None),
         // Nothing is removed unseen.
         Err(error) if error.is_shortage() => Vec::new(),
         Err(error) => return Err(error),
     };
 
-    disk.rename(dir, aside)?;
-    disk.sync(&[], &[""])?;
+    let others = entries.into_iter().filter(|(name, bytes)| bytes.is_some() && !is_kept(name));
+    Ok(Some(others.map(|(name, _)| name).collect()))
+}
 
-    for (name, _) in entries.iter().filter(|(name, bytes)| bytes.is_some() && !is_kept(name)) {
-        disk.remove(&format!("{aside}/{name}"))?;
-    }
-    Ok(true)
+/// Removes files from a directory, once its new name is durable.
+pub(crate) fn remove_renamed<D: Disk>(disk: &D, dir: &str, files: &[String]) -> DiskResult<()> {
+    disk.sync(&[], &[""])?;
+    files.iter().try_for_each(|name| remove_if_there(disk, &format!("{dir}/{name}")))
 }
 
 /// Removes the copy in `dir`, and gives that name to the outdated directory.

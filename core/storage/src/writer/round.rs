@@ -35,6 +35,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) without_snapshot: BTreeSet<LogId>,
     /// Whether a checkpoint could not write a recovery point.
     pub(crate) is_point_behind: bool,
+    /// Whether the file `log-dirs` could not be written.
+    pub(crate) lacks_placements: bool,
     /// Whether a removed file or directory was emptied.
     pub(crate) emptied: bool,
     /// The segments that compaction has written and that are in use now.
@@ -61,6 +63,7 @@ impl<D: Disk> Round<D> {
             trimmed: Vec::new(),
             without_snapshot: BTreeSet::new(),
             is_point_behind: false,
+            lacks_placements: false,
             emptied: false,
             replaced: Vec::new(),
         }

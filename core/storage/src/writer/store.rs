@@ -9,9 +9,11 @@ use crate::compaction::cleaner::Cleaner;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
 use crate::files::election::ElectionFile;
-use crate::files::recovery_point::RecoveryPoint;
+use crate::files::placements::PlacementFile;
 use crate::files::synced_ends::SyncedEnds;
-use crate::lanes::{LaneLayout, RECORDS_LANE};
+use crate::lanes::FIRST_LANE;
+use crate::writer::shared_point::SharedPoint;
+
 use crate::locks::{read, write};
 use crate::ops::{Crash, LogFailure};
 use crate::reader::batches::Reader;
@@ -20,7 +22,6 @@ use crate::writer::append_journal::AppendJournal;
 use crate::writer::log_writer::{LogWriter, writer_of};
 use crate::writer::outdated_log::OutdatedLog;
 use crate::writer::pending_deletions::PendingDeletions;
-use crate::writer::removal_numbers::Removals;
 use crate::writer::replacements::Replacements;
 use crate::writer::round::Round;
 use crate::writer::unsynced_segments::UnsyncedSegments;
@@ -30,10 +31,9 @@ pub use crate::options::StoreOptions;
 /// A log directory, or the part of it that one lane writes.
 pub struct Store<D: Disk> {
     pub(crate) id: LaneId,
-    pub(crate) layout: LaneLayout,
-    /// What each of several lanes has put into the recovery point. It is locked while that file is
-    /// written.
-    pub(crate) points: Arc<RwLock<BTreeMap<LaneId, RecoveryPoint>>>,
+    /// Whether this is the first lane of its directory, which writes the files that concern all logs.
+    pub(crate) is_first: bool,
+    pub(crate) point: SharedPoint,
     pub(crate) shared: SharedLogs<D>,
     pub(crate) options: StoreOptions,
     pub(crate) logs: BTreeMap<LogId, LogWriter>,
@@ -62,7 +62,8 @@ pub struct Store<D: Disk> {
     /// The first number for files of compacted segments. The recovery point on disk names no such
     /// file.
     pub(crate) first_cleaned: u64,
-    pub(crate) removals: Removals,
+    /// The file `log-dirs`, in the metadata's lane of a broker with several directories.
+    pub(crate) placements: Option<PlacementFile>,
     /// `None` if the directory was created by an older version, and the disk has been too full for
     /// this file since.
     pub(crate) election: Option<ElectionFile<D::File>>,
@@ -81,9 +82,9 @@ impl<D: Disk> Store<D> {
     /// Creates a store without logs.
     pub(crate) fn new(shared: SharedLogs<D>, options: StoreOptions) -> Store<D> {
         Store {
-            id: RECORDS_LANE,
-            layout: LaneLayout::Single,
-            points: Arc::default(),
+            id: FIRST_LANE,
+            is_first: true,
+            point: SharedPoint::new(0, options.lanes),
             synced_ends: Arc::new(RwLock::new(SyncedEnds::empty(shared.disk.clone()))),
             shared,
             options,
@@ -93,14 +94,14 @@ impl<D: Disk> Store<D> {
             failure: Arc::default(),
             round: Round::new(),
             unsynced: UnsyncedSegments::default(),
-            journal: AppendJournal::default(),
+            journal: AppendJournal::new(0),
             deletions: PendingDeletions::default(),
             replacements: Replacements::default(),
             lost_tail: false,
             unsaved_crash: None,
             last_generation: 0,
             first_cleaned: 1,
-            removals: Removals::default(),
+            placements: None,
             election: None,
             space: (0, 0),
         }

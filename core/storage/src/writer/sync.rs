@@ -103,7 +103,7 @@ impl<D: Disk> Store<D> {
 
             Some((*log, SyncedEnd { epoch: state.epochs.last()?.epoch, end: state.end }))
         });
-        write(&self.synced_ends).advance(ends)
+        write(&self.synced_ends).advance(self.id, ends)
     }
 
     /// Returns whether so many of those files are open and wait for a sync that it is time for one.

@@ -14,6 +14,7 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
+    findings.extend(view.reports.iter().flat_map(|(id, settings)| of_offline_dirs(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_losses(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_diverged(*id, settings)));
@@ -106,6 +107,13 @@ fn of_stall(id: i32, settings: &BrokerReport) -> Option<Finding> {
          have replicas. Check the volume"
     );
     settings.is_stalled.then(|| bad("disk_stalled", vec![id], text))
+}
+
+/// Returns a finding for each log directory of a broker that is offline.
+fn of_offline_dirs(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding> {
+    let finding =
+        move |report| bad("log_dir_offline", vec![id], format!("on broker {id}, {report}"));
+    settings.offline_dirs.iter().map(finding)
 }
 
 /// Returns a finding if a broker keeps failing to read or write logs.

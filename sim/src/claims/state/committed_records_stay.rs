@@ -86,7 +86,10 @@ impl Claim for CommittedRecordsStay {
         }
         let files = disk.paths();
         let is_claimed = |id: &LogId| {
-            !self.is_excused && !self.lost.contains(id) && !before.damaged.contains(id)
+            !self.is_excused
+                && !self.lost.contains(id)
+                && !before.damaged.contains(id)
+                && !log_model::is_in_offline_dir(found, *id)
         };
         for (id, model) in
             before.logs.iter().filter(|(id, _)| is_claimed(id) && !before.is_copy(**id))

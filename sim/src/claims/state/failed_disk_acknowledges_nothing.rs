@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Caller, Effect, Input, Request};
 use quipu_core::ids::LogId;
+use quipu_core::storage::lanes::METADATA_DIR;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::wire::Response;
 use quipu_core::wire::messages::produce::PartitionProduceResponse;
@@ -26,6 +27,8 @@ struct Life {
     /// Set once the disk has failed: the high watermark and the flushed offset of each log at that
     /// moment.
     failed: Option<BTreeMap<LogId, (i64, i64)>>,
+    /// The flushed offsets of the logs in further directories that have failed.
+    offline: BTreeMap<LogId, i64>,
     /// Produce requests with acks=1, which wait for this disk alone.
     local: BTreeSet<Caller>,
     /// Logs that the broker has removed. A response that waited for other partitions may still
@@ -52,6 +55,16 @@ impl Claim for FailedDiskAcknowledgesNothing {
     fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
         let life = &mut self.lives[server];
         match input {
+            Input::Stored { result: Err(_), lane }
+                if broker.lanes().dir_of(*lane) != METADATA_DIR =>
+            {
+                let dir = broker.lanes().dir_of(*lane);
+                let placed =
+                    broker.logs().filter(|(log, ..)| broker.placement(log.id()).dir == dir);
+                life.offline.extend(
+                    placed.map(|(log, ..)| (log.id(), log.flushed().max(log.high_watermark()).0)),
+                );
+            }
             Input::Stored { result: Err(_), .. } => {
                 let marks = broker
                     .logs()
@@ -72,8 +85,23 @@ impl Claim for FailedDiskAcknowledgesNothing {
         {
             life.left.insert(*log);
         }
+        if let Effect::Placed { log, .. } = effect {
+            life.offline.remove(log);
+        }
+
         let Effect::Reply { to, response } = effect else { return Ok(()) };
         let local = life.local.remove(to);
+
+        let flushed = |topic: &str, partition: i32| {
+            let log = scene.broker.image().topic(topic).map(|t| LogId { topic: t.id, partition });
+            log.and_then(|log| life.offline.get(&log).copied()).unwrap_or(i64::MAX)
+        };
+        if !life.offline.is_empty()
+            && matches!(response, Response::Produce(_))
+            && acknowledges(response, flushed)
+        {
+            return Err(format!("a log directory has failed, but it answers {response:?}"));
+        }
         let Some(marks) = &life.failed else { return Ok(()) };
         let below = |topic: &str, partition: i32| {
             let named = scene.broker.image().topic(topic);

@@ -91,6 +91,8 @@ impl Claim for HighWatermarkNeverFalls {
             let known = log.id() != LogId::METADATA || scene.broker.is_ready();
             // Where there are several brokers, none knows it before the leader of the log sends it.
             let known = known && !several;
+            // A log whose disk is missing serves nothing, and is checked when the disk is back.
+            let known = known && scene.broker.is_online(scene.broker.placement(log.id()).dir);
             if !scene.is_damaged(model, log.id()) && known {
                 let committed = model.logs.get(&log.id()).map_or(0, |known| known.committed);
                 advances(topic, log.id().partition, (committed, now.1), now)?;

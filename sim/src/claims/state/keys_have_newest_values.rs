@@ -11,8 +11,8 @@ use std::ops::Range;
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input};
+use quipu_core::ids::LaneId;
 use quipu_core::ids::{LeaderEpoch, LogId, Offset, WriteSequence};
-use quipu_core::storage::lanes::RECORDS_LANE;
 use quipu_core::storage::ops::{Recovered, StoreOp};
 
 use crate::claims::{Claim, Verdict};
@@ -43,6 +43,7 @@ pub struct KeysHaveNewestValues {
 #[derive(Clone, Copy, Debug)]
 struct Ending {
     log: LogId,
+    lane: LaneId,
     to: i64,
     /// The checkpoint that puts its segments in their places, once that is ordered.
     checkpoint: Option<WriteSequence>,
@@ -191,8 +192,9 @@ impl Claim for KeysHaveNewestValues {
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
-        if let Input::Stored { result: Ok(stored), lane: RECORDS_LANE } = input
+        if let Input::Stored { result: Ok(stored), lane } = input
             && let Some(ending) = &mut self.ending[server]
+            && ending.lane == *lane
             && ending.checkpoint.take_if(|mark| *mark <= stored.done).is_some()
         {
             ending.is_in_place = stored.kept;
@@ -200,7 +202,7 @@ impl Claim for KeysHaveNewestValues {
     }
 
     fn told(&mut self, scene: &Scene<'_>, _: &BrokerModel, effect: &Effect) -> Verdict {
-        let Effect::Store { op, mark, lane: RECORDS_LANE } = effect else { return Ok(()) };
+        let Effect::Store { op, mark, lane } = effect else { return Ok(()) };
         self.tombstones.iter_mut().for_each(|ages| ages.set_time(scene.now.wall.0));
         let ending = &mut self.ending[scene.server];
 
@@ -216,12 +218,18 @@ impl Claim for KeysHaveNewestValues {
             StoreOp::Compacted { log, to }
                 if scene.broker.log(*log).is_some_and(|log| *to < log.end()) =>
             {
-                *ending =
-                    Some(Ending { log: *log, to: to.0, checkpoint: None, is_in_place: false });
+                *ending = Some(Ending {
+                    log: *log,
+                    lane: *lane,
+                    to: to.0,
+                    checkpoint: None,
+                    is_in_place: false,
+                });
             }
             StoreOp::Checkpoint { .. } => {
                 ending
                     .iter_mut()
+                    .filter(|ending| ending.lane == *lane)
                     .for_each(|ending| ending.checkpoint = ending.checkpoint.or(Some(*mark)));
             }
             StoreOp::Restart { log, .. }

@@ -1,6 +1,7 @@
 //! M6: the metadata image of a broker equals the result of applying all committed records, also
 //! after a snapshot and a replay.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::interface::{Effect, Note};
@@ -304,6 +305,16 @@ impl Fold {
             {
                 self.incarnations.remove(&broker.0);
                 self.away.remove(&broker.0);
+
+                // What a broker has reported about itself goes with it.
+                if let Entry::Occupied(mut configs) =
+                    self.configs.entry(ConfigOwner::Broker(broker))
+                {
+                    configs.get_mut().remove("quipu.log.dirs.at.start");
+                    if configs.get().is_empty() {
+                        configs.remove();
+                    }
+                }
             }
             MetadataRecord::PartitionChanged { topic, partition, change } => {
                 let known = self

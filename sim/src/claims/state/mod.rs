@@ -20,6 +20,7 @@ pub mod last_stable_offset;
 pub mod latest_offset_is_committed;
 pub mod leaders_have_committed;
 pub mod log_offsets_in_order;
+pub mod logs_stay_on_their_disk;
 pub mod markers_follow_decisions;
 pub mod metadata_committed_by_majority;
 pub mod metadata_image_matches_log;

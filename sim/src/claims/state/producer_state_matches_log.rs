@@ -103,6 +103,11 @@ impl Claim for ProducerStateMatchesLog {
             return Ok(());
         }
         for (log, topic, offline) in scene.logs() {
+            // The model has not seen the last appends of such a log yet.
+            if scene.broker.is_paused(log.id()) {
+                continue;
+            }
+
             let fresh = seen.insert(log.id());
             if offline || scene.is_damaged(model, log.id()) || !(fresh || all) {
                 continue;

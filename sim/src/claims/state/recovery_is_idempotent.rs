@@ -1,12 +1,14 @@
 //! P3: recovery is idempotent: a second start finds the same logs as the first one, even if the
 //! first one was interrupted.
 
+use quipu_core::storage::log_dirs::LogDirs;
 use quipu_core::storage::ops::{Recovered, RecoveredLog};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
+use quipu_core::storage::{FreshIdentity, StoreOptions};
 use quipu_core::time::Timestamp;
 
 use crate::claims::{Claim, Verdict};
 use crate::disk::SimDisk;
+use crate::log_dirs;
 use crate::rng::Rng;
 
 /// Recovery is tried on copies of the disk before one of so many starts.
@@ -61,7 +63,8 @@ impl Claim for RecoveryIsIdempotent {
         let broken = copy(disk);
         let operations = self.rng.below(OPERATIONS);
         broken.crash_after(operations);
-        let stopped = recover(server, &broken).is_err();
+        drop(recover(server, &broken));
+        let stopped = broken.is_down();
         broken.calm();
         broken.restart();
         same(&first, &recover(server, &broken), damaged).map_err(|why| {
@@ -91,7 +94,8 @@ fn recover(server: usize, disk: &SimDisk) -> Result<Recovered, String> {
         ahead_bytes: 1024,
         ..StoreOptions::default()
     };
-    Store::open(disk.clone(), options, &fresh, Timestamp(0))
+    let (first, further) = log_dirs::listed(disk, disk.volumes(), [0xff; 16]);
+    LogDirs::open(first, further, &options, &fresh, Timestamp(0))
         .map(|(_, found)| found)
         .map_err(|e| e.to_string())
 }

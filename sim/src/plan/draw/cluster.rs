@@ -90,6 +90,7 @@ impl Plan {
         .tuned()
         .with_strict_limits()
         .with_logins()
+        .with_disks()
     }
 }
 

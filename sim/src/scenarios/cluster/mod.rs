@@ -260,6 +260,9 @@ impl Cluster {
             | Effect::Note(_) => {}
             // The configs say where the brokers are.
             Effect::Peers(_) => {}
+            Effect::StoreCopy { .. } | Effect::Placed { .. } => {
+                unreachable!("there is one directory")
+            }
         }
         None
     }
@@ -283,7 +286,7 @@ impl Cluster {
         if let Some(process) = &node.process
             && records::is_on_disk(&response)
         {
-            met = response_records::fill(&mut response, &process.store.reader());
+            met = response_records::fill(&mut response, |range| process.store.reader().read(range));
         }
         let scene = node.scene(self.watch.damaged_anywhere[at]).expect("it runs");
         self.watch.sending(&scene, &response);

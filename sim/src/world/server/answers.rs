@@ -7,13 +7,14 @@ use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::ConnId;
-use quipu_core::storage::reader::Reader;
+use quipu_core::ids::LogRange;
+use quipu_core::storage::error::ReadError;
+use quipu_core::storage::reader::Chunks;
 use quipu_core::wire;
 
 use super::{Around, Server};
 use crate::claims::connections::Traffic;
 use crate::coverage::sometimes;
-use crate::disk::SimDisk;
 use crate::response_records;
 use crate::scene::Scene;
 use crate::world::address::Way;
@@ -88,7 +89,7 @@ impl Server {
         &mut self,
         around: &mut Around<'_>,
         conn: ConnId,
-        reader: &Reader<SimDisk>,
+        read: impl Fn(LogRange) -> Result<Chunks, ReadError>,
     ) {
         if self.is_writing() {
             sometimes("answer: read from disk during a round");
@@ -98,7 +99,7 @@ impl Server {
         };
         session.reading = false;
         let (ask, mut answer) = session.replies.pop().expect("an answer that was being read");
-        let met = response_records::fill(&mut answer, reader);
+        let met = response_records::fill(&mut answer, read);
         self.send(around, conn, ask, answer);
         self.flush(around, conn);
         self.step(around, met);

@@ -11,7 +11,11 @@ use crate::world::lane::Lane;
 impl Server {
     /// Returns the bytes that wait for the disk, in the round under way and behind it.
     pub fn backlog_bytes(&self) -> usize {
-        self.process.iter().flat_map(|process| &process.lanes).map(Lane::backlog_bytes).sum()
+        self.process
+            .iter()
+            .flat_map(|process| process.lanes.values())
+            .map(Lane::backlog_bytes)
+            .sum()
     }
 
     /// Handles a client's frame, or leaves it unread while its connection waits.

@@ -19,12 +19,15 @@ use crate::world::lane::Lane;
 impl Server {
     /// Returns whether the disk is in the middle of a round of writes.
     pub fn is_writing(&self) -> bool {
-        self.process.iter().flat_map(|process| &process.lanes).any(Lane::is_writing)
+        self.process.iter().flat_map(|process| process.lanes.values()).any(Lane::is_writing)
     }
 
     /// Lets the disk finish the rounds in progress, or continue until a planned crash.
     pub fn finish_round(&mut self) {
-        self.process.iter_mut().flat_map(|process| &mut process.lanes).for_each(Lane::finish_round);
+        self.process
+            .iter_mut()
+            .flat_map(|process| process.lanes.values_mut())
+            .for_each(Lane::finish_round);
     }
 
     /// Starts a round in each lane that has operations and no round in progress.
@@ -37,7 +40,7 @@ impl Server {
     /// Appends may be written at once, and synced when the round ends.
     fn begin_round(&mut self, queue: &mut EventQueue<Event>, id: LaneId) {
         let Some(process) = &mut self.process else { return };
-        let lane = &mut process.lanes[id.0 as usize];
+        let Some(lane) = process.lanes.get_mut(&id) else { return };
         if lane.queue.is_empty() || lane.round.is_some() || lane.finished.is_some() {
             return;
         }
@@ -67,7 +70,7 @@ impl Server {
 
     pub(super) fn round_done(&mut self, around: &mut Around<'_>, id: LaneId) {
         let Some(process) = &mut self.process else { return };
-        let lane = &mut process.lanes[id.0 as usize];
+        let Some(lane) = process.lanes.get_mut(&id) else { return };
         self.disk.set_clock(self.clock.at(around.queue.now()).wall);
         let mut cost_us = 0;
 

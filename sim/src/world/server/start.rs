@@ -3,7 +3,8 @@
 use quipu_core::broker::interface::Input;
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::{BrokerConfig, Durability};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
+use quipu_core::storage::log_dirs::LogDirs;
+use quipu_core::storage::{FreshIdentity, StoreOptions};
 
 use super::{Around, Server, Started};
 use crate::claims::connections;
@@ -45,18 +46,23 @@ impl Server {
         };
         let options = self.store_options(&config);
         around.watch.starting(self.id, &self.disk);
-        let (store, found) = match Store::open(self.disk.clone(), options, &fresh, now.wall) {
+        let count = config.settings().log_dirs().len() as u32;
+        let (first, further) = self.volumes.mount(&self.disk, count, self.directory());
+        let (dirs, found) = match LogDirs::open(first, further, &options, &fresh, now.wall) {
+            // A further directory that fails in its recovery only goes offline.
+            _ if self.disk.is_down() => return Started::Crashed,
             Ok(opened) => opened,
-            Err(_) if self.disk.is_down() => return Started::Crashed,
+
             Err(error) => {
                 self.refused = Some(error.to_string());
                 return Started::Refused(error.to_string());
             }
         };
         self.refused = None;
+        self.volumes.opened(&found);
         self.look_for_betrayal(around.watch);
         around.watch.started(self.id, &self.disk, &found);
-        let process = Process::new(config, supports, self.rng.bits(), store, found);
+        let process = Process::new(config, supports, self.rng.bits(), dirs, found);
         let broker = process.broker.within(self.limits.bounds);
         let claims = connections::all(quota_window_ms(&configs));
         self.process =
@@ -71,6 +77,8 @@ impl Server {
         self.disk.set_synced(self.is_synced);
         StoreOptions {
             synced: self.is_synced,
+            lanes: self.volumes.draw_lanes(config),
+            replaced_dirs: self.volumes.replaced.clone(),
             batches_at_once: self.batches_at_once,
             journal_from_segments: 1 + self.overlap_rng.below(3) as usize,
             ..self.limits.store_options()

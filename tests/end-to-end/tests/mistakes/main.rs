@@ -13,6 +13,7 @@ mod offline_logs;
 mod old_backup;
 mod old_copy;
 mod paused_majority;
+mod several_disks;
 mod wrong_clock;
 
 use quipu_end_to_end::kafka::{Delivery, Record, read, send_all};

@@ -1,0 +1,137 @@
+//! Faults of one of a broker's further disks, and the operator who repairs them. Checks claim L9.
+
+use quipu_core::ids::LogId;
+
+use super::World;
+use super::event::Event;
+use super::event_queue::Moment;
+use super::log_directory::log_of;
+use crate::coverage::sometimes;
+use crate::disk::Trouble;
+use crate::plan::fault::VolumeFault;
+
+const MOVES_END: (&str, &str) =
+    ("L9", "after all faults are healed, every move between disks ends");
+
+/// The longest time until an operator restarts a broker with an offline directory.
+const REPAIRED_IN: Moment = 8_000_000;
+
+/// The time in which all moves must end, once all faults are healed and the clients are done.
+const MOVES_END_IN: Moment = 120_000_000;
+
+impl World {
+    /// Starts the fault of a volume.
+    pub(super) fn strike_volume(
+        &mut self,
+        index: usize,
+        id: usize,
+        volume: u32,
+        how: VolumeFault,
+        ms: u64,
+    ) {
+        // Most operators do not give up a disk that has the only copy of some records.
+        let is_kept =
+            how == VolumeFault::Replaced && !ms.is_multiple_of(8) && self.has_only_copy(id, volume);
+        let how = if is_kept { VolumeFault::Unmounted } else { how };
+
+        let server = &mut self.servers[id];
+        if !server.is_up() || server.has_offline_dir() || volume >= server.disk.volumes() {
+            return;
+        }
+
+        match how {
+            VolumeFault::Fails => server.disk.set_trouble(Some((volume, Trouble::Failed))),
+            VolumeFault::Full => server.disk.set_trouble(Some((volume, Trouble::Full))),
+            VolumeFault::Hangs => server.volumes.hung = Some(volume),
+            VolumeFault::Unmounted => {
+                server.volumes.unmounted = Some(volume);
+                return self.kill(id, ms.is_multiple_of(2), ms);
+            }
+            VolumeFault::Replaced => return self.replace_volume(id, volume, ms),
+        }
+        self.end_fault_in(index, ms);
+    }
+
+    /// Returns whether a volume has a log without another in-sync replica.
+    fn has_only_copy(&self, id: usize, volume: u32) -> bool {
+        let Some(broker) = self.servers[id].broker() else { return false };
+        let is_alone = |log: LogId| {
+            broker
+                .image()
+                .partition(log)
+                .is_some_and(|state| state.isr.iter().all(|replica| *replica == broker.me().id))
+        };
+
+        broker
+            .logs()
+            .map(|(log, ..)| log.id())
+            .any(|log| broker.placement(log).dir.0 == volume && is_alone(log))
+    }
+
+    /// Ends the trouble of a broker's volumes.
+    pub(super) fn relieve_volumes(&mut self, id: usize) {
+        let server = &mut self.servers[id];
+
+        server.disk.set_trouble(None);
+        server.volumes.hung = None;
+        server.volumes.unmounted = None;
+    }
+
+    /// Empties a volume, and restarts its broker with the flag that says so.
+    fn replace_volume(&mut self, id: usize, volume: u32, down_ms: u64) {
+        self.kill(id, true, down_ms);
+
+        let disk = self.servers[id].disk.clone();
+        let before = disk.paths();
+        disk.wipe_volume(volume);
+        let after = disk.paths();
+
+        let lost = before.keys().filter(|path| !after.contains_key(*path));
+        let lost: Vec<LogId> = lost.filter_map(|path| log_of(path.split_once('/')?.0)).collect();
+        for log in lost {
+            self.watch.damage_within(id, log);
+            self.watch.damage_log(id, log);
+        }
+
+        let volumes = &mut self.servers[id].volumes;
+        volumes.replaced.extend(volumes.ids.get(volume as usize).cloned());
+        volumes.ids.clear();
+    }
+
+    /// Plans the restart of a broker that runs with an offline directory.
+    pub(super) fn plan_repair(&mut self, id: usize) {
+        let server = &mut self.servers[id];
+        if !server.has_offline_dir()
+            || server.volumes.repair_for.replace(server.life) == Some(server.life)
+        {
+            return;
+        }
+
+        sometimes("disks: a broker runs with an offline directory");
+        let repair = Event::Repair { server: id, life: server.life };
+        self.queue.plan_in(self.rng.below(REPAIRED_IN), repair);
+    }
+
+    /// Restarts a broker that still runs with an offline directory.
+    pub(super) fn repair(&mut self, id: usize) {
+        if self.servers[id].has_offline_dir() {
+            self.relieve_volumes(id);
+            self.kill(id, true, 200);
+        }
+    }
+
+    /// Returns whether no broker has a log that is to move.
+    pub(super) fn have_moves_ended(&mut self) -> bool {
+        let moving = self.servers.brokers().find_map(|broker| {
+            let mut logs = broker.logs().map(|(log, ..)| log.id());
+            let log = logs.find(|log| broker.placement(*log).target.is_some())?;
+            Some(format!("{log:?} still moves on broker {}", broker.me().id))
+        });
+        let Some(story) = moving else { return true };
+
+        if self.queue.now() > self.since.max(self.last_start) + MOVES_END_IN {
+            self.watch.check(MOVES_END, Err(story));
+        }
+        false
+    }
+}

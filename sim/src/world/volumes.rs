@@ -1,0 +1,73 @@
+//! What a machine and its operator know about the volumes of a broker.
+
+use quipu_core::config::BrokerConfig;
+use quipu_core::ids::LogDirId;
+use quipu_core::storage::log_dirs::ListedDir;
+use quipu_core::storage::ops::Recovered;
+
+use crate::disk::SimDisk;
+use crate::log_dirs;
+use crate::rng::Rng;
+
+/// The volumes of one machine.
+pub(crate) struct Volumes {
+    /// The directory id on each volume, as the last start has found it.
+    pub(super) ids: Vec<String>,
+    /// The arguments of `--replaced-log-dir`. The operator never takes one away.
+    pub(super) replaced: Vec<String>,
+    /// The volume that the next start finds empty, because it is not mounted.
+    pub(super) unmounted: Option<u32>,
+    /// The volume that completes no write.
+    pub(super) hung: Option<u32>,
+    /// The life of the process for which an operator has planned a restart.
+    pub(super) repair_for: Option<u64>,
+    rng: Rng,
+}
+
+impl Volumes {
+    pub(super) fn new(seed: u64) -> Volumes {
+        Volumes {
+            ids: Vec::new(),
+            replaced: Vec::new(),
+            unmounted: None,
+            hung: None,
+            repair_for: None,
+            rng: Rng::new(seed.rotate_left(16)),
+        }
+    }
+
+    pub(super) fn hangs(&self, dir: LogDirId) -> bool {
+        self.hung == Some(dir.0)
+    }
+
+    /// Returns the lanes of a start. Sometimes they are fewer than the configs say, so that a start
+    /// finds the files of another number.
+    pub(super) fn draw_lanes(&mut self, config: &BrokerConfig) -> u32 {
+        let most = config.disks.lanes.unwrap_or(1);
+        if self.rng.percent(70) { most } else { 1 + self.rng.below(most.into()) as u32 }
+    }
+
+    /// Returns the directories for a start.
+    pub(super) fn mount(
+        &mut self,
+        disk: &SimDisk,
+        count: u32,
+        mut new_id: [u8; 16],
+    ) -> (SimDisk, Vec<ListedDir<SimDisk>>) {
+        new_id[1] = self.replaced.len() as u8;
+        let (first, mut further) = log_dirs::listed(disk, count, new_id);
+
+        // An empty directory is rightly taken for a new one until the broker has recorded it.
+        let is_known = disk.contents("log-dirs").is_some() && !self.ids.is_empty();
+        if let Some(volume) = self.unmounted.take().filter(|_| is_known) {
+            further[volume as usize - 1].disk = Ok(SimDisk::new(0));
+        }
+        (first, further)
+    }
+
+    /// Notes the directories that a start has found.
+    pub(super) fn opened(&mut self, found: &Recovered) {
+        let dirs = found.log_dirs.iter().flat_map(|found| &found.dirs);
+        self.ids = dirs.map(|dir| dir.id.clone()).collect();
+    }
+}
