@@ -5,7 +5,7 @@ mod removal;
 mod replaced_files;
 mod sync;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -283,8 +283,8 @@ fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
-        match fs::metadata(entry.path()) {
-            Ok(found) => out.push((name, (!found.is_dir()).then_some(found.len()))),
+        match length(&entry) {
+            Ok(bytes) => out.push((name, bytes)),
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             Err(e) if leads_nowhere(&e) && entry.file_type()?.is_symlink() => {}
             Err(e) => return Err(e),
@@ -293,6 +293,18 @@ fn names(path: &Path) -> io::Result<Vec<(String, Option<u64>)>> {
 
     out.sort();
     Ok(out)
+}
+
+/// Returns the length of a file, or `None` for a directory. Only a link needs a lookup of the whole
+/// path.
+fn length(entry: &DirEntry) -> io::Result<Option<u64>> {
+    let found = match entry.file_type()? {
+        kind if kind.is_dir() => return Ok(None),
+        kind if kind.is_symlink() => fs::metadata(entry.path())?,
+        _ => entry.metadata()?,
+    };
+
+    Ok((!found.is_dir()).then_some(found.len()))
 }
 
 /// Returns true if following a link failed because of the link, not because of a disk.
