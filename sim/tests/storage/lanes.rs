@@ -116,6 +116,7 @@ fn journals_of_any_number_of_lanes_are_replayed_by_any_other_number() {
         let change = |options: &mut StoreOptions| {
             options.lanes = count;
             options.journal_bytes = 1 << 20;
+            options.max_open_files = 64;
         };
         let (store, found) = try_open(&disk, change).expect("starts");
         assert!(found.logs.iter().all(|log| log.end == Offset(at)), "{found:?}");
