@@ -63,6 +63,11 @@ impl Claim for IsrHasCommitted {
             let Some(partition) = cluster.partitions.get(of) else { continue };
             for member in state.elr.iter().filter(|b| has_registered_its_disk(**b, scene, cluster))
             {
+                // An older copy of a disk may be from before the log. Elections compare such a replica.
+                if cluster.partitions.replicas.is_damaged(of, place(*member)) {
+                    continue;
+                }
+
                 let log = cluster.models[place(*member)].logs.get(&of);
                 may_be_eligible(partition, state, log)
                     .map_err(|why| format!("{of:?}: broker {member} {why}"))?;
