@@ -16,6 +16,9 @@ const MOVES_END: (&str, &str) =
 /// The longest time until an operator restarts a broker with an offline directory.
 const REPAIRED_IN: Moment = 8_000_000;
 
+/// The restarts after which an operator gives up on a damaged directory.
+const PATIENT_REPAIRS: u32 = 5;
+
 /// The time in which all moves must end, once all faults are healed and the clients are done.
 const MOVES_END_IN: Moment = 120_000_000;
 
@@ -112,10 +115,20 @@ impl World {
         self.queue.plan_in(self.rng.below(REPAIRED_IN), repair);
     }
 
-    /// Restarts a broker that still runs with an offline directory.
+    /// Restarts a broker that still runs with an offline directory. If damage keeps that offline, the
+    /// operator empties the disks, as for a broker that refuses to start.
     pub(super) fn repair(&mut self, id: usize) {
-        if self.servers[id].has_offline_dir() {
-            self.relieve_volumes(id);
+        if !self.servers[id].has_offline_dir() {
+            return;
+        }
+        self.relieve_volumes(id);
+
+        let volumes = &mut self.servers[id].volumes;
+        volumes.repairs += 1;
+        if volumes.repairs > PATIENT_REPAIRS && self.watch.damaged_anywhere[id] {
+            volumes.repairs = 0;
+            self.roll_back(id, true, 200);
+        } else {
             self.kill(id, true, 200);
         }
     }

@@ -21,6 +21,8 @@ pub(crate) struct Volumes {
     pub(super) hung: Option<u32>,
     /// The life of the process for which an operator has planned a restart.
     pub(super) repair_for: Option<u64>,
+    /// The number of such restarts.
+    pub(super) repairs: u32,
     rng: Rng,
 }
 
@@ -32,6 +34,7 @@ impl Volumes {
             unmounted: None,
             hung: None,
             repair_for: None,
+            repairs: 0,
             rng: Rng::new(seed.rotate_left(16)),
         }
     }

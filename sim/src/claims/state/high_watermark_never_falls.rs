@@ -59,7 +59,8 @@ impl Claim for HighWatermarkNeverFalls {
                     | StoreOp::BeginCopy { log }
                     | StoreOp::AbandonCopy { log },
                 ..
-            } => drop(self.seen[scene.server].remove(log)),
+            }
+            | Effect::Placed { log, dir: None } => drop(self.seen[scene.server].remove(log)),
             Effect::Store { op: StoreOp::Restart { log, at, .. }, .. } => {
                 if let Some(marks) = self.seen[scene.server].get_mut(log) {
                     *marks = begun_anew(*marks, at.0);
