@@ -1,6 +1,6 @@
 //! Faults of one of a broker's further disks, and the operator who repairs them. Checks claim L9.
 
-use quipu_core::ids::LogId;
+use quipu_core::ids::{LogDirId, LogId};
 
 use super::World;
 use super::event::Event;
@@ -116,7 +116,7 @@ impl World {
     }
 
     /// Restarts a broker that still runs with an offline directory. If damage keeps that offline, the
-    /// operator empties the disks, as for a broker that refuses to start.
+    /// operator gives it up.
     pub(super) fn repair(&mut self, id: usize) {
         if !self.servers[id].has_offline_dir() {
             return;
@@ -127,9 +127,22 @@ impl World {
         volumes.repairs += 1;
         if volumes.repairs > PATIENT_REPAIRS && self.watch.damaged_anywhere[id] {
             volumes.repairs = 0;
-            self.roll_back(id, true, 200);
+            self.give_up_offline_dir(id);
         } else {
             self.kill(id, true, 200);
+        }
+    }
+
+    /// Replaces the disk of an offline directory. A single broker begins anew, as after a refused start.
+    fn give_up_offline_dir(&mut self, id: usize) {
+        let server = &self.servers[id];
+        let is_offline = |volume: &u32| {
+            server.broker().is_some_and(|broker| !broker.is_online(LogDirId(*volume)))
+        };
+
+        match (1..server.disk.volumes()).find(is_offline) {
+            Some(volume) if self.servers.len() > 1 => self.replace_volume(id, volume, 200),
+            _ => self.roll_back(id, true, 200),
         }
     }
 
