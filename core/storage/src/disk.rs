@@ -96,4 +96,9 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Returns the free and the total bytes of the volume, as `statvfs` reports them to an
     /// unprivileged user.
     fn space(&self) -> DiskResult<(u64, u64)>;
+    /// Calls `work` with each item, all at the same time if the disk has threads. Returns the
+    /// results in the order of the items.
+    fn in_parallel<T: Send, R: Send>(&self, items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+        items.into_iter().map(work).collect()
+    }
 }

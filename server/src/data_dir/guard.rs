@@ -181,4 +181,8 @@ impl<D: Disk> Disk for GuardedDisk<D> {
     fn space(&self) -> DiskResult<(u64, u64)> {
         self.disk.space()
     }
+
+    fn in_parallel<T: Send, R: Send>(&self, items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+        self.disk.in_parallel(items, work)
+    }
 }

@@ -1,6 +1,7 @@
 //! The log directory on a real file system: implements `Disk` with `std::fs` and a few system calls
 //! that it lacks.
 
+mod parallel;
 mod removal;
 mod replaced_files;
 mod sync;
@@ -186,6 +187,10 @@ impl Disk for RealDisk {
     fn space(&self) -> DiskResult<(u64, u64)> {
         space_of(statvfs(&*self.root))
             .map_err(|e| failed("ask for free space at", &self.root, &e.into()))
+    }
+
+    fn in_parallel<T: Send, R: Send>(&self, items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+        parallel::map(items, work)
     }
 }
 

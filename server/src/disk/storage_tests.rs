@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Offset, WriteSequence};
+use quipu_core::ids::{LeaderEpoch, LogId, LogRange, Offset, TopicId, WriteSequence};
 use quipu_core::record::{Batch, BatchBuilder};
 use quipu_core::storage::ops::{Recovered, StoreOp};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
@@ -76,6 +76,30 @@ fn clean_shutdown_is_recognised() {
     let (_, found) = open(&scratch);
     assert!(found.clean);
     assert_eq!(found.logs[0].end, Offset(1));
+}
+
+#[test]
+fn many_logs_are_recovered_in_parts_and_written_again() {
+    let scratch = tempfile::tempdir().unwrap();
+    let logs = (0..300).map(|partition| LogId { topic: TopicId([9; 16]), partition });
+    let append = |log, at| StoreOp::Append { log, batches: vec![batch(at, "a")], roll: at > 0 };
+    let create = |log| StoreOp::Create {
+        log,
+        name: "t".into(),
+        index_interval_bytes: 4096,
+        known_at: (Offset(0), LeaderEpoch(0)),
+    };
+
+    for end in 0..3 {
+        let (mut store, found) = open(&scratch);
+        let ends = found.logs.iter().map(|log| (log.log, log.end));
+        assert!(ends.eq(logs.clone().filter(|_| end > 0).map(|log| (log, Offset(end)))));
+
+        let creations = logs.clone().filter(|_| end == 0).map(create);
+        let ops = creations.chain(logs.clone().map(|log| append(log, end)));
+        let mut round = (1..).map(WriteSequence).zip(ops).collect();
+        assert_eq!(store.run(&mut round).unwrap().failed, []);
+    }
 }
 
 const SEGMENT: &str = "00000000000000000000.log";

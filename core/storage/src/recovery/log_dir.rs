@@ -16,9 +16,9 @@ use crate::files::{crash_file, high_watermark_file, names, unreadable_records};
 use crate::locks::{read, write};
 use crate::ops::{Identity, Recovered};
 use crate::options::StoreOptions;
-use crate::recovery::log::recover_log;
 use crate::recovery::log_files::FoundLog;
 use crate::recovery::outdated_dir::OutdatedDir;
+use crate::recovery::parallel::{RecoveredLogs, recover_logs};
 use crate::recovery::{journal_replay, salvage};
 use crate::segment::shared_logs::SharedLogs;
 use crate::writer::pending_deletions::Deleted;
@@ -111,13 +111,11 @@ fn recover<D: Disk>(
     store.first_cleaned = first_cleaned(&point);
     let (election, run) = open_election(&mut store)?;
 
-    let mut logs = Vec::new();
-    let mut leftovers = Vec::new();
-    for (log, dir, point) in pair(&root, point) {
-        let found =
-            FoundLog { log, dir, point, clean, rescan, salvage: salvaged.get(&log).cloned() };
-        logs.extend(recover_log(&mut store, found, now, &mut leftovers)?);
-    }
+    let found = pair(&root, point).into_iter().map(|(log, dir, point)| {
+        let salvage = salvaged.get(&log).cloned();
+        FoundLog { log, dir, point, clean, rescan, salvage }
+    });
+    let RecoveredLogs { logs, mut leftovers } = recover_logs(&mut store, found.collect(), now)?;
 
     let former_ends = salvaged.into_iter().map(|(log, salvage)| (log, salvage.end));
     let ends_file = write(&store.synced_ends).recover(&logs, crash.is_some(), former_ends)?;

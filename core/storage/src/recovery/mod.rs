@@ -8,6 +8,7 @@ pub(crate) mod log;
 pub(crate) mod log_dir;
 pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
+pub(crate) mod parallel;
 pub(crate) mod producers;
 pub(crate) mod salvage;
 pub(crate) mod scan_from_recovery_point;

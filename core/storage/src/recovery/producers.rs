@@ -17,7 +17,7 @@ use crate::reader::batches::Reader;
 use crate::recovery::error::RecoveryError;
 use crate::recovery::log_files::{FoundLog, LogFiles};
 use crate::segment::batch_scanner::ScannedBatch;
-use crate::segment::log_state::read_error;
+use crate::segment::log_state::{gone_or_io, read_error};
 use crate::segment::shared_logs::SharedLogs;
 
 /// The producers of a recovered log.
@@ -105,7 +105,13 @@ fn replay<D: Disk>(
             (state.view(log, i), state.segments.get(i + 1).map_or(end, |s| s.span.base))
         };
 
-        let mut scanner = reader.scanner_at(&state, &view, next, 0)?;
+        // The start of a segment is found without its index, which may have to be built first.
+        let mut scanner = if next == view.span.base {
+            let file = shared.open_segment(&view).map_err(|error| gone_or_io(&view, error))?;
+            view.scanner(&shared.disk, file, None)
+        } else {
+            reader.scanner_at(&state, &view, next, 0)?
+        };
         while let Some(step) = scanner.next_header().map_err(|s| read_error(&view, next, s))? {
             let header = step.header;
             if header.base_offset < next {

@@ -82,7 +82,7 @@ impl<D: Disk> SharedLogs<D> {
     }
 
     /// Opens the file of a segment. A compacted one may be moved to its place at this moment.
-    fn open_segment(&self, view: &SegmentView) -> DiskResult<D::File> {
+    pub(crate) fn open_segment(&self, view: &SegmentView) -> DiskResult<D::File> {
         let moving =
             view.moving.map(|n| self.disk.open(&names::cleaned(&view.dir, view.span.base, n)));
         match moving {
