@@ -33,6 +33,19 @@ pub fn fill(answer: &mut Response, mut read: impl FnMut(LogRange) -> Result<Chun
     }
 }
 
+/// Adds the records that were read earlier to the response. `held` returns `None` for a range that
+/// stays on disk.
+pub fn fill_held(answer: &mut Response, mut held: impl FnMut(LogRange) -> Option<Chunks>) {
+    let Response::Fetch(fetch) = answer else { return };
+    for partition in partitions_mut(fetch) {
+        if let Some(Records::OnDisk(range)) = partition.records
+            && let Some(chunks) = held(range)
+        {
+            put(partition, Ok(chunks));
+        }
+    }
+}
+
 fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
     match read {
         Ok(chunks) => {
@@ -56,7 +69,8 @@ fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
     }
 }
 
-fn ranges(answer: &Response) -> impl Iterator<Item = &LogRange> {
+/// Returns the ranges that must still be read from disk.
+pub fn ranges(answer: &Response) -> impl Iterator<Item = &LogRange> {
     let fetch = match answer {
         Response::Fetch(fetch) => Some(fetch),
         _ => None,

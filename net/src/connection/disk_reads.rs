@@ -1,12 +1,12 @@
 //! Reading the records of a response from disk, when it is about to be sent or in advance.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::OpenRequest;
-use quipu_core::ids::{LogRange, Offset};
+use quipu_core::ids::{LogId, LogRange, Offset};
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Stretch;
 use quipu_core::time::Instant;
@@ -20,45 +20,71 @@ use crate::rt;
 use crate::rt::Either;
 use crate::stats::add;
 
+/// One thread reads so many ranges ahead, one after the other.
+const RANGES_A_THREAD: usize = 4;
+
+/// A range that the client gets, and the offset after its records.
+type Sent = (LogRange, Offset);
+
+/// What a response has found of the records that were read ahead.
+#[derive(Default)]
+struct Claimed {
+    stretches: BTreeMap<LogId, (LogRange, Stretch)>,
+    taken: Vec<Taken>,
+    /// The logs that the client reads sequentially.
+    reads_on: BTreeSet<LogId>,
+}
+
 /// Encodes a response whose records are on disk. Reads the records, unless they were read ahead.
 pub(super) async fn read_records(
     conn: &Connection,
     ask: OpenRequest,
     mut answer: wire::Response,
-) -> Result<(VecDeque<Bytes>, Taken), End> {
-    let asked = records::one_on_disk(&answer);
-    let (held, reads_on) = match &asked {
-        Some(asked) => claim_read_ahead(conn, asked).await?,
-        None => (None, false),
-    };
-    let (next, taken) = match held {
-        Some((mut stretch, taken)) => {
-            records::fill(&mut answer, |_| Ok(std::mem::take(&mut stretch.chunks)));
-            (Some(stretch.next), taken)
-        }
-        None => {
-            let (filled, next, taken) = read_now(conn, answer).await?;
-            answer = filled;
-            (next, taken)
-        }
-    };
+) -> Result<(VecDeque<Bytes>, Vec<Taken>), End> {
+    let asked: Vec<LogRange> = records::ranges(&answer).copied().collect();
+    let is_single = records::one_on_disk(&answer).is_some();
+    let mut claimed = Claimed::default();
+    for range in &asked {
+        claim_read_ahead(conn, range, &mut claimed).await?;
+    }
+
+    let mut sent = Vec::new();
+    records::fill_held(&mut answer, |range| {
+        // A request may name a partition twice.
+        claimed.stretches.get(&range.log).filter(|(asked, _)| *asked == range)?;
+        let (_, stretch) = claimed.stretches.remove(&range.log)?;
+
+        sent.push((range, stretch.next));
+        Some(stretch.chunks)
+    });
+    add(&conn.shell.stats.reads_ahead, usize::from(!sent.is_empty()));
+
+    if records::is_on_disk(&answer) {
+        let (filled, read, taken) = read_now(conn, answer).await?;
+        answer = filled;
+        sent.extend(read);
+        claimed.taken.push(taken);
+    }
 
     conn.sending(&ask, &mut answer);
     let mut outbox = conn.outbox();
     outbox.encode(ask, &answer).map_err(|error| End::from(CloseReason::Encoding(error)))?;
 
-    if let Some((asked, next)) = asked.zip(next) {
-        outbox.ahead.expect(asked, next, reads_on, conn.shell.clock.mono());
+    let now = conn.shell.clock.mono();
+    for (range, next) in sent {
+        // Only the first partition of a response may exceed the limits, and clients take turns.
+        let at_least_one = range.at_least_one && is_single;
+        let reads_on = claimed.reads_on.contains(&range.log);
+        outbox.ahead.expect(LogRange { at_least_one, ..range }, next, reads_on, now);
     }
-    Ok((outbox.take_ready(), taken))
+    Ok((outbox.take_ready(), claimed.taken))
 }
 
-/// Reads the records of a response from disk. Returns the response, and the offset after the last
-/// range read.
+/// Reads the records of a response from disk.
 async fn read_now(
     conn: &Connection,
     mut answer: wire::Response,
-) -> Result<(wire::Response, Option<Offset>, Taken), End> {
+) -> Result<(wire::Response, Vec<Sent>, Taken), End> {
     let shell = &conn.shell;
     let room = Taken::from(&shell.answers, records::on_disk_bytes(&answer));
     let taken = match rt::first(conn.end_for_writer(), room).await {
@@ -67,8 +93,8 @@ async fn read_now(
     };
     let shared = Arc::clone(shell);
     let client = conn.peer.ip();
-    let (answer, next) = rt::blocking(move || {
-        let mut next = None;
+    let (answer, sent) = rt::blocking(move || {
+        let mut sent = Vec::new();
         records::fill(&mut answer, |range| {
             let stretch = shared.reader.stretch(range).inspect_err(|error| match error {
                 // The machine logs it.
@@ -86,23 +112,27 @@ async fn read_now(
                 }
             })?;
 
-            next = Some(stretch.next);
+            sent.push((range, stretch.next));
             Ok(stretch.chunks)
         });
 
-        (answer, next)
+        (answer, sent)
     })
     .await;
 
     add(&shell.stats.disk_reads, 1);
-    Ok((answer, next, taken))
+    Ok((answer, sent, taken))
 }
 
-/// Reads a range on a thread that may block, and stores the result in the connection.
-pub(super) fn start_read_ahead(conn: Arc<Connection>, order: Order) {
-    let spawner = conn.shell.spawner.clone();
-    let mut reading = Reading { conn, order: Some(order), read: None };
-    spawner.spawn_blocking(move || reading.read());
+/// Reads ranges on threads that may block, and stores the results in the connection.
+pub(super) fn start_read_ahead(conn: &Arc<Connection>, orders: Vec<Order>) {
+    let reading = |order| Reading { conn: Arc::clone(conn), order: Some(order), read: None };
+    let mut readings = orders.into_iter().map(reading).peekable();
+
+    while readings.peek().is_some() {
+        let some: Vec<Reading> = readings.by_ref().take(RANGES_A_THREAD).collect();
+        conn.shell.spawner.spawn_blocking(move || some.into_iter().for_each(Reading::read));
+    }
 }
 
 /// A read-ahead in progress. The writer task is notified even if the read fails or panics.
@@ -113,7 +143,7 @@ struct Reading {
 }
 
 impl Reading {
-    fn read(&mut self) {
+    fn read(mut self) {
         let Some(order) = self.order.as_ref().filter(|_| !self.conn.has_ended()) else { return };
         let shell = &self.conn.shell;
         // An error is not reported here: the fetch that needs these records reads them again and
@@ -133,13 +163,14 @@ impl Drop for Reading {
     }
 }
 
-/// Returns the records that were read ahead for a fetch, if the log still has the same ones there,
-/// and whether the client reads sequentially. Waits for a read-ahead of this range that is in
+/// Takes the records that were read ahead for a range, if the log still has the same ones there,
+/// and notes whether the client reads sequentially. Waits for a read-ahead of this range that is in
 /// progress.
 async fn claim_read_ahead(
     conn: &Connection,
     asked: &LogRange,
-) -> Result<(Option<(Stretch, Taken)>, bool), End> {
+    claimed: &mut Claimed,
+) -> Result<(), End> {
     loop {
         let now = conn.shell.clock.mono();
         let within = conn.shell.limits.read_ahead;
@@ -147,11 +178,17 @@ async fn claim_read_ahead(
 
         match claim {
             Claim::Held(stretch, taken) => {
-                let stands = conn.shell.reader.stands(&stretch);
-                add(&conn.shell.stats.reads_ahead, usize::from(stands));
-                return Ok((stands.then_some((stretch, taken)), true));
+                claimed.reads_on.insert(asked.log);
+                if conn.shell.reader.stands(&stretch) {
+                    claimed.stretches.insert(asked.log, (*asked, stretch));
+                    claimed.taken.push(taken);
+                }
+                return Ok(());
             }
-            Claim::Nothing { reads_on } => return Ok((None, reads_on)),
+            Claim::Nothing { reads_on } => {
+                claimed.reads_on.extend(reads_on.then_some(asked.log));
+                return Ok(());
+            }
             Claim::Wait => match rt::first(conn.end_for_writer(), conn.read_ahead.notified()).await
             {
                 Either::First(()) => return Err(End::Lost),

@@ -214,7 +214,7 @@ mod tests {
         let mut outbox = Outbox::of(None);
 
         outbox.ahead.expect(asked, Offset(15), true, Instant(0));
-        let order = outbox.ahead.begin(&room).expect("there is room");
+        let order = outbox.ahead.begin(&room).pop().expect("there is room");
         let chunks = vec![Bytes::from_static(b"records")].into();
         let stretch =
             Stretch { range: asked, chunks, next: Offset(17), sources: Sources::default() };

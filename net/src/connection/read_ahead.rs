@@ -1,40 +1,53 @@
 //! Read-ahead: while a client processes records that were read from disk, the broker reads the
 //! records after them.
 //!
-//! Only clients that read sequentially get read-ahead, at most one stretch per connection, and it
+//! Only clients that read sequentially get read-ahead, at most one stretch for each log, and it
 //! is kept for a short time. The machine still decides for each fetch which records the client may
 //! read. Records that were read ahead are sent only if a read from disk would return the same bytes
 //! now.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::ids::{LogRange, Offset};
+use quipu_core::ids::{LogId, LogRange, Offset};
 use quipu_core::storage::reader::Stretch;
 use quipu_core::time::Instant;
 
 use crate::budget::{Budget, Taken};
 
+/// The most bytes that are read ahead for one connection, so that a few cannot take the whole budget.
+const CONNECTION_BYTES: usize = 16 << 20;
+
 /// The read-ahead of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Ahead {
-    state: State,
-    /// The number of reads begun. The result of a read is dropped if a later read has begun.
+    /// The logs whose next fetch can be guessed.
+    logs: BTreeMap<LogId, State>,
+    /// The number of reads begun. The result of a read is dropped if a later read of its log has
+    /// begun.
     begun: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 enum State {
-    /// Nothing is known about the client's next fetch.
-    #[default]
-    Idle,
     /// The range that the client fetches next if it reads sequentially, the time of its last
     /// response, and whether it has read sequentially so far.
     Expected { range: LogRange, since: Instant, reads_on: bool },
     /// The range is being read from disk.
-    Reading(LogRange),
+    Reading { range: LogRange, number: u64 },
     /// The range has been read from disk, at the time `since`.
     Held { stretch: Stretch, taken: Taken, since: Instant },
+}
+
+impl State {
+    fn reserved_bytes(&self) -> usize {
+        match self {
+            State::Expected { .. } => 0,
+            State::Reading { range, .. } => range.max_bytes,
+            State::Held { stretch, .. } => stretch.range.max_bytes,
+        }
+    }
 }
 
 /// The result of [`Ahead::claim`].
@@ -50,21 +63,21 @@ pub(crate) enum Claim {
 
 impl Ahead {
     /// Returns what was read ahead for a fetch of the range `asked`. Read-ahead of any other range
-    /// is dropped. A client reads sequentially if it fetches the next range at most `within` after
-    /// its last response.
+    /// of that log is dropped. A client reads sequentially if it fetches the next range at most
+    /// `within` after its last response.
     pub(crate) fn claim(&mut self, asked: &LogRange, now: Instant, within: Duration) -> Claim {
-        match std::mem::take(&mut self.state) {
-            State::Held { stretch, taken, .. } if serves(&stretch.range, asked) => {
+        match self.logs.remove(&asked.log) {
+            Some(State::Held { stretch, taken, .. }) if serves(&stretch.range, asked) => {
                 Claim::Held(stretch, taken)
             }
-            State::Reading(range) if serves(&range, asked) => {
-                self.state = State::Reading(range);
+            Some(reading @ State::Reading { range, .. }) if serves(&range, asked) => {
+                self.logs.insert(asked.log, reading);
                 Claim::Wait
             }
-            State::Expected { range, since, .. } => {
+            Some(State::Expected { range, since, .. }) => {
                 Claim::Nothing { reads_on: serves(&range, asked) && now.since(since) <= within }
             }
-            State::Idle | State::Reading(_) | State::Held { .. } => {
+            Some(State::Reading { .. } | State::Held { .. }) | None => {
                 Claim::Nothing { reads_on: false }
             }
         }
@@ -75,54 +88,72 @@ impl Ahead {
     pub(crate) fn expect(&mut self, asked: LogRange, next: Offset, reads_on: bool, now: Instant) {
         if next > asked.from && next < asked.below {
             let range = LogRange { from: next, ..asked };
-            self.state = State::Expected { range, since: now, reads_on };
+            self.logs.insert(asked.log, State::Expected { range, since: now, reads_on });
         }
     }
 
-    /// Begins a read-ahead once the client has its response. Returns the range to read, or `None`
-    /// if the client does not read sequentially or the budget has no room. The result must be
+    /// Begins to read ahead once the client has its response. Returns the ranges to read: those of
+    /// the logs that the client reads sequentially, as far as there is room. Each result must be
     /// passed to [`Ahead::arrived`].
-    pub(crate) fn begin(&mut self, room: &Arc<Budget>) -> Option<Order> {
-        let State::Expected { range, reads_on: true, .. } = self.state else { return None };
-        let taken = Taken::try_from(room, range.max_bytes)?;
-        self.state = State::Reading(range);
-        self.begun += 1;
-        Some(Order { number: self.begun, range, taken })
+    pub(crate) fn begin(&mut self, room: &Arc<Budget>) -> Vec<Order> {
+        let mut reserved: usize = self.logs.values().map(State::reserved_bytes).sum();
+        let mut orders = Vec::new();
+
+        for state in self.logs.values_mut() {
+            let State::Expected { range, reads_on: true, .. } = *state else { continue };
+            reserved += range.max_bytes;
+            if reserved > CONNECTION_BYTES {
+                break;
+            }
+            let Some(taken) = Taken::try_from(room, range.max_bytes) else { break };
+
+            self.begun += 1;
+            *state = State::Reading { range, number: self.begun };
+            orders.push(Order { number: self.begun, range, taken });
+        }
+        orders
     }
 
     /// Stores the result of a read-ahead; `read` is `None` if the read failed. The result is
     /// dropped if it is empty or came too late.
     pub(crate) fn arrived(&mut self, order: Order, read: Option<(Stretch, Instant)>) {
-        if !matches!(self.state, State::Reading(_)) || order.number != self.begun {
+        let log = order.range.log;
+        let state = self.logs.get(&log);
+        if !matches!(state, Some(State::Reading { number, .. }) if *number == order.number) {
             return;
         }
 
-        self.state = match read {
+        match read {
             Some((stretch, since)) if !stretch.chunks.is_empty() => {
-                State::Held { stretch, taken: order.taken, since }
+                self.logs.insert(log, State::Held { stretch, taken: order.taken, since })
             }
-            _ => State::Idle,
+            _ => self.logs.remove(&log),
         };
     }
 
-    /// Drops records that the client has not fetched within that time.
+    /// Forgets the logs that the client has not fetched within that time.
     pub(crate) fn drop_stale(&mut self, now: Instant, within: Duration) {
-        if matches!(self.state, State::Held { since, .. } if now.since(since) > within) {
-            self.clear();
-        }
+        self.logs.retain(|_, state| match state {
+            State::Expected { since, .. } | State::Held { since, .. } => {
+                now.since(*since) <= within
+            }
+            State::Reading { .. } => true,
+        });
     }
 
     /// Drops all read-ahead.
     pub(crate) fn clear(&mut self) {
-        self.state = State::Idle;
+        self.logs.clear();
     }
 }
 
-/// Returns whether the range `read` answers a fetch of `asked`. The end of the readable log only
-/// moves forward, so a range with an earlier end is still valid: it is a part of what was asked
-/// for.
+/// Returns whether the range `read` answers a fetch of `asked`, if it has any records. The end of
+/// the readable log only moves forward, so a range with an earlier end is still valid: it is a part
+/// of what was asked for. Records that fit into the limit also answer a fetch that may exceed it.
 fn serves(read: &LogRange, asked: &LogRange) -> bool {
-    read.below <= asked.below && *read == LogRange { below: read.below, ..*asked }
+    let at_least_one = read.at_least_one && asked.at_least_one;
+
+    read.below <= asked.below && *read == LogRange { below: read.below, at_least_one, ..*asked }
 }
 
 /// A range to be read ahead.
@@ -136,7 +167,6 @@ pub(crate) struct Order {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quipu_core::ids::LogId;
     use quipu_core::storage::reader::Sources;
 
     use super::*;
@@ -168,11 +198,11 @@ mod tests {
         let mut ahead = Ahead::default();
         assert!(matches!(ahead.claim(&from(0), at(0), WITHIN), Claim::Nothing { reads_on: false }));
         ahead.expect(from(0), Offset(10), false, at(0));
-        assert!(ahead.begin(room).is_none(), "one fetch alone may be the last");
+        assert!(ahead.begin(room).is_empty(), "one fetch alone may be the last");
         assert!(matches!(ahead.claim(&from(10), at(1), WITHIN), Claim::Nothing { reads_on: true }));
         ahead.expect(from(10), Offset(20), true, at(1));
 
-        let order = ahead.begin(room).expect("it has read on");
+        let order = ahead.begin(room).pop().expect("it has read on");
         assert_eq!((order.range, room.taken()), (from(20), 100));
         (ahead, order)
     }
@@ -212,10 +242,8 @@ mod tests {
 
     #[test]
     fn fetch_of_another_offset_discards_the_read_ahead() {
-        let other_log = LogId { partition: 7, ..LogId::METADATA };
         for asked in [
             from(21),
-            LogRange { log: other_log, ..from(20) },
             LogRange { below: Offset(999), ..from(20) },
             LogRange { max_bytes: 99, ..from(20) },
             LogRange { at_least_one: false, ..from(20) },
@@ -236,6 +264,34 @@ mod tests {
             ahead.arrived(order, read(from(20)));
             assert_eq!(room.taken(), 0, "it came too late");
         }
+    }
+
+    #[test]
+    fn each_log_is_read_ahead_up_to_the_limit_of_the_connection() {
+        let room = Arc::new(Budget::new(4 * CONNECTION_BYTES));
+        let mut ahead = Ahead::default();
+        let range = |partition, offset| LogRange {
+            log: LogId { partition, ..LogId::METADATA },
+            max_bytes: CONNECTION_BYTES / 3,
+            at_least_one: false,
+            ..from(offset)
+        };
+
+        for partition in 0..5 {
+            ahead.expect(range(partition, 0), Offset(10), true, at(0));
+        }
+        for order in ahead.begin(&room) {
+            let stretch = read(order.range);
+            ahead.arrived(order, stretch);
+        }
+        assert!(ahead.begin(&room).is_empty(), "what is held counts, too");
+
+        // Clients change the order of their partitions, and the first one may exceed the limits.
+        let is_held = [2, 0, 3, 1].map(|partition| {
+            let asked = LogRange { at_least_one: partition == 2, ..range(partition, 10) };
+            matches!(ahead.claim(&asked, at(1), WITHIN), Claim::Held(..))
+        });
+        assert_eq!(is_held, [true, true, false, true]);
     }
 
     #[test]
@@ -262,7 +318,7 @@ mod tests {
         let room = Arc::new(Budget::new(ROOM));
         let mut ahead = Ahead::default();
         ahead.expect(from(990), Offset(1000), true, at(0));
-        assert!(ahead.begin(&room).is_none(), "there is no more");
+        assert!(ahead.begin(&room).is_empty(), "there is no more");
         ahead.expect(from(10), Offset(20), false, at(0));
         assert!(
             matches!(ahead.claim(&from(20), at(1001), WITHIN), Claim::Nothing { reads_on: false }),
@@ -271,9 +327,9 @@ mod tests {
         ahead.expect(from(10), Offset(20), true, at(0));
 
         let others = [room.try_take(100), room.try_take(100)];
-        assert!(ahead.begin(&room).is_none(), "no room");
+        assert!(ahead.begin(&room).is_empty(), "no room");
         others.into_iter().flatten().for_each(|bytes| room.give(bytes));
-        assert!(ahead.begin(&room).is_some());
+        assert_eq!(ahead.begin(&room).len(), 1);
         assert_eq!(room.taken(), 0, "an order that is dropped gives back");
     }
 

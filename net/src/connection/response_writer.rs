@@ -92,23 +92,20 @@ async fn write_until_done(
 ) -> Result<(), End> {
     let mut socket = Some(socket);
     // The budget taken for those of `pieces` that were read from disk.
-    let mut taken = None;
+    let mut taken = Vec::new();
 
     loop {
         let held = socket.as_mut().expect("this task has the socket until it is done");
         write_all(conn, held, &mut pieces).await?;
-        drop(taken.take());
+        taken.clear();
 
         match next(conn, &mut socket)? {
             Action::Write(ready) => pieces = ready,
             Action::Read(ask, answer) => {
-                let (read, of) = read_records(conn, ask, answer).await?;
-                (pieces, taken) = (read, Some(of));
+                (pieces, taken) = read_records(conn, ask, answer).await?;
             }
-            Action::Done(order) => {
-                if let Some(order) = order {
-                    start_read_ahead(Arc::clone(conn), order);
-                }
+            Action::Done(orders) => {
+                start_read_ahead(conn, orders);
                 return Ok(());
             }
         }
@@ -119,9 +116,8 @@ async fn write_until_done(
 enum Action {
     Write(VecDeque<Bytes>),
     Read(OpenRequest, wire::Response),
-    /// Nothing is left, and the connection has its socket back. Contains the read-ahead to begin,
-    /// if any.
-    Done(Option<Order>),
+    /// Nothing is left, and the connection has its socket back. Contains the ranges to read ahead.
+    Done(Vec<Order>),
 }
 
 /// Decides what to do next. If nothing is ready, the socket is handed back under the same lock.
@@ -140,7 +136,11 @@ fn next(conn: &Connection, socket: &mut Option<WriteSide>) -> Result<Action, End
         }
         // If the connection has not ended under this lock, its end will drop whatever is read
         // ahead.
-        Action::Done(if conn.has_ended() { None } else { outbox.ahead.begin(&conn.shell.ahead) })
+        Action::Done(if conn.has_ended() {
+            Vec::new()
+        } else {
+            outbox.ahead.begin(&conn.shell.ahead)
+        })
     };
 
     conn.settle(&mut outbox);

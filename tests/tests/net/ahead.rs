@@ -7,7 +7,7 @@ use quipu_core::config::BrokerConfig;
 use quipu_core::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_core::wire::{ErrorCode, Records, Response};
 
 use crate::client::{self, Client};
 use crate::server::Server;
@@ -36,7 +36,7 @@ fn read(client: &mut Client, offset: u8) {
     assert!(client::fetched(&answer) > RECORD_BYTES, "{offset}");
     let Response::Fetch(mut fetched) = answer else { panic!("another answer") };
     let records = fetched.responses.remove(0).partitions.remove(0).records;
-    let Some(quipu_core::wire::Records::Held(chunks)) = records else { panic!("not held") };
+    let Some(Records::Held(chunks)) = records else { panic!("not held") };
     let bytes = chunks.concat();
     assert_eq!(bytes[..8], i64::from(offset).to_be_bytes());
     assert!(bytes[200..RECORD_BYTES].iter().all(|byte| *byte == offset));
@@ -61,6 +61,34 @@ fn only_sequential_readers_get_read_ahead() {
         (after.reads_ahead, after.disk_reads),
         (counts.reads_ahead, counts.disk_reads + u64::from(RECORDS))
     );
+}
+
+#[test]
+fn fetch_of_several_partitions_in_changing_order_gets_the_records_of_each() {
+    let (server, mut client) = server();
+    client.create_topic("u");
+    for offset in 0..RECORDS {
+        client.produce("u", &vec![100 + offset; RECORD_BYTES]);
+    }
+
+    for offset in 0..RECORDS {
+        let mut topics = [("t", offset), ("u", 100 + offset)];
+        topics.rotate_left(usize::from(offset % 2));
+        let [mut request, second] = topics.map(|(name, _)| client::fetch(name, offset.into(), 0));
+        request.topics.extend(second.topics);
+
+        let Response::Fetch(fetched) = client.call(request, 11) else { panic!("another answer") };
+        assert_eq!(fetched.responses.len(), 2);
+        for (topic, (_, value)) in fetched.responses.iter().zip(topics) {
+            let Some(Records::Held(chunks)) = &topic.partitions[0].records else { panic!("none") };
+            assert_eq!(chunks.concat()[RECORD_BYTES / 2], value, "{} at {offset}", topic.topic);
+        }
+
+        if offset == 1 {
+            server.wait_until("both are read ahead", |counts| counts.disk_reads == 4);
+        }
+    }
+    assert!(server.counts().reads_ahead > 0);
 }
 
 #[test]
