@@ -417,7 +417,11 @@ impl WriteSide {
     pub(crate) fn try_write(&self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         #[cfg(not(madsim))]
         if let WriteSide::Plain(socket) = self {
-            return socket.try_write_vectored(parts);
+            // `send` is cheaper than `writev`, which passes through the file system's layer.
+            return match parts {
+                [whole] => socket.try_write(whole),
+                _ => socket.try_write_vectored(parts),
+            };
         }
         // Other sockets need a flush, which only a task can wait for.
         let _ = parts;

@@ -99,12 +99,16 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
 
 fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = settings.network_threads() {
-        builder.worker_threads(threads);
-    }
+    builder.worker_threads(settings.network_threads().unwrap_or_else(default_network_threads));
 
     let blocking_threads = BLOCKING_THREADS * settings.log_dirs().len();
     builder.enable_all().thread_name("quipu").max_blocking_threads(blocking_threads).build()
+}
+
+/// Leaves one processor to the lane. Threads that compete for one are interrupted while they hold
+/// the machine's lock.
+fn default_network_threads() -> usize {
+    std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 
 /// Returns the voters, or `None` if a signal ends the search.

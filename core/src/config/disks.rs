@@ -29,7 +29,7 @@ impl DiskConfig {
 }
 
 impl Settings {
-    /// Returns `quipu.network.threads`; `None` for one on each processor.
+    /// Returns `quipu.network.threads`; `None` if it depends on the processors.
     pub fn network_threads(&self) -> Option<usize> {
         Some(self.number("quipu.network.threads")).filter(|threads| *threads > 0)
     }

@@ -1,8 +1,11 @@
 //! The shards of a coordinator. Each is one partition of the topic that stores its state, with what
 //! the broker has loaded from there.
 
+use std::cell::OnceCell;
+
 use super::{CoordinatorRecord, Decision, Replicated};
 use crate::ids::{Offset, ProducerId};
+use crate::time::Instant;
 use crate::wire::ErrorCode;
 
 /// The state of this broker for a shard.
@@ -42,19 +45,36 @@ impl<S: Replicated + Default> Shard<S> {
 
 /// All shards of a coordinator, with the state `S` of each.
 #[derive(Debug)]
-pub struct Shards<S>(Vec<Shard<S>>);
+pub struct Shards<S> {
+    all: Vec<Shard<S>>,
+    /// The earliest deadline of all shards, if none has changed since it was looked up. The shell
+    /// asks for it after every step.
+    deadline: OnceCell<Option<Instant>>,
+}
 
 impl<S: Replicated + Default> Shards<S> {
     /// Creates as many shards as the topic has partitions, at least one. This broker leads none of
     /// them yet.
     pub(crate) fn new(count: i32) -> Shards<S> {
         assert!(count > 0, "a coordinator's topic has at least one partition");
-        Shards((0..count).map(|_| Shard::new(Standing::Elsewhere)).collect())
+        let all = (0..count).map(|_| Shard::new(Standing::Elsewhere)).collect();
+
+        Shards { all, deadline: OnceCell::new() }
+    }
+
+    fn shard_mut(&mut self, shard: i32) -> &mut Shard<S> {
+        self.deadline.take();
+        &mut self.all[shard as usize]
+    }
+
+    /// Returns the earliest deadline of all shards. `of_shard` must be the same in every call.
+    pub(crate) fn next_deadline(&self, of_shard: fn(&S) -> Option<Instant>) -> Option<Instant> {
+        *self.deadline.get_or_init(|| self.states().filter_map(of_shard).min())
     }
 
     /// Returns the number of shards.
     pub(crate) fn count(&self) -> i32 {
-        self.0.len() as i32
+        self.all.len() as i32
     }
 
     /// Returns the shard that stores a group or a transactional id (`partitionFor` in Kafka's
@@ -69,7 +89,7 @@ impl<S: Replicated + Default> Shards<S> {
 
     /// Returns the state of this broker for a shard.
     pub(crate) fn standing(&self, shard: i32) -> Standing {
-        self.0[shard as usize].standing
+        self.all[shard as usize].standing
     }
 
     /// Returns the shard of an id, if this broker may serve requests for it.
@@ -85,49 +105,49 @@ impl<S: Replicated + Default> Shards<S> {
 
     /// Returns whether any shard is loading.
     pub(crate) fn any_loading(&self) -> bool {
-        self.0.iter().any(|shard| shard.standing == Standing::Loading)
+        self.all.iter().any(|shard| shard.standing == Standing::Loading)
     }
 
     /// Returns the states of all shards. A shard that is led elsewhere has an empty state.
     pub(crate) fn states(&self) -> impl Iterator<Item = &S> {
-        self.0.iter().map(|shard| &shard.state)
+        self.all.iter().map(|shard| &shard.state)
     }
 
     /// Returns the state of a shard.
     pub(crate) fn state(&self, shard: i32) -> &S {
-        &self.0[shard as usize].state
+        &self.all[shard as usize].state
     }
 
     /// Returns the state of a shard for changes that are not stored. Records change it through
     /// [`ShardLogs::apply`].
     pub(crate) fn state_mut(&mut self, shard: i32) -> &mut S {
-        &mut self.0[shard as usize].state
+        &mut self.shard_mut(shard).state
     }
 
     /// Checks that the records of the last decision are applied, before the next input is handled.
     pub(crate) fn check_applied(&self, shard: i32) {
-        let unapplied = self.0[shard as usize].unapplied;
+        let unapplied = self.all[shard as usize].unapplied;
         assert_eq!(unapplied, 0, "records of shard {shard} are applied before the next input");
     }
 
     /// Counts the records of a decision. They must be applied before the next input.
     pub(crate) fn decided(&mut self, out: Decision) -> Decision {
         for (shard, _) in &out.records {
-            self.0[*shard as usize].unapplied += 1;
+            self.all[*shard as usize].unapplied += 1;
         }
         out
     }
 
     /// Begins to serve requests for a shard that is loaded.
     pub(crate) fn loaded(&mut self, shard: i32) {
-        let own = &mut self.0[shard as usize];
+        let own = self.shard_mut(shard);
         assert_eq!(own.standing, Standing::Loading, "shard {shard} is not loading");
         own.standing = Standing::Leading;
     }
 
     /// Drops the state of a shard and returns it. This broker does not lead the shard from now on.
     pub(crate) fn resign(&mut self, shard: i32) -> S {
-        std::mem::replace(&mut self.0[shard as usize], Shard::new(Standing::Elsewhere)).state
+        std::mem::replace(self.shard_mut(shard), Shard::new(Standing::Elsewhere)).state
     }
 }
 
@@ -183,23 +203,23 @@ impl<S: Replicated + Default> ShardLogs for Shards<S> {
 
     fn lead(&mut self, shard: i32) {
         assert_eq!(self.standing(shard), Standing::Elsewhere, "shard {shard} is led already");
-        self.0[shard as usize] = Shard::new(Standing::Loading);
+        *self.shard_mut(shard) = Shard::new(Standing::Loading);
     }
 
     fn replay(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>) {
         assert!(self.is_loading(shard), "shard {shard} is not loading");
-        self.0[shard as usize].apply(record, transaction);
+        self.shard_mut(shard).apply(record, transaction);
     }
 
     fn apply(&mut self, shard: i32, record: &CoordinatorRecord, transaction: Option<ProducerId>) {
-        let own = &mut self.0[shard as usize];
+        let own = self.shard_mut(shard);
         assert!(own.unapplied > 0, "shard {shard} has decided no such record");
         own.unapplied -= 1;
         own.apply(record, transaction);
     }
 
     fn end_transaction(&mut self, shard: i32, producer: ProducerId, is_committed: bool) {
-        let own = &mut self.0[shard as usize];
+        let own = self.shard_mut(shard);
         assert_ne!(own.standing, Standing::Elsewhere, "shard {shard} is not led here");
         own.state.end_transaction(producer, is_committed);
     }
@@ -209,13 +229,15 @@ impl<S: Replicated + Default> ShardLogs for Shards<S> {
     }
 
     fn committed(&mut self, shard: i32, high_watermark: Offset) {
-        let own = self.0.get_mut(shard as usize);
+        self.deadline.take();
+
+        let own = self.all.get_mut(shard as usize);
         if let Some(own) = own.filter(|own| own.standing == Standing::Leading) {
             own.state.committed(high_watermark);
         }
     }
 
     fn skipped(&self, shard: i32) -> u64 {
-        self.0[shard as usize].skipped
+        self.all[shard as usize].skipped
     }
 }

@@ -94,7 +94,7 @@ impl Groups {
 
     /// Returns when [`Groups::on_wake`] must be called next.
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.shards.states().filter_map(|shard| shard.alarms.next()).min()
+        self.shards.next_deadline(|shard| shard.alarms.next())
     }
 
     /// Handles expired timers: of sessions, joins, syncs and offsets. The work of one call is

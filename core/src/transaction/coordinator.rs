@@ -124,7 +124,7 @@ impl Transactions {
 
     /// Returns when [`Transactions::on_wake`] must be called next.
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.shards.states().filter_map(|shard| shard.alarms.next()).min()
+        self.shards.next_deadline(|shard| shard.alarms.next())
     }
 
     /// Handles expired timers: of transactions, markers and ids. The work of one call is bounded;

@@ -116,7 +116,7 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
         .at_start()
         .doc("A disk that hangs or fails for longer is reported, and other brokers take over."),
     def("quipu.disk.lanes", Int, "0").valid(Valid::Between(0, 64)).at_start().doc("The threads that write to each log directory; with 0, half of the processors write, at most 8 to each."),
-    def("quipu.network.threads", Int, "0").valid(Valid::Between(0, 1_024)).at_start().doc("The threads that serve connections; with 0, one for each processor."),
+    def("quipu.network.threads", Int, "0").valid(Valid::Between(0, 1_024)).at_start().doc("The threads that serve connections; with 0, one less than there are processors."),
     def("quipu.connection.max.requests", Int, "128")
         .valid(Valid::Between(1, 65_536))
         .at_start()
