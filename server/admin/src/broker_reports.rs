@@ -29,7 +29,8 @@ const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
-const REPORTED_CONFIGS: [&str; 13] = [
+const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
+const REPORTED_CONFIGS: [&str; 14] = [
     QUORUM_VOTERS,
     VOTERS,
     CLOCK_AHEAD,
@@ -43,7 +44,11 @@ const REPORTED_CONFIGS: [&str; 13] = [
     LOSSES,
     DIVERGED,
     AHEAD,
+    OFFSETS_FACTOR,
 ];
+
+/// The source of a config that nobody has set (Kafka: `DEFAULT_CONFIG`).
+const DEFAULT_SOURCE: i8 = 5;
 
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,6 +80,8 @@ pub struct BrokerReport {
     pub diverged: Vec<String>,
     /// Descriptions of its logs that are offline because their leaders lack committed records.
     pub ahead: Vec<String>,
+    /// `offsets.topic.replication.factor`, if somebody has set it.
+    pub offsets_factor: Option<usize>,
     /// True if the user may not ask for the report. The other fields say nothing then.
     pub is_denied: bool,
 }
@@ -84,6 +91,9 @@ impl BrokerReport {
         let is_denied = response.results.iter().any(|result| is_denial(result.error_code));
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
         let configs = broker.into_iter().flat_map(|broker| broker.configs);
+        // A factor that nobody has set is lowered to the size of the cluster.
+        let configs =
+            configs.filter(|c| c.name != OFFSETS_FACTOR || c.config_source != DEFAULT_SOURCE);
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
@@ -118,6 +128,7 @@ impl BrokerReport {
             diverged: descriptions(DIVERGED),
             ahead: descriptions(AHEAD),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
+            offsets_factor: words(OFFSETS_FACTOR).parse().ok(),
             is_denied,
         }
     }

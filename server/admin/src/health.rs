@@ -142,6 +142,7 @@ impl Health {
         let is_frozen = view.has_lost_quorum();
         let dead: BTreeSet<i32> = view.silent.keys().copied().filter(|_| is_frozen).collect();
         findings.extend(brokers::of_brokers(view, metadata));
+        findings.extend(brokers::of_offsets_topic(view, metadata));
         findings.extend(reported_problems::of_settings(view));
         findings.extend(damage::of_damage(view, metadata));
         findings.extend(

@@ -4,6 +4,8 @@
 //! committed without them. Clients can work despite the others, so they explain no outage.
 
 use quipu_core::broker::Broker;
+use quipu_core::cluster::image::MetadataImage;
+use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::config::BrokerConfig;
 use quipu_core::ids::{LogId, Offset};
 
@@ -54,6 +56,9 @@ impl Health {
         }
 
         let image = controller.image();
+        if lacks_brokers_for_groups(servers, image) {
+            return Some("the topic of group offsets needs more brokers".into());
+        }
         for (topic, index, state) in image.partitions() {
             if state.leader.is_none() || state.isr.len() < state.replicas.len() {
                 let name = &topic.name;
@@ -71,6 +76,20 @@ impl Health {
             Some(format!("broker {id} {}", problem?))
         })
     }
+}
+
+/// Returns whether the topic of group offsets is missing, and fewer brokers have registered than its
+/// configured replication factor.
+pub(super) fn lacks_brokers_for_groups(servers: &Servers, image: &MetadataImage) -> bool {
+    let registered = image.brokers().values().filter(|node| !node.is_controller_only()).count();
+    let needs_more = |(name, value): &(String, String)| {
+        name == "offsets.topic.replication.factor"
+            && value.parse().is_ok_and(|factor: usize| factor > registered)
+    };
+
+    servers.len() > 1
+        && image.topic(GROUP_OFFSETS).is_none()
+        && servers.iter().any(|server| server.configs.iter().any(needs_more))
 }
 
 /// Returns a problem that a broker reports about itself.

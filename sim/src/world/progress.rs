@@ -17,7 +17,7 @@ use quipu_core::ids::{BrokerId, LogId};
 use super::client_process::User;
 use super::clock::Clock;
 use super::event_queue::Moment;
-use super::health::Health;
+use super::health::{Health, lacks_brokers_for_groups};
 use super::lasting_faults::LastingFaults;
 use super::replica_convergence::throttled_for;
 use super::server::Server;
@@ -294,7 +294,10 @@ impl World {
                 self.has_enough_replicas(&shard, is_healthy)
             }
             // Creating it may need all brokers.
-            None => image.brokers().keys().all(is_healthy),
+            None => {
+                image.brokers().keys().all(is_healthy)
+                    && !(self.faults_last() && lacks_brokers_for_groups(&self.servers, image))
+            }
         }
     }
 

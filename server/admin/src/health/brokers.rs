@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::wire::messages::metadata::MetadataResponse;
 
 use super::finding::{Finding, UNREACHABLE, bad, note, partitions};
@@ -81,6 +82,24 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
     };
 
     all.into_iter().filter(|id| !is_well(id)).map(finding).collect()
+}
+
+/// Returns a finding if groups cannot work, because their topic waits for more brokers.
+pub(super) fn of_offsets_topic(view: &ClusterView, metadata: &MetadataResponse) -> Option<Finding> {
+    if partitions(metadata).any(|(topic, _)| topic == GROUP_OFFSETS) {
+        return None;
+    }
+
+    // A single broker, which has no voters, ignores the setting.
+    let in_cluster = view.reports.values().filter(|report| !report.voters.is_empty());
+    let factor = in_cluster.filter_map(|report| report.offsets_factor).max()?;
+    let text = format!(
+        "consumer groups cannot work: offsets.topic.replication.factor is {factor}, but the \
+         cluster has {}. Start more brokers, or lower the setting",
+        counted(view.brokers.len(), "broker")
+    );
+
+    (factor > view.brokers.len()).then(|| bad("too_few_brokers", Vec::new(), text))
 }
 
 /// Returns the kind of the finding, and a description that says what to do.

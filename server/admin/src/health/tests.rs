@@ -103,6 +103,20 @@ fn cluster_without_problems_is_healthy() {
 }
 
 #[test]
+fn offsets_topic_that_waits_for_more_brokers_is_a_problem() {
+    let with = |factor, voters: &[i32]| {
+        let voters = voters.iter().copied().collect();
+        let report = BrokerReport { offsets_factor: Some(factor), voters, ..Default::default() };
+        let view = ClusterView { reports: [(1, report)].into(), ..well() };
+        kinds(&found(&view, partition(1, &[1], &[1]), 1))
+    };
+
+    assert_eq!(with(4, &[1, 2, 3]), [("too_few_brokers", true, vec![])]);
+    assert_eq!(with(3, &[1, 2, 3]), []);
+    assert_eq!(with(4, &[]), []);
+}
+
+#[test]
 fn worst_problem_of_a_partition_is_reported() {
     let cases = [
         (partition(-1, &[1, 2, 3], &[2]), 2, "no_leader", vec![1, 3]),
