@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    /// Replaces the disk of an offline directory. A single broker begins anew, as after a refused start.
+    /// Replaces the disk of an offline directory.
     fn give_up_offline_dir(&mut self, id: usize) {
         let server = &self.servers[id];
         let is_offline = |volume: &u32| {
@@ -141,8 +141,8 @@ impl World {
         };
 
         match (1..server.disk.volumes()).find(is_offline) {
-            Some(volume) if self.servers.len() > 1 => self.replace_volume(id, volume, 200),
-            _ => self.roll_back(id, true, 200),
+            Some(volume) => self.replace_volume(id, volume, 200),
+            None => self.kill(id, true, 200),
         }
     }
 

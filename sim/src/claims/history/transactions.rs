@@ -68,9 +68,9 @@ pub fn only_committed_is_read(history: &History) -> Verdict {
     Ok(())
 }
 
-/// Returns whether the coordinator may have lost a record's transaction, and a later one of the
-/// same id has written to the record's partition and asked to commit. Its marker ends all of that
-/// producer's open records there.
+/// Returns whether the coordinator may have lost a record's transaction or the partition its marker,
+/// and a later one of the same id has written to the record's partition and asked to commit. Its
+/// marker ends all of that producer's open records there.
 fn may_share_later_commit(history: &History, read: &CommittedRead) -> bool {
     let mut transactions =
         history.transactions.iter().skip_while(|one| !one.records.contains(&read.number));
@@ -83,8 +83,11 @@ fn may_share_later_commit(history: &History, read: &CommittedRead) -> bool {
             && later.records.iter().any(|number| partition_of(*number) == partition_of(read.number))
     };
 
-    (history.lost_metadata || history.lost_coordinators.contains(&own.id))
-        && transactions.any(ends_it)
+    let is_end_lost = history.lost_metadata
+        || history.lost_coordinators.contains(&own.id)
+        || !is_intact(history, read.number);
+
+    is_end_lost && transactions.any(ends_it)
 }
 
 /// H6: the committed transactions of a transactional id process all inputs once, in order. Every
