@@ -1,4 +1,4 @@
-"""The brokers that the benchmark measures: Quipu and Apache Kafka, alone or three on this machine."""
+"""The brokers that the benchmark measures: Quipu and Apache Kafka, alone or three on this machine, and floor.c."""
 import os, pathlib, shutil, socket, subprocess, sys, time
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -37,6 +37,7 @@ POM = """<project><modelVersion>4.0.0</modelVersion><groupId>bench</groupId><art
 
 class Brokers:
     """Running brokers of one cluster. Subclasses say how each is started."""
+    is_floor = False
 
     def __init__(self, home, count, durable):
         shutil.rmtree(home, ignore_errors=True)
@@ -137,6 +138,14 @@ class Quipu(Brokers):
                 *(f"--set={setting}" for setting in settings), *(cluster if self.count > 1 else [])]
 
 
+class Floor(Brokers):
+    is_jvm = False
+    is_floor = True
+
+    def command(self, n):
+        return [str(self.home.parent / "floor"), str(self.ports[n]), str(self.home / "records.log")]
+
+
 class Kafka(Brokers):
     is_jvm = True
 
@@ -156,10 +165,10 @@ def java(*args):
 
 def classpath():
     """Fetches Kafka's jars with Maven, once."""
-    libs = ROOT / "target" / f"kafka-{KAFKA}"
+    libs = ROOT / "target" / f"kafka-and-tools-{KAFKA}"
     if not (libs / "done").exists():
-        wanted = [("org.apache.kafka", "kafka_2.13", KAFKA), ("org.apache.logging.log4j", "log4j-core", LOG4J),
-                  ("org.apache.logging.log4j", "log4j-slf4j-impl", LOG4J)]
+        wanted = [("org.apache.kafka", "kafka_2.13", KAFKA), ("org.apache.kafka", "kafka-tools", KAFKA),
+                  ("org.apache.logging.log4j", "log4j-core", LOG4J), ("org.apache.logging.log4j", "log4j-slf4j-impl", LOG4J)]
         libs.mkdir(parents=True, exist_ok=True)
         (libs / "pom.xml").write_text(POM.format("".join(
             f"<dependency><groupId>{g}</groupId><artifactId>{a}</artifactId><version>{v}</version></dependency>" for g, a, v in wanted)))

@@ -1,6 +1,7 @@
 """The loads that any broker can be measured with. Each yields pairs of a title and its figures."""
 import contextlib, itertools, os, subprocess, sys, time
 
+import kafka_tools
 import machine
 import members
 import rolling
@@ -34,7 +35,13 @@ class Loads:
 
     @contextlib.contextmanager
     def topic(self, partitions, *configs):
-        name = f"t{next(NUMBERS)}"
+        name = f"t{next(NUMBERS)}-{partitions}"
+        if self.brokers.is_floor:
+            # The floor frees the last topic's file at the first request for this one.
+            self.perf("produce", name, 0, 1, 0, "all")
+            yield name
+            return
+
         self.quipu("topic", "create", name, "--partitions", partitions, "--replication-factor", self.brokers.count,
                    *(f"--config={config}" for config in configs))
         # Kafka answers before the partitions have leaders, and removes their files in the background.
@@ -44,12 +51,17 @@ class Loads:
         self.quipu("topic", "delete", name)
         time.sleep(pause)
 
-    def client(self, program, *words):
-        """Runs a client. Returns the numbers that it printed, and the brokers' CPU seconds meanwhile."""
+    def timed(self, *command):
+        """Runs a command. Returns what it printed, and the brokers' CPU seconds meanwhile."""
         self.brokers.forget_peak()
         cpu = self.brokers.cpu()
-        out = sh(self.work / program, *words, env=self.environment).split()
-        return list(map(float, out)), self.brokers.cpu() - cpu
+        out = sh(*command, env=self.environment)
+        return out, self.brokers.cpu() - cpu
+
+    def client(self, program, *words):
+        """Runs a client. Returns the numbers that it printed, and the brokers' CPU seconds meanwhile."""
+        out, cpu = self.timed(self.work / program, *words)
+        return list(map(float, out.split())), cpu
 
     def perf(self, what, *words):
         return self.client("perf", what, self.address, *words)
@@ -59,8 +71,8 @@ class Loads:
         return {"MB/s": size / 1e6 / seconds, "CPU s/GB": cpu / size * GB, "peak MiB": max(self.brokers.memory_mib("VmHWM"))}
 
     def write(self, topic, partitions, size, megabytes, *settings):
-        machine.recycle(self.work, self.brokers.count * megabytes)
-        return self.throughput("produce", topic, 0 if partitions == 1 else -1, size, megabytes * 1000000 // size, "all", *settings)
+        with machine.recycling(self.work, self.brokers.count * megabytes):
+            return self.throughput("produce", topic, 0 if partitions == 1 else -1, size, megabytes * 1000000 // size, "all", *settings)
 
     def requests(self, topic, partitions, connections, seconds):
         (count, took, p50, p99, _, longest), cpu = self.client(
@@ -82,6 +94,17 @@ class Loads:
 
     def spread(self):
         return self.produce(16)
+
+    def wide(self):
+        """Batches of Java's default size."""
+        loads = Loads(self.args, self.work, self.brokers, PERF_SETTINGS="batch.size=16384")
+        with self.topic(200) as topic:
+            yield "produce 1 KiB, batches of 16 KB, 200 partitions", loads.write(topic, 200, 1024, self.args.megabytes // 2)
+
+    def java(self):
+        for partitions in (1, 16, 200):
+            with self.topic(partitions) as topic:
+                yield from kafka_tools.measure(self, topic, partitions_of(partitions), has_groups=not self.brokers.is_floor)
 
     def replicated(self):
         return itertools.chain(self.produce(), self.spread())
@@ -113,8 +136,9 @@ class Loads:
 
     def latency(self):
         with self.topic(1) as topic:
-            (*_, p50, p99, p999), _ = self.perf("latency", topic, 1024, 1000, self.args.seconds, "all")
-            yield "end to end at 1,000 records/s", {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000, "p99.9 ms": p999 / 1000}
+            (*_, p50, p99, p999), cpu = self.perf("latency", topic, 1024, 1000, self.args.seconds, "all")
+            yield "end to end at 1,000 records/s", {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000, "p99.9 ms": p999 / 1000,
+                                                    "% of a core": 100 * cpu / self.args.seconds}
 
     def small(self, partitions=16):
         with self.topic(partitions) as topic:
@@ -148,5 +172,9 @@ class Loads:
 
 
 # Each load with the sizes of the clusters that it runs on.
-LOADS = {"footprint": (1, 3), "produce": (1,), "spread": (1,), "tiny": (1,), "consume": (1,), "recompress": (1,), "small": (1,),
-         "scattered": (1,), "latency": (1,), "replicated": (3,), "transactions": (1, 3), "groups": (1,), "rolling": (3,)}
+LOADS = {"footprint": (1, 3), "produce": (1,), "spread": (1,), "wide": (1,), "tiny": (1,), "consume": (1,), "java": (1,),
+         "recompress": (1,), "small": (1,), "scattered": (1,), "latency": (1,), "replicated": (3,), "transactions": (1, 3),
+         "groups": (1,), "rolling": (3,)}
+
+# The loads that floor.c can serve.
+FLOOR_LOADS = ("produce", "spread", "wide", "tiny", "consume", "java", "small", "scattered", "latency")

@@ -1,9 +1,10 @@
 """The machine under the benchmark: whether it is quiet, and the state of its page cache."""
-import os, pathlib, sys, time
+import concurrent.futures, contextlib, mmap, os, pathlib, shutil, sys, threading, time
 
 # A measurement counts if other processes and other guests of the host have used less than this part of the processors.
 BUSY = 0.1
 ATTEMPTS = 8
+AHEAD_BYTES = 96 << 20
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -40,11 +41,33 @@ def write(path, mebibytes, sync):
             os.fdatasync(f.fileno())
 
 
-def recycle(work, megabytes):
-    """Fills and frees more page cache than the run will need. Otherwise the first touch of fresh memory is measured."""
+@contextlib.contextmanager
+def recycling(work, megabytes):
+    """Frees memory that was just used, a little ahead of the files that are written meanwhile.
+
+    Otherwise the first touch of fresh memory is measured: a virtual machine returns free memory to its host within seconds.
+    """
     os.sync()
-    write(work / "recycle", megabytes * 3 // 2, sync=False)
-    (work / "recycle").unlink()
+    size = (megabytes * 5 // 4 << 20) + AHEAD_BYTES
+    free_before, done = shutil.disk_usage(work).free, threading.Event()
+
+    def release(memory):
+        released = 0
+        while released < size and not done.is_set():
+            wanted = min(size, (free_before - shutil.disk_usage(work).free + AHEAD_BYTES) >> 21 << 21)
+            if wanted > released:
+                memory.madvise(mmap.MADV_DONTNEED, released, wanted - released)
+                released = wanted
+            done.wait(0.02)
+
+    with mmap.mmap(-1, size, mmap.MAP_PRIVATE) as memory, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        memory.madvise(mmap.MADV_HUGEPAGE)
+        memory[::mmap.PAGESIZE] = bytes(size // mmap.PAGESIZE)
+        pool.submit(release, memory)
+        try:
+            yield
+        finally:
+            done.set()
 
 
 def evict(directory):

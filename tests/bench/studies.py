@@ -21,19 +21,18 @@ class Studies:
         size = self.args.megabytes << 20
         for copies in (1, 3):
             paths = [self.work / f"copy-{n}" for n in range(copies)]
-            machine.recycle(self.work, copies * self.args.megabytes)
-            begin, cpu = time.perf_counter(), time.process_time()
-            with concurrent.futures.ThreadPoolExecutor(copies) as pool:
+            with machine.recycling(self.work, copies * self.args.megabytes), concurrent.futures.ThreadPoolExecutor(copies) as pool:
+                begin, cpu = time.perf_counter(), time.process_time()
                 list(pool.map(lambda path: machine.write(path, self.args.megabytes, sync=True), paths))
-            figures = {"MB/s": size / 1e6 / (time.perf_counter() - begin), "CPU s/GB": (time.process_time() - cpu) / size * GB}
+                figures = {"MB/s": size / 1e6 / (time.perf_counter() - begin), "CPU s/GB": (time.process_time() - cpu) / size * GB}
             yield f"no broker: write to {copies} file(s), then sync", figures
             if copies == 1:
                 yield "no broker: read a cached file and send it, unchecked", {"CPU s/GB": send(paths[0]) / size * GB}
             for path in paths:
                 path.unlink()
-        machine.write(self.work / "floor", 2, sync=True)
+        machine.write(self.work / "synced", 2, sync=True)
         waits = []
-        with open(self.work / "floor", "r+b", buffering=0) as f:
+        with open(self.work / "synced", "r+b", buffering=0) as f:
             for _ in range(500):
                 begin = time.perf_counter()
                 f.write(bytes(4096))
@@ -66,6 +65,25 @@ class Studies:
                 broker.start()
                 time.sleep(1)
                 yield title, {"ready ms": broker.ready_ms, "MiB": sum(broker.memory_mib()), "descriptors": broker.descriptors()}
+
+            begin = time.perf_counter()
+            sh("find", broker.home, "-name", "*.log", "-size", "+0", "-exec", "head", "-qc", "1", "{}", "+", errors="ignore")
+            yield "no broker: list their files, and read each segment", {"ms": (time.perf_counter() - begin) * 1000}
+
+    def threads(self):
+        """How evenly eight lanes and eight network threads share the work of eight producers, and of small requests."""
+        with self.broker("quipu.disk.lanes=8", "quipu.network.threads=8") as broker, concurrent.futures.ThreadPoolExecutor(8) as pool:
+            loads = Loads(self.args, self.work, broker)
+            count = self.args.megabytes * 1000000 // 1024 // 8
+            with loads.topic(16) as topic:
+                def large():
+                    list(pool.map(lambda n: loads.perf("produce", topic, n, 1024, count, "all"), range(8)))
+
+                with machine.recycling(self.work, self.args.megabytes):
+                    figures = busiest_thread(broker, large)
+                yield "8 lanes, 8 network threads: large batches", figures
+                yield "8 lanes, 8 network threads: one-record requests", busiest_thread(
+                    broker, lambda: loads.requests(topic, 16, 64, self.args.seconds))
 
     def neighbours(self):
         """What other partitions cost one producer. Checkpoints are frequent, so that each measurement has some."""
@@ -163,8 +181,7 @@ class Studies:
 
         def measure(context):
             with loads.topic(1) as topic:
-                machine.recycle(self.work, megabytes)
-                with context as figures:
+                with machine.recycling(self.work, megabytes), context as figures:
                     own = loads.throughput("produce", topic, 0, 1024, megabytes * 1000000 // 1024, "all")
                 return {"MB/s": own["MB/s"]} | (figures or {})
 
@@ -172,6 +189,17 @@ class Studies:
         alone = (first["MB/s"] + last["MB/s"]) / 2
         means = {name: statistics.mean(figures[name] for figures in beside) for name in beside[0]}
         return {"kept %": 100 * means["MB/s"] / alone, "alone MB/s": alone} | means
+
+
+def busiest_thread(broker, load):
+    """Returns the largest share that one thread has of the broker's CPU time during a load."""
+    def seconds():
+        return {thread.name: int((thread / "schedstat").read_text().split()[0]) / 1e9 for thread in broker.files("task")[0].iterdir()}
+
+    before, cpu = seconds(), broker.cpu()
+    load()
+    longest = max(after - before.get(thread, 0) for thread, after in seconds().items())
+    return {"busiest %": 100 * longest / (broker.cpu() - cpu)}
 
 
 def add_acls(loads):
@@ -207,4 +235,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "neighbours", "metrics", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "security", "logins", "quotas"]
