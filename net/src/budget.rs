@@ -47,6 +47,11 @@ impl Budget {
         }
     }
 
+    /// Returns the number of bytes in all.
+    pub(crate) fn size(&self) -> usize {
+        self.all
+    }
+
     /// Returns the number of bytes taken.
     pub(crate) fn taken(&self) -> usize {
         self.all - self.free.available_permits()

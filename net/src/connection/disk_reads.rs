@@ -1,6 +1,7 @@
 //! Reading the records of a response from disk, when it is about to be sent or in advance.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,16 +9,18 @@ use quipu_core::exchange::records;
 use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::{LogId, LogRange, Offset};
 use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Stretch;
+use quipu_core::storage::reader::{Chunks, Stretch};
 use quipu_core::time::Instant;
 use quipu_core::wire;
 
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::read_ahead::{Claim, Order};
+use crate::connection::read_allowance;
 use crate::connection::state::Connection;
 use crate::rt;
 use crate::rt::Either;
+use crate::shell::Shell;
 use crate::stats::add;
 
 /// One thread reads so many ranges ahead, one after the other.
@@ -80,48 +83,77 @@ pub(super) async fn read_records(
     Ok((outbox.take_ready(), claimed.taken))
 }
 
-/// Reads the records of a response from disk.
+/// Reads the records of a response from disk, as far as its allowance goes. The other partitions get
+/// none.
 async fn read_now(
     conn: &Connection,
     mut answer: wire::Response,
 ) -> Result<(wire::Response, Vec<Sent>, Taken), End> {
     let shell = &conn.shell;
-    let room = Taken::from(&shell.answers, records::on_disk_bytes(&answer));
-    let taken = match rt::first(conn.end_for_writer(), room).await {
+    let allowed = records::on_disk_bytes(&answer).min(read_allowance::bytes(&shell.answers));
+    let taken = match rt::first(conn.end_for_writer(), Taken::from(&shell.answers, allowed)).await {
         Either::First(()) => return Err(End::Lost),
         Either::Second(taken) => taken,
     };
+
+    let ranges: Vec<LogRange> = records::ranges(&answer).copied().collect();
+    let order = read_allowance::in_turn(&ranges, conn.outbox().last_read);
     let shared = Arc::clone(shell);
     let client = conn.peer.ip();
-    let (answer, sent) = rt::blocking(move || {
-        let mut sent = Vec::new();
-        records::fill(&mut answer, |range| {
-            let stretch = shared.reader.stretch(range).inspect_err(|error| match error {
-                // The machine logs it.
-                ReadError::Damaged(why) => shared.damage.found(range.log, why),
-                _ => {
-                    if let ReadError::Io(error) = error {
-                        shared.damage.unreadable(range.log, error.to_string());
-                    }
 
-                    let what = format_args!(
-                        "{:?} cannot be read from {} on: {error}",
-                        range.log, range.from
-                    );
-                    shared.warnings.warn(client, shared.clock.mono(), what);
-                }
-            })?;
+    let mut results = rt::blocking(move || {
+        let mut results = Vec::new();
+        let mut bytes = 0;
 
-            sent.push((range, stretch.next));
-            Ok(stretch.chunks)
-        });
+        for index in order {
+            let range = ranges[index];
+            if bytes > 0 && bytes + range.max_bytes > allowed {
+                break;
+            }
 
-        (answer, sent)
+            let result = shared.reader.stretch(range);
+            match &result {
+                Ok(stretch) => bytes += stretch.chunks.bytes.iter().map(Bytes::len).sum::<usize>(),
+                Err(error) => report(&shared, client, range, error),
+            }
+            results.push((index, range, result));
+        }
+        results
     })
     .await;
 
     add(&shell.stats.disk_reads, 1);
+    conn.outbox().last_read = results.last().map(|(_, range, _)| range.log);
+
+    results.sort_by_key(|(index, ..)| *index);
+    let mut results = results.into_iter().peekable();
+    let mut indexes = 0..;
+    let mut sent = Vec::new();
+
+    records::fill(&mut answer, |range| {
+        let index = indexes.next();
+        let Some((.., result)) = results.next_if(|(of, ..)| Some(*of) == index) else {
+            return Ok(Chunks::default());
+        };
+
+        let stretch = result?;
+        sent.push((range, stretch.next));
+        Ok(stretch.chunks)
+    });
     Ok((answer, sent, taken))
+}
+
+/// Reports a failed read to the machine, to the log, or to both.
+fn report(shell: &Shell, client: IpAddr, range: LogRange, error: &ReadError) {
+    match error {
+        // The machine logs it.
+        ReadError::Damaged(why) => return shell.damage.found(range.log, why),
+        ReadError::Io(error) => shell.damage.unreadable(range.log, error.to_string()),
+        ReadError::Gone(_) => {}
+    }
+
+    let what = format_args!("{:?} cannot be read from {} on: {error}", range.log, range.from);
+    shell.warnings.warn(client, shell.clock.mono(), what);
 }
 
 /// Reads ranges on threads that may block, and stores the results in the connection.

@@ -8,6 +8,7 @@ pub(crate) mod login;
 pub(crate) mod outbox;
 mod quota_mute;
 mod read_ahead;
+mod read_allowance;
 pub(crate) mod request_reader;
 pub(crate) mod response_writer;
 pub(crate) mod state;

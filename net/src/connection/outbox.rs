@@ -7,6 +7,7 @@ use std::io::IoSlice;
 use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::{OpenRequest, Replies};
+use quipu_core::ids::LogId;
 use quipu_core::wire;
 
 use crate::connection::read_ahead::Ahead;
@@ -29,6 +30,8 @@ pub(crate) struct Outbox {
     pub(crate) reader_waits: bool,
     /// Records read from disk before the client fetches them.
     pub(crate) ahead: Ahead,
+    /// The log that was last read from disk for a response.
+    pub(crate) last_read: Option<LogId>,
 }
 
 /// What comes after the responses that [`Outbox::gather`] has encoded.
@@ -73,6 +76,7 @@ impl Outbox {
             out: wire::Out::new(),
             reader_waits: false,
             ahead: Ahead::default(),
+            last_read: None,
         }
     }
 
@@ -181,7 +185,7 @@ mod tests {
     use super::*;
     use crate::budget::Budget;
     use quipu_core::ids::LogRange;
-    use quipu_core::ids::{LogId, Offset};
+    use quipu_core::ids::Offset;
     use quipu_core::storage::reader::{Sources, Stretch};
     use quipu_core::time::Instant;
     use quipu_core::wire::messages::heartbeat::HeartbeatResponse;

@@ -13,3 +13,4 @@ mod peer;
 mod peers;
 mod quotas;
 mod server;
+mod slow_readers;

@@ -1,0 +1,37 @@
+//! How much one response may read from disk, and which of its partitions get that.
+//!
+//! A response keeps its memory until its client has read it, and clients ask for 50 MiB. A few slow
+//! ones would take the whole budget. So responses get smaller as the budget fills, and their
+//! partitions take turns.
+
+use quipu_core::ids::{LogId, LogRange};
+
+use crate::budget::Budget;
+
+/// The smallest allowance: room for one range after another has returned little.
+const LEAST_BYTES: usize = 2 << 20;
+/// A response gets one in so many of the free bytes in the upper half of the budget.
+const PART: usize = 3;
+
+/// Returns the most bytes that the next response may read.
+pub(super) fn bytes(budget: &Budget) -> usize {
+    ((budget.size() / 2).saturating_sub(budget.taken()) / PART).max(LEAST_BYTES)
+}
+
+/// Returns the indexes of the ranges in the order in which they are read: by log, beginning after
+/// the one that was read last. The order of the request may be the same each time.
+pub(super) fn in_turn(ranges: &[LogRange], last: Option<LogId>) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..ranges.len()).collect();
+
+    order.sort_by_key(|index| (Some(ranges[*index].log) <= last, ranges[*index].log));
+    order
+}
+
+#[test]
+fn dozens_of_unread_responses_leave_room_for_another() {
+    let budget = Budget::new(192 << 20);
+    assert_eq!(bytes(&budget), 32 << 20);
+
+    let unread = std::iter::from_fn(|| budget.try_take(bytes(&budget))).count();
+    assert!(unread > 50, "{unread}");
+}
