@@ -74,6 +74,13 @@ impl KeysHaveNewestValues {
         appended.insert(place, batch);
     }
 
+    /// Returns whether a batch follows all that are known of its epoch. A leader holds its writes back
+    /// at the end of a move between disks, so a follower may store a batch first.
+    fn is_new(&self, log: LogId, batch: &KeyedBatch) -> bool {
+        let from_here = (batch.epoch, batch.base)..=(batch.epoch, i64::MAX);
+        self.appended.get(&log).is_none_or(|known| known.range(from_here).next().is_none())
+    }
+
     /// Counts the displaced batches of a log as appended again if a start has found them.
     fn note_recovered(&mut self, log: LogId, disk: &SimDisk) {
         for batch in read_log(disk, log) {
@@ -207,13 +214,12 @@ impl Claim for KeysHaveNewestValues {
         let ending = &mut self.ending[scene.server];
 
         match op {
-            StoreOp::Append { log, batches, .. }
-                if scene.broker.leads(*log) && is_compacted(scene, *log) =>
-            {
-                batches
-                    .iter()
-                    .filter_map(KeyedBatch::read)
-                    .for_each(|batch| self.note_appended(*log, batch));
+            StoreOp::Append { log, batches, .. } if is_compacted(scene, *log) => {
+                for batch in batches.iter().filter_map(KeyedBatch::read) {
+                    if scene.broker.leads(*log) || self.is_new(*log, &batch) {
+                        self.note_appended(*log, batch);
+                    }
+                }
             }
             StoreOp::Compacted { log, to }
                 if scene.broker.log(*log).is_some_and(|log| *to < log.end()) =>
