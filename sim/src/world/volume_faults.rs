@@ -42,6 +42,9 @@ impl World {
             return;
         }
 
+        // The restarts after earlier faults have helped, and are no reason to give up this disk.
+        server.volumes.repairs = 0;
+
         match how {
             VolumeFault::Fails => server.disk.set_trouble(Some((volume, Trouble::Failed))),
             VolumeFault::Full => server.disk.set_trouble(Some((volume, Trouble::Full))),

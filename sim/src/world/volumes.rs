@@ -21,7 +21,7 @@ pub(crate) struct Volumes {
     pub(super) hung: Option<u32>,
     /// The life of the process for which an operator has planned a restart.
     pub(super) repair_for: Option<u64>,
-    /// The number of such restarts.
+    /// The number of such restarts since the last fault of a volume.
     pub(super) repairs: u32,
     rng: Rng,
 }
