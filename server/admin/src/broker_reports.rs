@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::{Address, CallError};
+use quipu_core::config::settings::Source;
 use quipu_core::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
@@ -47,9 +48,6 @@ const REPORTED_CONFIGS: [&str; 14] = [
     OFFSETS_FACTOR,
 ];
 
-/// The source of a config that nobody has set (Kafka: `DEFAULT_CONFIG`).
-const DEFAULT_SOURCE: i8 = 5;
-
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerReport {
@@ -92,8 +90,8 @@ impl BrokerReport {
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
         let configs = broker.into_iter().flat_map(|broker| broker.configs);
         // A factor that nobody has set is lowered to the size of the cluster.
-        let configs =
-            configs.filter(|c| c.name != OFFSETS_FACTOR || c.config_source != DEFAULT_SOURCE);
+        let configs = configs
+            .filter(|c| c.name != OFFSETS_FACTOR || c.config_source != Source::Default.code());
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
