@@ -75,7 +75,8 @@ pub(super) async fn read_records(
 
     let now = conn.shell.clock.mono();
     for (range, next) in sent {
-        // Only the first partition of a response may exceed the limits, and clients take turns.
+        // Only the first partition of a response may exceed the limits, and the next fetch may begin
+        // with another one.
         let at_least_one = range.at_least_one && is_single;
         let reads_on = claimed.reads_on.contains(&range.log);
         outbox.ahead.expect(LogRange { at_least_one, ..range }, next, reads_on, now);

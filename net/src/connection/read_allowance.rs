@@ -8,9 +8,9 @@ use quipu_core::ids::{LogId, LogRange};
 
 use crate::budget::Budget;
 
-/// The smallest allowance: room for one range after another has returned little.
+/// The smallest allowance. It has room for two ranges of the largest size.
 const LEAST_BYTES: usize = 2 << 20;
-/// A response gets one in so many of the free bytes in the upper half of the budget.
+/// The allowance is the bytes that are left until half of the budget is taken, divided by this.
 const PART: usize = 3;
 
 /// Returns the most bytes that the next response may read.
