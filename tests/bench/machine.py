@@ -63,11 +63,12 @@ def recycling(work, megabytes):
     with mmap.mmap(-1, size, mmap.MAP_PRIVATE) as memory, concurrent.futures.ThreadPoolExecutor(1) as pool:
         memory.madvise(mmap.MADV_HUGEPAGE)
         memory[::mmap.PAGESIZE] = bytes(size // mmap.PAGESIZE)
-        pool.submit(release, memory)
+        releasing = pool.submit(release, memory)
         try:
             yield
         finally:
             done.set()
+        releasing.result()
 
 
 def evict(directory):
