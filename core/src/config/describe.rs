@@ -33,14 +33,35 @@ pub struct ConfigEntry {
 
 /// Returns the configs of a topic with these overrides, in the order of names.
 pub fn describe_topic(broker: &BrokerConfig, overrides: &TopicOverrides) -> Vec<ConfigEntry> {
+    describe_some_of_topic(broker, overrides, &|_| true)
+}
+
+/// Does the same for the configs whose names are wanted.
+pub(crate) fn describe_some_of_topic(
+    broker: &BrokerConfig,
+    overrides: &TopicOverrides,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> Vec<ConfigEntry> {
     let shown = TOPIC_CONFIGS.iter().filter(|def| !def.hidden || overrides.contains_key(def.name));
-    shown.map(|def| topic_entry(broker, def, overrides.get(def.name))).collect()
+    shown
+        .filter(|def| is_wanted(def.name))
+        .map(|def| topic_entry(broker, def, overrides.get(def.name)))
+        .collect()
 }
 
 /// Returns the configs of the broker: first those with effect, then those without, each by name.
 pub fn describe_broker(broker: &BrokerConfig) -> Vec<ConfigEntry> {
+    describe_some_of_broker(broker, &|_| true)
+}
+
+/// Does the same for the configs whose names are wanted.
+pub(crate) fn describe_some_of_broker(
+    broker: &BrokerConfig,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> Vec<ConfigEntry> {
     let is_set = |def: &ConfigDef| broker.settings().get(def.name).is_some();
-    let shown = broker_configs().filter(|def| is_shown(def) || is_set(def));
+    let shown =
+        broker_configs().filter(|def| is_wanted(def.name) && (is_shown(def) || is_set(def)));
     shown.map(|def| broker_entry(broker.settings(), def)).collect()
 }
 

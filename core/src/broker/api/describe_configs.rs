@@ -1,10 +1,11 @@
 //! DescribeConfigs: the configs of topics, groups, subscriptions to client metrics, this broker and
 //! all brokers, and this broker's log levels.
 //!
-//! Kafka has no request for the history of a group, so that is a config which must be asked for by
-//! name.
+//! Kafka has no request for the history of a group or of the cluster, so those are configs which
+//! must be asked for by name.
 
 use crate::broker::controller::config_owners;
+use crate::broker::history::History;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
@@ -14,10 +15,9 @@ use crate::cluster::image::Configs;
 use crate::cluster::records::ConfigOwner;
 use crate::config::broker_table::broker_def;
 use crate::config::client_metrics;
+use crate::config::describe::{describe_some_of_broker, describe_some_of_topic};
 use crate::config::listener_security::split_store_config;
-use crate::config::{
-    BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker, describe_topic,
-};
+use crate::config::{BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker};
 use crate::group::{Groups, HISTORY};
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_configs::{
@@ -39,8 +39,10 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         has_synonyms: request.include_synonyms,
         has_documentation: request.include_documentation,
     };
+    let history = context.step.history();
     let resources = request.resources.into_iter();
-    let results = resources.map(|asked| describe_resource(parts, asked, details)).collect();
+    let results =
+        resources.map(|asked| describe_resource(parts, history, asked, details)).collect();
 
     context.reply(&parts.metadata, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
 }
@@ -75,6 +77,7 @@ fn unknown_configs(
 
 fn describe_resource(
     parts: &Parts,
+    history: &History,
     asked: DescribeConfigsResource,
     show: Details,
 ) -> DescribeConfigsResult {
@@ -82,53 +85,61 @@ fn describe_resource(
         GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked),
         BROKER_LOGGER => describe_loggers(&parts.metadata, &asked.resource_name),
         CLIENT_METRICS => describe_subscription(&parts.metadata, &asked.resource_name, show),
-        kind => described(parts, kind, &asked.resource_name, show),
+        _ => described(parts, history, &asked, show),
     };
     let (error_code, error_message, configs) = match described {
         Ok(configs) => (ErrorCode::NONE, None, configs),
         Err((code, why)) => (code, Some(why), Vec::new()),
     };
-    let wanted = |config: &DescribeConfigsResourceResult| match &asked.configuration_keys {
-        Some(keys) if !keys.is_empty() => keys.contains(&config.name),
-        _ => true,
-    };
+    let configs = configs.into_iter().filter(|config| wants(&asked, &config.name)).collect();
 
     DescribeConfigsResult {
         error_code,
         error_message,
         resource_type: asked.resource_type,
         resource_name: asked.resource_name,
-        configs: configs.into_iter().filter(wanted).collect(),
+        configs,
     }
+}
+
+/// Returns whether a request asks for a config. One without names asks for all.
+fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
+    let keys = asked.configuration_keys.as_deref().unwrap_or_default();
+    keys.is_empty() || keys.iter().any(|key| key == name)
 }
 
 fn described(
     parts: &Parts,
-    kind: i8,
-    name: &str,
+    history: &History,
+    asked: &DescribeConfigsResource,
     show: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
     let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
+    let DescribeConfigsResource { resource_type, resource_name: name, configuration_keys } = asked;
+    let is_wanted = &|name: &str| wants(asked, name);
 
     let (entries, unknown) =
-        match config_owners::owner(metadata, controller, metadata.image(), kind, name)? {
+        match config_owners::owner(metadata, controller, metadata.image(), *resource_type, name)? {
             ConfigOwner::Topic(id) => {
                 let topic = metadata.image().topic_by_id(id);
                 (
                     topic
-                        .map(|t| describe_topic(metadata.config(), &t.configs))
+                        .map(|t| describe_some_of_topic(metadata.config(), &t.configs, is_wanted))
                         .unwrap_or_default(),
                     Vec::new(),
                 )
             }
             ConfigOwner::Broker(id) if id == metadata.me() => {
-                let mut entries = describe_broker(metadata.config());
+                let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
                 entries.extend(status_configs::status_entries(
                     metadata,
                     metadata_log,
                     lifecycle,
                     logs,
+                    is_wanted,
                 ));
+                let named = configuration_keys.as_deref().unwrap_or_default();
+                entries.extend(status_configs::named_entries(history, named));
 
                 let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
                 (

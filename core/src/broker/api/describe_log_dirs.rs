@@ -26,23 +26,29 @@ pub(crate) fn handle(
     logs: &Logs,
     request: DescribeLogDirsRequest,
 ) {
-    let asked: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
-        topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.topic.as_str(), *p))).collect()
-    });
-    let is_asked = |(log, partition): &(&LogId, &Replica)| {
-        let name = (partition.topic.as_str(), log.partition);
-        **log != LogId::METADATA && asked.as_ref().is_none_or(|asked| asked.contains(&name))
+    // A request for a few partitions must not look at all.
+    let asked: Vec<(LogId, &Replica)> = match &request.topics {
+        None => {
+            let all = logs.partitions.iter().map(|(log, replica)| (*log, replica));
+            all.filter(|(log, _)| *log != LogId::METADATA).collect()
+        }
+        Some(topics) => {
+            let names = topics.iter().flat_map(|it| it.partitions.iter().map(|p| (&it.topic, *p)));
+            let ids: BTreeSet<LogId> =
+                names.filter_map(|(topic, p)| metadata.log_of(topic, p).ok()).collect();
+            ids.into_iter().filter_map(|log| Some((log, logs.partitions.get(&log)?))).collect()
+        }
     };
 
     let mut by_dir: BTreeMap<LogDirId, Topics<'_>> = BTreeMap::new();
-    for (log, partition) in logs.partitions.iter().filter(is_asked) {
+    for (log, partition) in asked {
         let mut add = |dir, entry| {
             by_dir.entry(dir).or_default().entry(&partition.topic).or_default().push(entry);
         };
 
-        add(logs.lanes.placements.dir_of(*log), entry(*log, partition));
-        if let Some(target) = logs.lanes.placements.get(*log).and_then(|placed| placed.target) {
-            add(target, future_entry(logs, *log, partition));
+        add(logs.lanes.placements.dir_of(log), entry(log, partition));
+        if let Some(target) = logs.lanes.placements.get(log).and_then(|placed| placed.target) {
+            add(target, future_entry(logs, log, partition));
         }
     }
 
