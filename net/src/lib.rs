@@ -36,6 +36,7 @@ mod shared_meter;
 mod shell;
 mod socket_writes;
 pub mod stats;
+pub mod traffic;
 
 pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};

@@ -83,6 +83,11 @@ impl RequestMetrics {
         ApiKey::ALL.iter().copied().zip(self.durations.iter().map(Histogram::read)).collect()
     }
 
+    /// Returns these times for one API.
+    pub(crate) fn durations_of(&self, key: ApiKey) -> Durations {
+        self.durations[ApiKey::ALL.partition_point(|other| *other < key)].read()
+    }
+
     /// Returns what was fetched from each topic.
     pub fn fetched(&self) -> BTreeMap<FetchedTopic, Fetched> {
         self.lock().clone()

@@ -7,7 +7,7 @@ use quipu_protocol::record::{BatchHeader, Record};
 
 /// The aborted transactions in one fetch response, while its batches are read in order.
 #[derive(Debug, Default)]
-pub(crate) struct Aborted {
+pub struct Aborted {
     /// Aborted transactions that begin at a later offset. The next one is last.
     ahead: Vec<(Offset, ProducerId)>,
     /// Producers whose aborted transaction has begun and not ended.
@@ -16,7 +16,7 @@ pub(crate) struct Aborted {
 
 impl Aborted {
     /// Takes the list of aborted transactions that brokers send to consumers with `read_committed`.
-    pub(crate) fn new(list: impl Iterator<Item = (ProducerId, Offset)>) -> Aborted {
+    pub fn new(list: impl Iterator<Item = (ProducerId, Offset)>) -> Aborted {
         let mut ahead: Vec<(Offset, ProducerId)> = list.map(|(id, first)| (first, id)).collect();
         ahead.sort_unstable();
         ahead.reverse();
@@ -26,7 +26,7 @@ impl Aborted {
     /// Returns true if users must not see a batch: it holds control records, or belongs to an
     /// aborted transaction. Call this for all batches in order. For a control batch, `marker` is
     /// its first record.
-    pub(crate) fn hides(&mut self, header: &BatchHeader, marker: Option<&Record>) -> bool {
+    pub fn hides(&mut self, header: &BatchHeader, marker: Option<&Record>) -> bool {
         while self.ahead.last().is_some_and(|(first, _)| *first <= header.last_offset()) {
             if let Some((_, id)) = self.ahead.pop() {
                 self.open.insert(id);
@@ -46,7 +46,7 @@ impl Aborted {
 
 /// Returns true if a control record aborts a transaction. Its key consists of a version and the
 /// type 0 (`ControlRecordType`).
-fn is_abort(record: &Record) -> bool {
+pub fn is_abort(record: &Record) -> bool {
     record.key.as_deref().is_some_and(|key| key.get(2..4) == Some(&[0, 0]))
 }
 

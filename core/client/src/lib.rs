@@ -6,7 +6,7 @@
 
 #![forbid(unsafe_code)]
 
-mod aborted;
+pub mod aborted;
 mod address;
 mod calls;
 mod cluster;

@@ -1,12 +1,14 @@
 //! What only a broker knows about itself, shown among its configs: its clock, its disk, its damaged
-//! logs and its voters.
+//! logs, its voters, its history and its traffic.
 
+use crate::broker::history::History;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::offline_dirs;
 use crate::config::{ConfigEntry, Kind, Source};
+use crate::group::HISTORY;
 use crate::ids::BrokerId;
 
 /// How far a broker's wall clock is from the others. It is shown among the configs, since Kafka has
@@ -69,12 +71,37 @@ const QUORUM: &str = "quipu.quorum.voters";
 const QUORUM_DOC: &str = "Ids of the voters of the metadata quorum, by the metadata that this \
                           broker has. Not a setting.";
 
+const HISTORY_DOC: &str =
+    "Recent elections, ISR changes and rebalances, one a line. Not a setting.";
+
+/// The counters of the broker's connections. The shell has them, and fills in the value.
+pub const TRAFFIC: &str = "quipu.traffic";
+
+const TRAFFIC_DOC: &str =
+    "Bytes from and to clients, and durations of produce requests, since the start. Not a setting.";
+
+/// Returns those of the `names` that are shown only to a request that names them.
+pub(crate) fn named_entries(history: &History, names: &[String]) -> Vec<ConfigEntry> {
+    let is_named = |name: &str| names.iter().any(|named| named == name);
+    let mut entries = Vec::new();
+
+    if is_named(HISTORY) {
+        let lines = history.events().map(|event| format!("{event}\n")).collect();
+        entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
+    }
+    if is_named(TRAFFIC) {
+        entries.push(entry(TRAFFIC, Kind::String, String::new(), TRAFFIC_DOC));
+    }
+    entries
+}
+
 /// Returns the status values of this broker.
 pub(crate) fn status_entries(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
     lifecycle: &Lifecycle,
     logs: &Logs,
+    is_wanted: &dyn Fn(&str) -> bool,
 ) -> impl Iterator<Item = ConfigEntry> {
     let ahead = lifecycle.clock_ahead_ms().map(|ms| ConfigEntry {
         value: ms.map(|ms| ms.to_string()),
@@ -85,7 +112,9 @@ pub(crate) fn status_entries(
         entry(QUORUM, Kind::List, ids.join(","), QUORUM_DOC)
     });
 
-    let damaged: Vec<String> = logs.damaged_partitions().collect();
+    // This looks at every log.
+    let damaged: Vec<String> =
+        if is_wanted(DAMAGED) { logs.damaged_partitions().collect() } else { Vec::new() };
     let losses = logs.truncations.losses(metadata.image(), logs.partitions.keys().copied());
     let of_disk = [
         entry(DISK_FREE, Kind::Long, logs.dirs.fullest().free.to_string(), DISK_DOC),

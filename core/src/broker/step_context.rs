@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 
 use crate::broker::audit_log::{Audit, AuditLog};
+use crate::broker::history::{ClusterEvent, EventKind, History};
 use crate::broker::interface::{Effect, Note};
 use crate::broker::log_line::LogLine;
 use crate::broker::pending_replies::PendingReplies;
 use crate::broker::warning_limits::WarningLimits;
 use crate::caller::ReplyTo;
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, Offset};
 use crate::mix::mix;
 use crate::peer::message::{FromController, PeerMessage};
 use crate::time::Now;
@@ -22,6 +23,7 @@ pub(crate) struct Outbox {
     replies: PendingReplies,
     audit_log: AuditLog,
     warnings: WarningLimits,
+    pub(super) history: History,
     /// The entropy of this run, and how many numbers were drawn from it.
     seed: u64,
     draws: u64,
@@ -35,6 +37,7 @@ impl Outbox {
             replies: PendingReplies::default(),
             audit_log: AuditLog::default(),
             warnings: WarningLimits::default(),
+            history: History::default(),
             seed,
             draws: 0,
         }
@@ -142,6 +145,15 @@ impl<'a> StepContext<'a> {
     /// Logs a change of the quorum or its brokers.
     pub(crate) fn cluster_changed(&mut self, text: impl Into<LogLine>) {
         self.note(Note::ClusterChanged(text.into()));
+    }
+
+    /// Adds an event to the history. `position` is that of a change in the metadata log.
+    pub(crate) fn note_event(&mut self, kind: EventKind, position: Option<Offset>, text: String) {
+        self.outbox.history.note(ClusterEvent { at: self.now.wall, position, kind, text });
+    }
+
+    pub(crate) fn history(&self) -> &History {
+        &self.outbox.history
     }
 
     /// Returns a number that this run has not drawn before: a hash of the run's seed and a counter.

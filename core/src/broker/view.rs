@@ -1,5 +1,6 @@
 //! Read access for checkers. Nothing here changes state, and no request is answered from it.
 
+use crate::broker::history::ClusterEvent;
 use crate::broker::interface::Backpressure;
 use crate::broker::listener_stores::StoreChange;
 use crate::broker::partitions::backpressure;
@@ -35,6 +36,11 @@ impl Broker {
     /// Returns the committed metadata.
     pub fn image(&self) -> &MetadataImage {
         self.parts.metadata.image()
+    }
+
+    /// Returns the recent elections, ISR changes and rebalances.
+    pub fn history(&self) -> impl Iterator<Item = &ClusterEvent> {
+        self.outbox.history.events()
     }
 
     /// Returns what a SCRAM login is checked against.

@@ -117,6 +117,11 @@ impl Controller {
         self.under_way.push_back(Decided { end, epoch, records });
     }
 
+    /// Returns the records that [`Self::commit`] would apply next.
+    pub fn next_committed(&self, high: Offset) -> Option<&[MetadataRecord]> {
+        self.under_way.front().filter(|next| next.end <= high).map(|next| &*next.records)
+    }
+
     /// Takes the next committed decision, applies it and returns its records.
     pub fn commit(&mut self, high: Offset) -> Option<Vec<MetadataRecord>> {
         let decided = self.under_way.pop_front_if(|d| d.end <= high)?;

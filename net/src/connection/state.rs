@@ -16,6 +16,7 @@ use crate::connection::outbox::{Next, Outbox};
 use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
 use crate::stats::add;
+use crate::traffic;
 
 /// A client connection. Its reader task, its writer task (if there is one) and the list of
 /// connections hold it.
@@ -130,6 +131,10 @@ impl Connection {
     pub(crate) fn sending(&self, ask: &OpenRequest, answer: &mut wire::Response) {
         let took = ask.arrived.map(|arrived| self.shell.clock.mono().since(arrived));
         self.shell.stats.by_api.answered(answer, took.unwrap_or_default());
+        if let wire::Response::DescribeConfigs(configs) = answer {
+            traffic::fill_in(&self.shell.stats, configs);
+        }
+
         let Shell { quotas, clock, .. } = &*self.shell;
         let owed_ms = if quotas.is_used() {
             quotas.response(clock.mono(), &self.client(), answer)

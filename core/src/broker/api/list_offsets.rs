@@ -43,6 +43,10 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// The timestamps that are answered even if the high watermark is not known.
 const BEHIND_THE_END: [i64; 4] = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
 
+/// The replica id with which a tool asks any replica, also a follower, for its log end offset
+/// (Kafka: `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
+const DEBUGGING_REPLICA: i32 = -2;
+
 const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
 
 /// The answer for one partition: known now, or after a lookup in the time index.
@@ -77,6 +81,8 @@ pub(crate) fn handle(
                 !twice.is_empty() && twice.contains(&(topic.name.clone(), asked.partition_index));
             let result = if again {
                 Err(ErrorCode::INVALID_REQUEST)
+            } else if request.replica_id == DEBUGGING_REPLICA && asked.timestamp == LATEST {
+                log_end(metadata, logs, &topic.name, asked)
             } else {
                 list_one(metadata, logs, &topic.name, asked, context.version_flags, isolation_level)
             };
@@ -149,6 +155,21 @@ fn answer_part(
     if let Some(pending) = waiting.answers.part_is_done(answer) {
         reply(metadata, step, to, pending.response);
     }
+}
+
+/// Returns the end of this broker's log, with the records that are not committed yet.
+fn log_end(
+    metadata: &Metadata,
+    logs: &Logs,
+    topic: &str,
+    asked: &ListOffsetsPartition,
+) -> Result<(LogId, Answer), ErrorCode> {
+    let log = metadata.log_of(topic, asked.partition_index)?;
+    let partition = logs.readable(metadata, log).map_err(|(code, _)| code)?;
+    leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
+
+    let offset = partition.log.end().0;
+    Ok((log, Answer::Now { timestamp: -1, offset, epoch: partition.epoch.0 }))
 }
 
 fn list_one(

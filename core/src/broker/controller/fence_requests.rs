@@ -10,6 +10,7 @@ use crate::broker::controller::decide;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::pending_fences::FenceRequests;
 use crate::broker::controller::state::ActiveController;
+use crate::broker::history::EventKind;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
@@ -189,10 +190,15 @@ fn grant_fence_requests(
 ) {
     let asking = asking_runs(metadata, controller);
     for (broker, _) in &asking {
-        step.warn(Subject::broker(*broker).line(format!(
+        let text = format!(
             "broker {broker} is fenced at its own request: its disk does not work, or it receives \
-             nothing from this controller; other replicas become leaders of its partitions"
-        )));
+             nothing from this controller"
+        );
+        step.warn(
+            Subject::broker(*broker)
+                .line(format!("{text}; other replicas become leaders of its partitions")),
+        );
+        step.note_event(EventKind::Broker, None, text);
     }
 
     let records = controller.deciding(metadata, logs, step.now.mono, |view, liveness, (_, end)| {

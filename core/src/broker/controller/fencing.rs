@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level};
+use crate::broker::history::EventKind;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -161,6 +162,7 @@ pub(crate) fn fence_expired_brokers(
             }
         };
 
+        step.note_event(EventKind::Broker, None, format!("broker {broker} is fenced: {why}"));
         step.warn(Subject::broker(*broker).line(format!(
             "broker {broker} is fenced: {why}; other replicas become leaders of its partitions"
         )));

@@ -2,6 +2,7 @@
 //! committed, for `offsets.commit.timeout.ms` at most.
 
 use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::history::EventKind;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
@@ -29,7 +30,11 @@ pub(crate) fn carry_out(
     decision: Decision,
 ) {
     decision.warnings.into_iter().for_each(|warning| step.warn(warning));
-    decision.rebalances.into_iter().for_each(|line| step.audit().rebalanced(line));
+    for line in decision.rebalances {
+        step.note_event(EventKind::Rebalance, None, line.clone());
+        step.audit().rebalanced(line);
+    }
+
     let mut records = decision.records.into_iter().peekable();
 
     while let Some((shard, first)) = records.next() {

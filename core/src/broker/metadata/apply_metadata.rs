@@ -8,7 +8,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::lifecycle::{cluster_id, startup};
 use crate::broker::metadata::deleted_topics::remove_topic;
 use crate::broker::metadata::state::Metadata;
-use crate::broker::metadata::{active_brokers, configs};
+use crate::broker::metadata::{active_brokers, change_descriptions, configs};
 use crate::broker::metadata_log::current_voters;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::roles;
@@ -82,7 +82,7 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
 }
 
 pub(crate) fn metadata_committed(parts: &mut Parts, step: &mut StepContext, high: Offset) {
-    while let Some(records) = parts.metadata.images.commit(high) {
+    while let Some(records) = commit_next(parts, step, high) {
         records.iter().for_each(|record| apply_committed(parts, step, record));
     }
 
@@ -90,6 +90,24 @@ pub(crate) fn metadata_committed(parts: &mut Parts, step: &mut StepContext, high
     if metadata.is_some_and(|metadata| metadata.log.end() <= high) {
         parts.logs.lanes.metadata_applied();
     }
+}
+
+/// Commits the next decision and notes it in the history. A broker that is starting reads old
+/// decisions, whose times it does not know.
+fn commit_next(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    high: Offset,
+) -> Option<Vec<MetadataRecord>> {
+    let images = &mut parts.metadata.images;
+    let records = images.next_committed(high)?;
+    if parts.logs.is_ready() {
+        for (kind, text) in change_descriptions::describe(images.image(), records) {
+            step.note_event(kind, Some(images.position().0), text);
+        }
+    }
+
+    images.commit(high)
 }
 
 fn partition_count(metadata: &Metadata, topic: TopicId) -> usize {

@@ -3,6 +3,7 @@
 pub(super) mod acls;
 pub(super) mod active_brokers;
 pub(super) mod apply_metadata;
+mod change_descriptions;
 pub(super) mod configs;
 pub(super) mod cordon_checks;
 pub(crate) mod deleted_topics;

@@ -27,6 +27,7 @@ mod found;
 mod full_disks;
 mod gaps;
 mod groups;
+mod history;
 mod in_sync;
 mod loggers;
 mod metrics;

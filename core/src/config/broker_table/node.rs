@@ -126,7 +126,7 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
     ),
 ];
 
-/// The HTTP endpoint, TLS and the addresses of the other brokers.
+/// The HTTP endpoint, the console, TLS and the addresses of the other brokers.
 pub(super) const ENDPOINTS: &[ConfigDef] = &[
     unset("quipu.http.listen", String)
         .at_start()
@@ -134,6 +134,30 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
     def("quipu.http.tls", Boolean, "false")
         .at_start()
         .doc("Whether /metrics and /health are served with TLS."),
+    unset("quipu.console.listen", String)
+        .at_start()
+        .doc("Where the web console is served, as host:port; nowhere."),
+    unset("quipu.console.url", String)
+        .at_start()
+        .doc("The URLs at which browsers reach the console by a name or through a proxy."),
+    def("quipu.console.tls", Boolean, "false")
+        .at_start()
+        .doc("Whether the console is served with TLS."),
+    def("quipu.console.read.only", Boolean, "false")
+        .at_start()
+        .doc("Whether the console refuses all changes."),
+    def("quipu.console.allow.anonymous", Boolean, "false")
+        .at_start()
+        .doc("Whether a console without logins may listen beyond loopback."),
+    unset("quipu.console.listener", String)
+        .at_start()
+        .doc("The listener that the console connects to; the first one with SASL, if any."),
+    unset("quipu.console.client.config", String)
+        .at_start()
+        .doc("A file of client properties with which the console connects."),
+    unset("quipu.console.schema.registry", String)
+        .at_start()
+        .doc("The URL of the schema registry with which the console decodes records."),
     def("quipu.metrics.max.series", Int, "200000")
         .at_least(0)
         .at_start()
