@@ -37,6 +37,8 @@ answers! {
     DescribeConfigs: describe_configs::DescribeConfigsResponse,
     DescribeTopicPartitions: describe_topic_partitions::DescribeTopicPartitionsResponse,
     FindCoordinator: find_coordinator::FindCoordinatorResponse,
+    Fetch: fetch::FetchResponse,
+    InitProducerId: init_producer_id::InitProducerIdResponse,
     ListOffsets: list_offsets::ListOffsetsResponse,
     ListGroups: list_groups::ListGroupsResponse,
     DescribeGroups: describe_groups::DescribeGroupsResponse,

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use quipu_client::{Address, CallError};
+use quipu_client::{Address, CallError, Target};
+use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
 use quipu_core::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
@@ -191,7 +192,17 @@ async fn quorum(
     cluster: &Connection,
     metadata: &MetadataResponse,
 ) -> Result<QuorumView, QuorumError> {
-    match call_any(cluster, metadata, describe_quorum()).await {
+    quorum_in(call_any(cluster, metadata, describe_quorum()).await)
+}
+
+/// Requests the state of the metadata quorum through one broker.
+pub async fn quorum_at(cluster: &Connection, broker: i32) -> Result<QuorumView, QuorumError> {
+    let target = Target::Broker(BrokerId(broker));
+    quorum_in(cluster.kafka.call(target, describe_quorum(), cluster.timeout).await)
+}
+
+fn quorum_in(answer: Result<Response, CallError>) -> Result<QuorumView, QuorumError> {
+    match answer {
         Ok(Response::DescribeQuorum(response)) => QuorumView::read(response),
         Ok(other) => Err(QuorumError::UnexpectedResponse(other.key())),
         Err(CallError::Unsupported(reason)) => {

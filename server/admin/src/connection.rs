@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures::future::join_all;
 use quipu_client::{Address, CallError, ClientSettings, Target};
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
@@ -44,6 +45,11 @@ impl Connection {
         let was_answered = Arc::default();
 
         (Connection { kafka, timeout, security, bootstrap, was_answered }, events)
+    }
+
+    /// Returns the same client with another time limit for each request.
+    pub fn with_timeout(&self, timeout: Duration) -> Connection {
+        Connection { timeout, ..self.clone() }
     }
 
     /// Sends a request, and returns its response.
@@ -95,7 +101,7 @@ impl Connection {
         }
     }
 
-    /// Sends a request to each of these brokers. Returns the responses with the brokers' ids.
+    /// Sends a request to all of these brokers at once. Returns the responses with the brokers' ids.
     pub(crate) async fn send_to_each<R>(
         &self,
         brokers: &[MetadataResponseBroker],
@@ -105,17 +111,20 @@ impl Connection {
     where
         Response: Answer<R>,
     {
+        let ids = brokers.iter().map(|broker| broker.node_id);
+        let send = |id| self.send::<R>(Target::Broker(BrokerId(id)), request.clone());
+        let outcomes = join_all(ids.clone().map(send)).await;
+
         let mut responses = Partial::default();
-        for broker in brokers.iter().map(|broker| broker.node_id) {
-            let cause =
-                match self.send::<R>(Target::Broker(BrokerId(broker)), request.clone()).await {
-                    Ok(response) if error_code(&response).is_none() => {
-                        responses.values.push((broker, response));
-                        continue;
-                    }
-                    Ok(response) => BrokerError::new(error_code(&response), None).into(),
-                    Err(error) => error,
-                };
+        for (broker, outcome) in ids.zip(outcomes) {
+            let cause = match outcome {
+                Ok(response) if error_code(&response).is_none() => {
+                    responses.values.push((broker, response));
+                    continue;
+                }
+                Ok(response) => BrokerError::new(error_code(&response), None).into(),
+                Err(error) => error,
+            };
 
             responses.failures.push(AdminError::AtBroker { broker, cause: Box::new(cause) });
         }

@@ -598,6 +598,28 @@ impl AdminError {
         failure.connection == Some(ConnectionFailure::LoginRefused)
     }
 
+    /// Returns whether the user lacks an ACL for the operation.
+    pub fn is_denial(&self) -> bool {
+        match self {
+            AdminError::Unanswered(CallError::Failed(failure))
+            | AdminError::BrokerDown(CallError::Failed(failure)) => is_denial(failure.code),
+            AdminError::Refused(cause)
+            | AdminError::Metadata(cause)
+            | AdminError::Topic { cause, .. }
+            | AdminError::TopicConfigs { cause, .. }
+            | AdminError::Partition { cause, .. }
+            | AdminError::Offsets { cause, .. }
+            | AdminError::Group { cause, .. }
+            | AdminError::GroupOffsets { cause, .. }
+            | AdminError::Commit { cause, .. }
+            | AdminError::Transaction { cause, .. }
+            | AdminError::Producers { cause, .. } => cause.is_denial(),
+            AdminError::AtBroker { cause, .. } => cause.is_denial(),
+            AdminError::Several(errors) => errors.iter().any(AdminError::is_denial),
+            _ => false,
+        }
+    }
+
     /// Fails with all of these errors, if there are any.
     pub(crate) fn check_all(errors: Vec<AdminError>) -> Result<(), AdminError> {
         if errors.is_empty() { Ok(()) } else { Err(AdminError::Several(errors)) }

@@ -9,14 +9,12 @@ use quipu_core::wire::consumer_protocol::decode_assignment;
 use quipu_core::wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
-use quipu_core::wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
-};
 
 use super::offsets::{END, Offsets, queries};
 use super::share_groups::{self, SHARE, STREAMS};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, is_denial};
+use crate::group_offsets;
 use crate::offsets::list_offsets;
 
 /// The state of a consumer group.
@@ -54,7 +52,7 @@ impl GroupView {
             described = share_groups::describe(cluster, group).await?.unwrap_or(described);
         }
 
-        let mut committed = committed(cluster, group).await?;
+        let mut committed = group_offsets::of_group(cluster, group).await?;
         let mut lags = BTreeMap::new();
         if described.protocol_type == SHARE {
             for topic in share_groups::share_offsets(cluster, group).await? {
@@ -135,6 +133,13 @@ impl GroupView {
         (0..self.group.members.len()).filter(is_idle).map(|index| &self.group.members[index])
     }
 
+    /// Returns each assigned partition with each member that reads it, in the order of partitions.
+    pub fn assignments(&self) -> impl Iterator<Item = (&TopicPartition, &DescribedGroupMember)> {
+        self.readers.iter().flat_map(move |(of, all)| {
+            all.iter().map(move |index| (of, &self.group.members[*index]))
+        })
+    }
+
     /// Returns the member that reads a partition, or the first of several.
     pub fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
         self.readers.get(of).and_then(|all| self.group.members.get(*all.first()?))
@@ -158,38 +163,6 @@ async fn describe(cluster: &Connection, group: &str) -> Result<DescribedGroup, A
         Some(g) => Ok(g),
         None => Err(AdminError::Incomplete(Missing::Group(group.into()))),
     }
-}
-
-/// Returns the committed offsets of a group.
-pub async fn committed(
-    cluster: &Connection,
-    group: &str,
-) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
-    let of_group =
-        OffsetFetchRequestGroup { group_id: group.to_string(), topics: None, ..Default::default() };
-    let request = OffsetFetchRequest { groups: vec![of_group], ..Default::default() };
-    let r: OffsetFetchResponse = cluster.send(Target::Group(group.to_string()), request).await?;
-    let mut committed = BTreeMap::new();
-
-    for found in r.groups {
-        if found.error_code.is_err() && found.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
-            return Err(AdminError::GroupOffsets {
-                group: group.to_string(),
-                cause: BrokerError::new(found.error_code, None),
-            });
-        }
-
-        for topic in found.topics {
-            for part in topic.partitions.iter().filter(|p| p.committed_offset >= 0) {
-                committed.insert(
-                    TopicPartition::new(topic.name.as_str(), part.partition_index),
-                    part.committed_offset,
-                );
-            }
-        }
-    }
-
-    Ok(committed)
 }
 
 /// Returns the readers of each partition, if the members are consumers of any kind.

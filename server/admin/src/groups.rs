@@ -12,6 +12,7 @@ use quipu_core::wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 use quipu_core::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use quipu_core::wire::messages::metadata::MetadataResponseBroker;
 use quipu_core::wire::resource_type::GROUP;
 
 use crate::connection::Connection;
@@ -29,13 +30,27 @@ pub struct GroupEvent {
 /// Returns the groups, sorted by name. It asks every broker: only its coordinator knows a group.
 pub async fn list(cluster: &Connection) -> Result<Partial<ListedGroup>, AdminError> {
     let brokers = cluster.metadata(Some(&[])).await?.brokers;
+    let Partial { values, failures } = list_at(cluster, &brokers).await;
+
+    Ok(Partial { values: values.into_iter().map(|(_, group)| group).collect(), failures })
+}
+
+/// Returns the groups of these brokers, each with its coordinator, sorted by name.
+pub async fn list_at(
+    cluster: &Connection,
+    brokers: &[MetadataResponseBroker],
+) -> Partial<(i32, ListedGroup)> {
     let request = ListGroupsRequest::default().into();
     let responses =
-        cluster.send_to_each(&brokers, &request, |r: &ListGroupsResponse| r.error_code).await;
+        cluster.send_to_each(brokers, &request, |r: &ListGroupsResponse| r.error_code).await;
 
-    let mut groups: Vec<_> = responses.values.into_iter().flat_map(|(_, r)| r.groups).collect();
-    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
-    Ok(Partial { values: groups, failures: responses.failures })
+    let mut groups = Vec::new();
+    for (broker, response) in responses.values {
+        groups.extend(response.groups.into_iter().map(|group| (broker, group)));
+    }
+
+    groups.sort_by(|(_, a), (_, b)| a.group_id.cmp(&b.group_id));
+    Partial { values: groups, failures: responses.failures }
 }
 
 /// Deletes groups without members, and their offsets. Returns the ids of those that were deleted.

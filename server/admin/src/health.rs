@@ -90,8 +90,7 @@ async fn added_replicas(cluster: &Connection, metadata: &MetadataResponse) -> Ad
         return AddedReplicas::new();
     }
 
-    let mut hurried = cluster.clone();
-    hurried.timeout = cluster.timeout.min(PATIENCE);
+    let hurried = cluster.with_timeout(cluster.timeout.min(PATIENCE));
     let ongoing = list_all(&hurried).await.unwrap_or_default();
     ongoing.into_iter().map(|(partition, state)| (partition, state.adding)).collect()
 }

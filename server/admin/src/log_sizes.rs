@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_client::Target;
+use quipu_core::ids::BrokerId;
 use quipu_core::wire::Response;
 use quipu_core::wire::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest,
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
 use quipu_core::wire::messages::metadata::{
     MetadataResponse, MetadataResponseBroker, MetadataResponseTopic,
@@ -12,7 +14,7 @@ use quipu_core::wire::messages::metadata::{
 
 use crate::connection::Connection;
 use crate::direct::{Call, call_each};
-use crate::error::{AdminError, is_denial};
+use crate::error::{AdminError, accepted, is_denial};
 
 /// The name of a topic, and the number of a partition.
 type Partition = (String, i32);
@@ -40,6 +42,18 @@ pub async fn partition_sizes(
     let Sizes { bytes, is_denied } = replica_sizes(cluster, metadata, wanted).await;
     let bytes = bytes.into_iter().map(|((_, partition), size)| (partition, size)).collect();
     Ok(Sizes { bytes, is_denied })
+}
+
+/// Returns the log directories of a broker, with their space and the sizes of these partitions.
+pub async fn log_dirs(
+    cluster: &Connection,
+    broker: i32,
+    partitions: &BTreeSet<(String, i32)>,
+) -> Result<Vec<DescribeLogDirsResult>, AdminError> {
+    let response: DescribeLogDirsResponse =
+        cluster.send(Target::Broker(BrokerId(broker)), log_dirs_request(partitions)).await?;
+
+    accepted(response.error_code, &None).map(|()| response.results)
 }
 
 /// Returns the size of these partitions on each of these brokers.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::try_join_all;
 use quipu_client::{Target, TopicPartition};
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::ErrorCode;
@@ -18,11 +19,26 @@ pub const END: i64 = -1;
 /// ListOffsets' timestamp for the start of a log.
 pub const START: i64 = -2;
 
+/// The replica ids of a consumer, and of a tool that may ask followers.
+const CONSUMER: i32 = -1;
+const DEBUGGING_REPLICA: i32 = -2;
+
 /// The offset to request: the partition, its leader, and the timestamp.
 pub type OffsetQuery = (TopicPartition, BrokerId, i64);
 
 /// The offsets found. An offset is -1 if no record is that recent.
 pub type Offsets = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
+
+/// What [`END`] stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EndOffset {
+    /// The end of the records that are replicated. Only the leader answers.
+    HighWatermark,
+    /// The start of the oldest open transaction, or else the high watermark.
+    LastStable,
+    /// The end of the broker's own log. Followers answer too.
+    LogEnd,
+}
 
 /// Requests offsets, with one request per leader.
 pub async fn list_offsets(
@@ -34,23 +50,33 @@ pub async fn list_offsets(
         leaders.entry(*leader).or_default().push((of, *timestamp));
     }
 
-    let mut found = Offsets::new();
-    for (leader, parts) in leaders {
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: 0,
-            topics: by_topic(&parts),
-            ..Default::default()
-        };
+    let of_leaders = leaders
+        .iter()
+        .map(|(leader, parts)| list_at(cluster, *leader, parts, EndOffset::HighWatermark));
+    Ok(try_join_all(of_leaders).await?.into_iter().flatten().collect())
+}
 
-        let r: ListOffsetsResponse = cluster.send(Target::Broker(leader), request).await?;
-        for topic in r.topics {
-            for part in topic.partitions {
-                let answer =
-                    if part.error_code.is_err() { Err(part.error_code) } else { Ok(part.offset) };
-                found
-                    .insert(TopicPartition::new(topic.name.as_str(), part.partition_index), answer);
-            }
+/// Requests offsets from one broker. Each of `parts` is a partition and a timestamp.
+pub async fn list_at(
+    cluster: &Connection,
+    broker: BrokerId,
+    parts: &[(&TopicPartition, i64)],
+    end: EndOffset,
+) -> Result<Offsets, AdminError> {
+    let request = ListOffsetsRequest {
+        replica_id: if end == EndOffset::LogEnd { DEBUGGING_REPLICA } else { CONSUMER },
+        isolation_level: i8::from(end == EndOffset::LastStable),
+        topics: by_topic(parts),
+        ..Default::default()
+    };
+    let response: ListOffsetsResponse = cluster.send(Target::Broker(broker), request).await?;
+
+    let mut found = Offsets::new();
+    for topic in response.topics {
+        for part in topic.partitions {
+            let answer =
+                if part.error_code.is_err() { Err(part.error_code) } else { Ok(part.offset) };
+            found.insert(TopicPartition::new(topic.name.as_str(), part.partition_index), answer);
         }
     }
 

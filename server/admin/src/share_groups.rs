@@ -1,5 +1,5 @@
-//! Share groups and streams groups, which DescribeGroups does not show, in the form of consumer
-//! groups.
+//! The groups that DescribeGroups does not show, in the form of classic groups: share groups,
+//! streams groups, and in Apache Kafka those with the protocol of KIP-848.
 
 use quipu_client::share::offsets_of;
 use quipu_client::{CallError, Target, TopicPartition};
@@ -16,7 +16,8 @@ use quipu_core::wire::messages::describe_share_group_offsets::{
     AnsweredTopic, DescribeShareGroupOffsetsResponse,
 };
 use quipu_core::wire::messages::{
-    share_group_describe as share, streams_group_describe as streams,
+    consumer_group_describe as consumer, share_group_describe as share,
+    streams_group_describe as streams,
 };
 use quipu_core::wire::{ErrorCode, Request, Response};
 
@@ -28,14 +29,19 @@ pub const SHARE: &str = "share";
 /// The protocol type of streams groups.
 pub const STREAMS: &str = "streams";
 
-/// Describes a share group or a streams group. Returns `None` if there is neither.
+/// Describes a group of one of these kinds. Returns `None` if there is none.
 pub async fn describe(
     cluster: &Connection,
     group: &str,
 ) -> Result<Option<DescribedGroup>, AdminError> {
     let group_ids = vec![group.to_owned()];
     let include_authorized_operations = false;
-    let requests: [Request; 2] = [
+    let requests: [Request; 3] = [
+        consumer::ConsumerGroupDescribeRequest {
+            group_ids: group_ids.clone(),
+            include_authorized_operations,
+        }
+        .into(),
         share::ShareGroupDescribeRequest {
             group_ids: group_ids.clone(),
             include_authorized_operations,
@@ -47,6 +53,7 @@ pub async fn describe(
     for request in requests {
         let found =
             match cluster.kafka.call(Target::Group(group.into()), request, cluster.timeout).await {
+                Ok(Response::ConsumerGroupDescribe(mut r)) => r.groups.pop().map(of_consumer),
                 Ok(Response::ShareGroupDescribe(mut r)) => r.groups.pop().map(of_share),
                 Ok(Response::StreamsGroupDescribe(mut r)) => r.groups.pop().map(of_streams),
                 Ok(_) | Err(CallError::Unsupported(_)) => None,
@@ -79,6 +86,25 @@ fn member(
         client_id,
         client_host,
         member_assignment,
+        ..Default::default()
+    }
+}
+
+fn of_consumer(group: consumer::DescribedGroup) -> DescribedGroup {
+    let members = group.members.into_iter().map(|m| {
+        let reads = m.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions));
+        let described = member(m.member_id, m.client_id, m.client_host, reads);
+
+        DescribedGroupMember { group_instance_id: m.instance_id, ..described }
+    });
+
+    DescribedGroup {
+        error_code: group.error_code,
+        group_id: group.group_id,
+        group_state: group.group_state,
+        protocol_type: "consumer".into(),
+        protocol_data: group.assignor_name,
+        members: members.collect(),
         ..Default::default()
     }
 }

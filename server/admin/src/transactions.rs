@@ -1,6 +1,6 @@
 //! Lists and describes transactions.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quipu_client::Target;
 use quipu_core::cluster::topic_names::TRANSACTION_STATE;
@@ -8,6 +8,7 @@ use quipu_core::wire::ErrorCode;
 use quipu_core::wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
+use quipu_core::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use quipu_core::wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState as Listed,
 };
@@ -16,7 +17,10 @@ use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial};
 
 /// The states of a transaction that has not ended.
-const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+pub const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+
+/// The pause before a coordinator is asked again whether it has ended a transaction.
+const ABORT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A choice of transactions. One is listed if it matches all fields that are not empty.
 #[derive(Clone, Debug, Default)]
@@ -86,6 +90,31 @@ pub async fn describe(cluster: &Connection, id: &str) -> Result<TransactionState
         }),
         Some(state) => Ok(state),
         None => Err(AdminError::Incomplete(Missing::Transaction(id.into()))),
+    }
+}
+
+/// Fences the producer of a transactional id, so that its coordinator aborts the open transaction
+/// (Kafka: `Admin.forceTerminateTransaction`).
+pub async fn fence(cluster: &Connection, state: &TransactionState) -> Result<(), AdminError> {
+    let id = &state.transactional_id;
+    let request = InitProducerIdRequest {
+        transactional_id: Some(id.clone()),
+        transaction_timeout_ms: state.transaction_timeout_ms,
+        producer_id: -1,
+        producer_epoch: -1,
+    };
+
+    let deadline = Instant::now() + cluster.timeout;
+    loop {
+        let response: InitProducerIdResponse =
+            cluster.send(Target::Transactions(id.clone()), request.clone()).await?;
+        let is_aborting = response.error_code == ErrorCode::CONCURRENT_TRANSACTIONS;
+        if !is_aborting || Instant::now() > deadline {
+            return BrokerError::check(response.error_code, None)
+                .map_err(|cause| AdminError::Transaction { id: id.clone(), cause });
+        }
+
+        tokio::time::sleep(ABORT_PAUSE).await;
     }
 }
 

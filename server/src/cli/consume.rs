@@ -8,7 +8,7 @@ use clap::Args;
 use quipu_admin::connection::Connection;
 use quipu_admin::offsets::{END, START, offsets_at, queries};
 use quipu_admin::text::named;
-use quipu_admin::{group_view, topics};
+use quipu_admin::{group_offsets, topics};
 use quipu_client::{
     ClientSettings, Command, ConsumerSettings, Isolation, MemberSettings, Reset, Start,
     TopicPartition,
@@ -263,7 +263,7 @@ impl ConsumeArgs {
         }
 
         // This also finds a coordinator that does not answer: joining may take much longer.
-        let committed = group_view::committed(cluster, group).await?;
+        let committed = group_offsets::of_group(cluster, group).await?;
         let has_offsets = committed.keys().any(|of| *of.topic == **self.topic);
         if has_offsets && matches!(self.start(), Some(From::Start(_))) {
             without_effect(

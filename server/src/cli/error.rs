@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_admin::error::{AdminError, BrokerError, QuorumError};
+use quipu_admin::moment::TimeError;
 use quipu_admin::text::counted;
 use quipu_client::{Failure, TopicPartition};
 use quipu_core::ids::Offset;
@@ -26,13 +27,8 @@ pub(crate) enum ArgumentError {
     NotSeconds { text: String },
     #[error("{text} seconds: must lie between 0.001 and 86400")]
     SecondsOutOfRange { text: String },
-    #[error("'{text}' lies before 1970")]
-    BeforeEpoch { text: String },
-    #[error(
-        "'{text}' is not a time: write 2026-11-22, 2026-11-22T01:30:00Z, 2026-11-22T02:30+01:00, \
-         -2h, or seconds or milliseconds since 1970"
-    )]
-    NotATime { text: String },
+    #[error(transparent)]
+    Time(#[from] TimeError),
     #[error("the name is empty")]
     EmptyPrincipal,
     #[error("the operations are {known:?}")]

@@ -1,9 +1,9 @@
 //! Formats consumed records: with the formats of kcat's `-f`, as kcat's JSON envelope, or as the
 //! bare value.
 
+use quipu_admin::envelope::envelope;
 use quipu_client::{Fetched, TopicPartition};
 
-use super::envelope::envelope;
 use super::moment;
 
 /// The output format of a record.
