@@ -16,6 +16,8 @@ pub(crate) struct Banner<'a> {
     pub(crate) peers: Option<String>,
     /// The address of the HTTP endpoint.
     pub(crate) http: Option<String>,
+    /// The URL of the console.
+    pub(crate) console: Option<String>,
     pub(crate) data_dirs: &'a [&'a Path],
     /// When records count as stored.
     pub(crate) durability: Durability,
@@ -45,6 +47,9 @@ impl Banner<'_> {
 
         if let Some(http) = &self.http {
             line("http", http);
+        }
+        if let Some(console) = &self.console {
+            line("console", console);
         }
 
         for dir in self.data_dirs {
@@ -77,6 +82,7 @@ mod tests {
             listeners: &listeners,
             peers: Some("127.0.0.1:19092".to_string()),
             http: None,
+            console: None,
             data_dirs: &[Path::new("/data")],
             durability: Durability::Synced,
         };

@@ -8,13 +8,14 @@ mod advice;
 mod alter;
 mod arguments;
 mod cells;
-mod client_file;
+pub(crate) mod client_file;
 mod client_file_error;
 mod cluster;
 
 mod check_status;
 mod config_changes;
 mod confirm;
+mod console;
 mod consume;
 mod delete_records;
 mod doctor;
@@ -57,10 +58,12 @@ mod warning;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 
+use crate::console::flags::ConsoleFlags;
 use crate::dev::DevArgs;
 use crate::generate::Generate;
+use crate::logs::LogFormat;
 
 /// A replicated commit log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -78,6 +81,8 @@ pub(crate) enum Command {
     Serve(ServeArgs),
     /// Run a test cluster on this machine: several brokers that start and stop together.
     Dev(DevArgs),
+    /// Serve the web console for a cluster of Quipu or of any other Kafka.
+    Console(console::ConsoleArgs),
     /// Generate shell completion or man pages.
     #[command(subcommand)]
     Generate(Generate),
@@ -135,6 +140,13 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) http_listen: Option<String>,
 
+    /// The address of the web console [default: none] [env: QUIPU_CONSOLE]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) console: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) console_flags: ConsoleFlags,
+
     /// Start without a usable recovery point: read every log in full, and truncate it at an invalid
     /// batch in its last segment
     #[arg(long)]
@@ -182,15 +194,6 @@ pub(crate) struct ServeArgs {
     /// itself be killed
     #[arg(long, hide = true)]
     pub(crate) stop_at_eof: bool,
-}
-
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
-    /// Readable text.
-    Text,
-    /// One JSON object per line.
-    Json,
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod addresses;
 mod banner;
 mod cli;
+mod console;
 mod data_dir;
 mod descriptors;
 mod dev;
@@ -49,6 +50,7 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Dev(args) => dev::run(&args),
+        Command::Console(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();
             tool.run()

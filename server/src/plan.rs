@@ -1,5 +1,6 @@
 //! The plan of `quipu serve`: all settings, read and checked against each other.
 
+mod console;
 mod container;
 mod effect;
 pub(crate) mod error;
@@ -19,6 +20,8 @@ use quipu_core::config::{BrokerConfig, Settings};
 
 use self::error::PlanError;
 use crate::cli::ServeArgs;
+use crate::console::error::ConsoleError;
+use crate::console::plan::ConsolePlan;
 use crate::endpoint::{Endpoint, is_bare};
 use crate::security::initial_users;
 use crate::security::java_options::JavaOptions;
@@ -63,6 +66,7 @@ pub(crate) struct Draft {
     /// What the operator may not expect, one line each.
     pub(crate) warnings: Vec<String>,
     pub(crate) protection: Protection,
+    pub(crate) console: Option<ConsolePlan>,
     start: StartOptions,
     in_container: bool,
 }
@@ -115,9 +119,26 @@ impl Draft {
         let mut protection = protect(&settings, &layers, &kafkas, java, http, is_alone)?;
         let mut without_effect = effect::without_effect(&settings, &layers, is_alone);
 
+        let console = console::plan(&settings, &layers, &mut protection)?;
+        if console.is_none() {
+            if args.console_flags.read_only {
+                return Err(vec![ConsoleError::ReadOnlyWithoutConsole.into()]);
+            }
+            without_effect.extend(console::unused_settings(&settings));
+        }
+
         without_effect.retain(|name| !protection.acts_on(name));
         protection.warnings.extend(effect::unused_protections(&without_effect));
-        Ok(Draft { settings, search, without_effect, warnings, protection, start, in_container })
+        Ok(Draft {
+            settings,
+            search,
+            without_effect,
+            warnings,
+            protection,
+            console,
+            start,
+            in_container,
+        })
     }
 
     /// Returns the address of the HTTP endpoint.
@@ -270,13 +291,14 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
         ("--peer-listen", "quipu.peer.listen", args.peer_listen.clone()),
         ("--peer-advertise", "quipu.peer.advertised", args.peer_advertise.clone()),
         ("--http-listen", "quipu.http.listen", args.http_listen.clone()),
+        ("--console", "quipu.console.listen", args.console.clone()),
         ("--voters", "quipu.voters", args.voters.clone()),
     ];
 
     let given = all.into_iter().filter_map(|(flag, name, value)| {
         Some(Given { name: name.to_string(), value: value?, origin: Origin::Flag(flag) })
     });
-    Ok(given.collect())
+    Ok(given.chain(args.console_flags.given()).collect())
 }
 
 #[cfg(test)]

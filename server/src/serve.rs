@@ -4,6 +4,7 @@ mod connection_overrides;
 mod error;
 mod log_dirs;
 mod starting;
+mod web_ports;
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -20,9 +21,11 @@ use tracing::{info, warn};
 use self::error::ServeError;
 use self::log_dirs::HeldDirs;
 use self::starting::Starting;
+use self::web_ports::{WebAddresses, WebPorts};
 use crate::addresses;
 use crate::banner::Banner;
 use crate::cli::ServeArgs;
+use crate::console::plan::ConsolePlan;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::descriptors::{self, Descriptors};
 use crate::endpoint::Endpoint;
@@ -61,7 +64,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     // Signals are handled before anything that may take long, such as a name lookup.
     let mut starting = Starting::begin()?;
 
-    let draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
+    let mut draft = Draft::read(args, std::env::vars_os()).map_err(ServeError::all)?;
     let runtime = build_runtime(&draft.settings).map_err(|cause| ServeError::Threads { cause })?;
 
     draft.warnings.iter().chain(&draft.protection.warnings).for_each(|warning| warn!("{warning}"));
@@ -80,7 +83,10 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         }
     }
 
-    let monitoring = Monitoring::start(&draft)?;
+    let web = WebPorts {
+        monitoring: Monitoring::start(&draft)?,
+        console: draft.console.take().map(ConsolePlan::bind).transpose()?,
+    };
     let voters = match &draft.search {
         Some(search) => {
             let found = find_voters(search, &draft.protection.peers, &mut starting.signals);
@@ -94,7 +100,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
 
     let mut plan = draft.plan(voters.as_deref()).map_err(ServeError::all)?;
     plan.listeners = spread(&plan.listeners)?;
-    start(args, &runtime, &plan, log_filter, monitoring, voters, starting)
+    start(args, &runtime, &plan, log_filter, web, voters, starting)
 }
 
 fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
@@ -136,7 +142,7 @@ fn start(
     runtime: &Runtime,
     plan: &Plan,
     log_filter: ReloadedFilter,
-    monitoring: Option<Monitoring>,
+    web: WebPorts,
     found_voters: Option<String>,
     starting: Starting,
 ) -> Result<(), ServeError> {
@@ -171,11 +177,11 @@ fn start(
     runtime.block_on(async {
         plan.protection.stores.await_metadata();
         let node = Node::start_at(ports, options, dirs, found).await.map_err(cannot_start)?;
-        let http = monitoring.map(|monitoring| monitoring.watch(plan, &node)).transpose()?;
+        let web = web.start(plan, &node)?;
 
         let signals = starting.finish();
         let signals = if args.stop_at_eof { signals.with_input() } else { signals };
-        run_until_stopped(plan, &held, node, http, signals).await
+        run_until_stopped(plan, &held, node, &web, signals).await
     })
 }
 
@@ -216,7 +222,7 @@ async fn run_until_stopped(
     plan: &Plan,
     held: &HeldDirs,
     node: Node,
-    http: Option<SocketAddr>,
+    web: &WebAddresses,
     mut signals: Signals,
 ) -> Result<(), ServeError> {
     if let Some(at) = node.peer_addr() {
@@ -239,7 +245,7 @@ async fn run_until_stopped(
             phase = node.ready(), if !was_ready => {
                 was_ready = true;
                 if phase == Phase::Ready {
-                    print_banner(plan, held, &node, http);
+                    print_banner(plan, held, &node, web);
                     systemd::notify("READY=1\nSTATUS=ready");
                 }
             }
@@ -275,7 +281,7 @@ async fn stop(held: &HeldDirs, node: Node, mut signals: Signals) -> Result<(), S
     }
 }
 
-fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, http: Option<SocketAddr>) {
+fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, web: &WebAddresses) {
     let listeners = plan.listeners.iter().zip(node.local_addrs());
     let listeners: Vec<(String, String)> =
         listeners.map(|(listener, local)| shown(listener, *local)).collect();
@@ -286,7 +292,8 @@ fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, http: Option<SocketAd
         node_id: plan.config.node_id.0,
         listeners: &listeners,
         peers: node.peer_addr().map(|at| at.to_string()),
-        http: http.map(|at| at.to_string()),
+        http: web.http.map(|at| at.to_string()),
+        console: web.console.clone(),
         data_dirs: &held.iter().map(DataDir::path).collect::<Vec<_>>(),
         durability: plan.config.durability,
     };

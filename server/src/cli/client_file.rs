@@ -1,6 +1,7 @@
 //! The file of `--command-config`: properties of Kafka's Java client, or of librdkafka and kcat.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 
 use quipu_client::Address;
@@ -36,13 +37,22 @@ pub(crate) struct ClientFile {
     pub(crate) bootstrap: Vec<Address>,
     pub(crate) client_id: Option<String>,
     pub(crate) security: Security,
-    /// The names of all properties.
-    pub(crate) names: Vec<String>,
+    pub(crate) properties: Properties,
 }
+
+/// All properties of a client, by the names of the Java client.
+#[derive(Clone, Default)]
+pub(crate) struct Properties(pub(crate) BTreeMap<String, String>);
 
 impl ClientFile {
     /// Reads the file, and loads the certificates that it names.
-    pub(crate) fn read(path: &str) -> Result<ClientFile, CommandError> {
+    pub(super) fn read(path: &str) -> Result<ClientFile, CommandError> {
+        let file = ClientFile::read_properties(path)?;
+        Ok(ClientFile { security: of_client(&SecuritySettings::new(&file.properties.0))?, ..file })
+    }
+
+    /// Reads the file, and leaves the security to the caller.
+    pub(crate) fn read_properties(path: &str) -> Result<ClientFile, CommandError> {
         let given = resolve_for_client(from_file(path.as_ref())?)?;
         let mut values = given.into_iter().map(|given| (given.name, given.value)).collect();
         use_java_names(&mut values)?;
@@ -54,9 +64,17 @@ impl ClientFile {
         Ok(ClientFile {
             bootstrap: servers.map(server_address).collect::<Result<_, _>>()?,
             client_id: values.get("client.id").cloned(),
-            security: of_client(&SecuritySettings::new(&values))?,
-            names: values.into_keys().collect(),
+            security: Security::default(),
+
+            properties: Properties(values),
         })
+    }
+}
+
+/// Shows no value: some are secrets.
+impl fmt::Debug for Properties {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
     }
 }
 

@@ -110,7 +110,7 @@ impl FromArgMatches for Remote {
 
 /// Chooses between the brokers of the flag or its variable, and those of the file. Fails if either
 /// may be meant: a wrong guess could change another cluster.
-fn choose_bootstrap(
+pub(super) fn choose_bootstrap(
     matches: &ArgMatches,
     of_flag: Vec<Address>,
     file: &ClientFile,
@@ -139,7 +139,7 @@ fn choose_bootstrap(
 
 /// Fails if the file or a variable was meant to name the cluster, so that the default does not.
 fn refuse_misspelt_servers(file: &ClientFile, default: &Address) -> Result<(), clap::Error> {
-    let in_file = file.names.iter().find(|name| name.to_lowercase().contains("bootstrap"));
+    let in_file = file.properties.0.keys().find(|name| name.to_lowercase().contains("bootstrap"));
     let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
 
     let mistake = match (in_file, variables.find(|name| name.starts_with("QUIPU_BOOTSTRAP_"))) {
@@ -194,7 +194,7 @@ impl Remote {
     /// Warns of properties in the file for which the command has a flag instead.
     pub(crate) fn warn_of_properties(&self, flags: &[(&str, &str)]) {
         for (property, flag) in flags {
-            if self.file.names.iter().any(|name| name == property) {
+            if self.file.properties.0.contains_key(*property) {
                 let name = format_args!("{property} in --command-config");
                 without_effect(name, format_args!("this command takes {flag} instead"));
             }

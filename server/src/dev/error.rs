@@ -3,7 +3,9 @@
 use std::io;
 use std::process::ExitStatus;
 
+use crate::console::error::ConsoleError;
 use crate::endpoint::EndpointError;
+use crate::settings::error::SettingsError;
 use crate::signals::SignalError;
 
 /// The reason why the cluster does not start, or has not stopped cleanly.
@@ -11,6 +13,10 @@ use crate::signals::SignalError;
 pub(super) enum DevError {
     #[error("cannot start: {cause}")]
     Runtime { cause: io::Error },
+    #[error(transparent)]
+    Console(#[from] ConsoleError),
+    #[error(transparent)]
+    Settings(#[from] SettingsError),
     #[error("broker {id} failed ({status}), see above")]
     BrokerFailed { id: u16, status: ExitStatus },
     #[error(

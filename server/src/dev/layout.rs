@@ -6,7 +6,8 @@ use std::path::Path;
 
 use super::DevArgs;
 use super::error::DevError;
-use crate::endpoint::Endpoint;
+use crate::console::names::PREFIX as OF_CONSOLE;
+use crate::endpoint::{Endpoint, EndpointError};
 
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
@@ -83,9 +84,9 @@ impl Layout {
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
     }
 
-    /// Checks that every port is free before any broker is started. Another process may still take
-    /// one before the start.
-    pub(super) fn check_ports(&self) -> Result<(), DevError> {
+    /// Checks that every port is free before any broker is started. They are held until the
+    /// result is dropped. Another process may still take one between that and the start.
+    pub(super) fn check_ports(&self) -> Result<Vec<TcpListener>, DevError> {
         let mut held = Vec::new();
         for member in &self.members {
             let ports =
@@ -110,7 +111,12 @@ impl Layout {
             }
         }
 
-        Ok(())
+        Ok(held)
+    }
+
+    /// Returns the addresses that clients connect to.
+    pub(super) fn client_addresses(&self) -> Result<Vec<Endpoint>, EndpointError> {
+        self.members.iter().map(|member| Endpoint::parse(&member.clients)).collect()
     }
 
     /// Describes the cluster for the user.
@@ -194,7 +200,9 @@ fn arguments(
     let replicas = format!("default.replication.factor={}", args.nodes.min(REPLICAS));
 
     // If a config is set twice, the last value counts.
-    let shared = args.set.iter().filter(|set| http_address(set).is_none());
+    let is_shared =
+        |set: &&String| http_address(set).is_none() && !set.trim().starts_with(OF_CONSOLE);
+    let shared = args.set.iter().filter(is_shared);
     let sets = std::iter::once(&replicas).chain(shared).map(|set| ["--set", set.as_str()]);
     std::iter::once("serve").chain(own.chain(sets).flatten()).map(str::to_string).collect()
 }
@@ -277,7 +285,7 @@ mod tests {
         let [.., a, b] = std::process::id().to_be_bytes();
         let host = format!("127.{}.{b}.77", a.max(1));
         let layout = layout(&["--listen", &format!("{host}:9092")]).unwrap();
-        layout.check_ports().unwrap();
+        drop(layout.check_ports().unwrap());
         for (port, words) in
             [(9093, "clients must reach broker 2"), (19094, "other brokers must reach broker 3")]
         {

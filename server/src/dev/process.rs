@@ -4,6 +4,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::mpsc::Sender;
 
 use super::error::DevError;
@@ -56,9 +57,9 @@ impl Broker {
         command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
-        // Kafka's variables describe one broker, not each of these.
-        for (name, _) in
-            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(PREFIX))
+        // Kafka's variables describe one broker, not each of these. The console is this process's.
+        let is_foreign = |name: &str| name.starts_with(PREFIX) || name.starts_with("QUIPU_CONSOLE");
+        for (name, _) in std::env::vars_os().filter(|(name, _)| is_foreign(&name.to_string_lossy()))
         {
             command.env_remove(name);
         }
@@ -78,6 +79,21 @@ impl Broker {
     /// Asks the broker to stop cleanly.
     pub(super) fn stop(&mut self) {
         self.child.stdin = None;
+        self.resume();
+    }
+
+    /// Freezes the broker.
+    pub(super) fn pause(&mut self) {
+        self.signal(Signal::STOP);
+    }
+
+    pub(super) fn resume(&mut self) {
+        self.signal(Signal::CONT);
+    }
+
+    /// Does nothing if the broker has ended. Its id is not reused before it is waited for.
+    fn signal(&self, signal: Signal) {
+        let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 
     /// Kills the broker. Does nothing if it has already ended.

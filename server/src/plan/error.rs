@@ -5,6 +5,7 @@ use std::io;
 use quipu_core::config::Settings;
 use quipu_core::ids::BrokerId;
 
+use crate::console::error::ConsoleError;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::security::error::SecurityError;
 use crate::settings::Origin;
@@ -95,6 +96,8 @@ pub(crate) enum PlanError {
          (listeners, --listen; quipu.peer.listen, --peer-listen; quipu.voters, --voters)"
     )]
     SharedPort { clients: Endpoint, peers: Endpoint },
+    #[error(transparent)]
+    Console(#[from] ConsoleError),
     #[error("quipu.http.tls: {cause}")]
     HttpTls { cause: SecurityError },
     #[error("{setting} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true")]

@@ -11,10 +11,13 @@ use super::error::PlanError;
 use super::kraft::is_loopback;
 use super::listeners::{self, Listener};
 use crate::security::dynamic_stores::DynamicStores;
+use crate::security::error::SecurityError;
 use crate::security::java_options::JavaOptions;
 use crate::security::settings::{Protocol, SecuritySettings};
 use crate::security::used_settings::{Purpose, SecuredPort};
-use crate::security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
+use crate::security::{
+    CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers,
+};
 use crate::settings::{Given, Origin, is_secret};
 
 /// The security of a node.
@@ -49,8 +52,8 @@ impl Protection {
             Protection { stores: DynamicStores::new(&all).into(), ..Protection::default() };
 
         if settings.get("quipu.http.tls").is_some_and(|is_on| is_on.eq_ignore_ascii_case("true")) {
-            protection.http =
-                of_http(&all, &protection.stores).map_err(|cause| PlanError::HttpTls { cause })?;
+            protection.http = of_http(HTTP_LISTENER, &all, &protection.stores)
+                .map_err(|cause| PlanError::HttpTls { cause })?;
             protection
                 .ports
                 .push(SecuredPort { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
@@ -109,6 +112,15 @@ impl Protection {
         }
 
         Ok(protection)
+    }
+
+    /// Loads the console's TLS. Its certificate is kept current like that of a listener.
+    pub(super) fn secure_console(
+        &mut self,
+        all: &SecuritySettings,
+    ) -> Result<Security, SecurityError> {
+        self.ports.push(SecuredPort { listener: CONSOLE_LISTENER.into(), purpose: Purpose::Http });
+        of_http(CONSOLE_LISTENER, all, &self.stores)
     }
 
     /// Returns whether a setting has an effect on what is secured.

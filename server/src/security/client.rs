@@ -24,7 +24,11 @@ pub(crate) fn of_client(settings: &SecuritySettings) -> Result<Security, Securit
 
     let sasl = protocol.sasl.then(|| Credentials::read(settings)).transpose()?;
     let tls = protocol.tls.then(|| tls::client(settings).map(Arc::new)).transpose()?;
-    Ok(Security { connector: Some(Arc::new(Login { tls, sasl })), ..Security::default() })
+    Ok(with_login(tls, sasl))
+}
+
+pub(super) fn with_login(tls: Option<Arc<ClientConfig>>, sasl: Option<Credentials>) -> Security {
+    Security { connector: Some(Arc::new(Login { tls, sasl })), ..Security::default() }
 }
 
 struct Login {

@@ -1,5 +1,5 @@
 //! The SASL login of the command line: PLAIN, SCRAM with a password or a delegation token, and
-//! OAUTHBEARER from a file.
+//! OAUTHBEARER with a token from a file or a form.
 
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
@@ -18,18 +18,32 @@ use super::jaas;
 use super::random::random;
 use super::settings::SecuritySettings;
 
-const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// What a client logs in with.
 pub(super) struct Credentials {
     mechanism: Mechanism,
     user: String,
-    /// The password, or the file with the signed token.
+    /// The password, or the signed token.
     secret: String,
+    /// The file from which the signed token is read at each login, in place of `secret`.
+    token_file: Option<String>,
+    /// Whether user and password are those of a delegation token.
     is_token: bool,
 }
 
 impl Credentials {
+    /// Returns a login with a password, or with a signed token.
+    pub(super) fn entered(mechanism: Mechanism, user: &str, secret: &str) -> Credentials {
+        Credentials {
+            mechanism,
+            user: user.into(),
+            secret: secret.into(),
+            token_file: None,
+            is_token: false,
+        }
+    }
+
     pub(super) fn read(settings: &SecuritySettings) -> Result<Credentials, SecurityError> {
         let name = settings.get("sasl.mechanism").ok_or(SecurityError::MissingMechanism)?;
         let mechanism = Mechanism::parse(name)
@@ -38,29 +52,22 @@ impl Credentials {
             let file = settings.get(TOKEN_URL).and_then(|url| url.strip_prefix("file:"));
             let file = file.ok_or(SecurityError::MissingTokenFile)?;
             return Ok(Credentials {
-                mechanism,
-                user: String::new(),
-                secret: file.into(),
-                is_token: false,
+                token_file: Some(file.into()),
+                ..Credentials::entered(mechanism, "", "")
             });
         }
 
         // librdkafka has no JAAS, and names the login with these two properties.
         let login = settings.get("sasl.username").zip(settings.get("sasl.password"));
         if let Some((user, secret)) = login.filter(|_| settings.get("sasl.jaas.config").is_none()) {
-            let user = user.to_owned();
-            return Ok(Credentials { mechanism, user, secret: secret.to_owned(), is_token: false });
+            return Ok(Credentials::entered(mechanism, user, secret));
         }
 
         let mut options = jaas::of_client(settings, mechanism)?;
         let both = options.remove("username").zip(options.remove("password"));
         let (user, secret) = both.ok_or(SecurityError::MissingPassword)?;
-        Ok(Credentials {
-            mechanism,
-            user,
-            secret,
-            is_token: options.get("tokenauth").is_some_and(|is| is == "true"),
-        })
+        let is_token = options.get("tokenauth").is_some_and(|is| is == "true");
+        Ok(Credentials { is_token, ..Credentials::entered(mechanism, &user, &secret) })
     }
 
     pub(super) async fn log_in(&self, socket: &mut Box<dyn Socket>) -> Result<(), LoginError> {
@@ -70,8 +77,9 @@ impl Credentials {
             Mechanism::Scram(scram) => return self.prove(*scram, socket).await,
             Mechanism::Plain => format!("\0{user}\0{secret}"),
             Mechanism::Bearer => {
-                let token = std::fs::read_to_string(secret)
-                    .map_err(|cause| LoginError::TokenFile { cause })?;
+                let token =
+                    self.token_file.as_ref().map_or(Ok(secret.clone()), std::fs::read_to_string);
+                let token = token.map_err(|cause| LoginError::TokenFile { cause })?;
                 format!("n,,\x01auth=Bearer {}\x01\x01", token.trim())
             }
         };

@@ -23,6 +23,8 @@ use super::x509_fields::Role;
 
 /// The name of the HTTP endpoint in settings, health and metrics.
 pub(crate) const HTTP_LISTENER: &str = "http";
+/// The same for the console.
+pub(crate) const CONSOLE_LISTENER: &str = "console";
 
 /// Returns the security of a listener. Fails if its settings ask for anything that would not be
 /// enforced.
@@ -67,13 +69,14 @@ pub(crate) fn of_listener(
     Ok(security)
 }
 
-/// Returns the security of the HTTP endpoint with TLS. Probes and scrapers rarely have a
-/// certificate, so only its own setting asks for one.
+/// Returns the TLS of the HTTP endpoint or of the console, by its name. Probes, scrapers and browsers
+/// rarely have a certificate, so only its own setting asks for one.
 pub(crate) fn of_http(
+    name: &str,
     settings: &SecuritySettings,
     stores: &DynamicStores,
 ) -> Result<Security, SecurityError> {
-    let settings = settings.of_listener(HTTP_LISTENER);
+    let settings = settings.of_listener(name);
     unsupported::check_tls(&settings)?;
 
     let auth = parse_client_auth(settings.own("ssl.client.auth"))?;
@@ -124,7 +127,7 @@ pub(crate) fn admits_anyone(settings: &SecuritySettings, protocol: Protocol) -> 
 }
 
 /// With SASL, only the listener's own setting counts (KIP-684).
-fn client_auth(
+pub(super) fn client_auth(
     settings: &SecuritySettings,
     protocol: Protocol,
 ) -> Result<ClientAuth, SecurityError> {

@@ -4,6 +4,7 @@
 pub(crate) mod certificate_status;
 mod client;
 mod client_sasl;
+pub(crate) mod console_logins;
 pub(crate) mod dynamic_stores;
 pub(crate) mod error;
 pub(crate) mod file_modes;
@@ -30,5 +31,5 @@ mod verifiers;
 mod x509_fields;
 
 pub(crate) use client::of_client;
-pub(crate) use listener::{HTTP_LISTENER, admits_anyone, of_http, of_listener};
+pub(crate) use listener::{CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener};
 pub(crate) use peers::of_peers;

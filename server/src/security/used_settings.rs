@@ -19,7 +19,7 @@ pub(crate) enum Purpose {
     Clients(Protocol),
     /// Other nodes, with TLS.
     Nodes,
-    /// Metrics and health, with TLS.
+    /// Metrics and health, or the console, with TLS.
     Http,
 }
 

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use quipu_net::Phase;
 
 use crate::addresses::ResolveError;
+use crate::console::error::ConsoleError;
 use crate::data_dir::error::DataDirError;
 use crate::entropy::EntropyError;
 use crate::logs::LogError;
@@ -53,6 +54,8 @@ pub(super) enum ServeError {
     /// The broker must not take part in its cluster.
     #[error("{reason}")]
     Refused { reason: String },
+    #[error(transparent)]
+    Console(#[from] ConsoleError),
     #[error(transparent)]
     Listen(io::Error),
     #[error(transparent)]

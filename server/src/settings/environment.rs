@@ -12,6 +12,7 @@ const PREFIX: &str = "QUIPU_";
 /// Variables named after a flag, and the config that the flag sets.
 const FLAGS: &[(&str, &str)] = &[
     ("DATA_DIR", "log.dirs"),
+    ("CONSOLE", "quipu.console.listen"),
     ("LISTEN", "listeners"),
     ("ADVERTISE", "advertised.listeners"),
     ("PEER_LISTEN", "quipu.peer.listen"),
@@ -41,7 +42,9 @@ pub(crate) fn from_environment(
     for (name, value) in variables {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         let rest = &name[PREFIX.len()..];
-        if NOT_SETTINGS.contains(&rest) || is_of_a_service(rest, &value) {
+        // A Service for the console is likely to be named `quipu-console`.
+        let of_service = rest.strip_prefix("CONSOLE_").unwrap_or(rest);
+        if NOT_SETTINGS.contains(&rest) || is_of_a_service(of_service, &value) {
             continue;
         }
 

@@ -1,0 +1,15 @@
+//! The changes. Each has a form, and a function that carries it out. `routes.rs` checks the session's
+//! token, the read-only mode and the confirmation before it calls that function.
+
+mod acls;
+mod brokers;
+mod groups;
+mod offset_plan;
+pub(crate) mod outcome;
+mod produce;
+pub(crate) mod quotas;
+mod record_deletion;
+pub(crate) mod table;
+mod topics;
+mod transactions;
+mod users;

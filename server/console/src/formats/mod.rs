@@ -1,0 +1,10 @@
+//! Turns keys and values into text. Anybody who may produce chooses these bytes, and the console may
+//! run inside a broker, so the depth and the size of every result are bounded.
+
+mod avro;
+mod avro_schema;
+pub(crate) mod decoder;
+pub(crate) mod json;
+mod protobuf;
+mod protobuf_imports;
+mod registry;

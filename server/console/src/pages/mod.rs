@@ -1,0 +1,17 @@
+//! The pages. They only read.
+
+pub(crate) mod downloads;
+mod group;
+mod groups;
+pub(crate) mod login;
+mod overview;
+mod overview_charts;
+mod record;
+mod records;
+mod replica_rows;
+mod replicas;
+mod security;
+pub(crate) mod table;
+mod topic;
+mod topics;
+mod transactions;

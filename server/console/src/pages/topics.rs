@@ -1,0 +1,168 @@
+//! The list of topics, with their sizes, rates, skew, and the configs that were set.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quipu_admin::configs::{self, ResourceKind};
+use quipu_admin::text::size;
+use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_picture::picture::Condition;
+
+use crate::cluster::catalog::{condition_of, name_of};
+use crate::cluster::offsets::{self, Logs, MAX_MEASURED, Placed};
+use crate::error::ConsoleError;
+use crate::view::card::Card;
+use crate::view::form::{Field, filter};
+use crate::view::link::Link;
+use crate::view::message::{Tone, empty};
+use crate::view::page::Page;
+use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
+use crate::view::text::{count, counted, duration, rounded, some_of};
+use crate::visit::Visit;
+
+/// The skew from which a topic is marked, if it has enough records for that to mean something.
+const NOTABLE_SKEW: f64 = 2.0;
+const NOTABLE_RECORDS: i64 = 1_000;
+
+const COLUMNS: [&str; 9] = [
+    "Topic",
+    "State",
+    "#Partitions",
+    "#Replicas",
+    "#Records",
+    "#Size",
+    "#Records/s",
+    "#Skew",
+    "Configs set",
+];
+
+/// The sums over the partitions of a topic.
+pub(super) struct Totals {
+    pub(super) records: Option<i64>,
+    pub(super) bytes: Option<i64>,
+    pub(super) rate: Option<f64>,
+    /// The records of the largest partition, divided by those of an average one.
+    pub(super) skew: Option<f64>,
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
+    let catalog = visit.cluster.catalog().await?;
+    let is_wanted = visit.filter();
+    let mut listed: Vec<_> =
+        catalog.metadata.topics.iter().filter(|it| is_wanted(name_of(it))).collect();
+    listed.sort_by_key(|topic| topic.is_internal);
+
+    let pager = Pager::new(visit.params, "topics", "page", listed.len(), PAGE_ROWS);
+    let topics = pager.of(&listed);
+    let placed = measured(topics);
+    let (logs, mut configs) = tokio::join!(
+        Logs::measure(&visit.cluster.client.quick, &placed),
+        set_configs(visit, topics)
+    );
+
+    let rows = topics
+        .iter()
+        .map(|topic| row(topic, &Totals::of(visit, topic, &logs), configs.remove(name_of(topic))));
+    let body = match (topics.is_empty(), visit.params.text("search")) {
+        (false, _) => pager.below(Table::html(&COLUMNS, rows)),
+        (true, "") => empty("No topics yet", "Topics that this user may describe appear here."),
+        (true, _) => empty("No topic matches", "Change the filter."),
+    };
+
+    let mut page = Page::live("Topics", Duration::from_secs(3));
+    page.links.extend(visit.change("Create topic", "create-topic", &[]).map(Link::primary));
+    page.search = filter("topics", &[Field::text("search", "Name")], visit.params, None);
+
+    let note =
+        format!("{}, listed {} ago", counted(listed.len(), "topic"), duration(catalog.age()));
+    page.add(Card::new("Topics", body).note(note).html());
+    Ok(page)
+}
+
+/// Returns the partitions of as many whole topics as one page asks about.
+fn measured(topics: &[&MetadataResponseTopic]) -> Vec<Placed> {
+    let mut placed = Vec::new();
+    for topic in topics {
+        if placed.len() + topic.partitions.len() <= MAX_MEASURED {
+            placed.extend(offsets::at_leaders(topic, &topic.partitions));
+        }
+    }
+
+    placed
+}
+
+/// Returns the configs that were set for each topic whose configs can be read, as `name=value`.
+async fn set_configs(
+    visit: &Visit<'_>,
+    topics: &[&MetadataResponseTopic],
+) -> BTreeMap<String, Vec<String>> {
+    let names: Vec<String> = topics.iter().map(|topic| name_of(topic).to_owned()).collect();
+    let described =
+        configs::describe(&visit.cluster.client.quick, ResourceKind::Topic, &names).await;
+
+    let mut set = BTreeMap::new();
+    for topic in described.into_iter().flatten().filter(|topic| topic.error_code.is_none()) {
+        let own =
+            topic.configs.iter().filter(|it| it.config_source == ResourceKind::Topic.own_source());
+        let own = own.map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or_default()));
+        set.insert(topic.resource_name, own.collect());
+    }
+
+    set
+}
+
+fn row(topic: &MetadataResponseTopic, totals: &Totals, configs: Option<Vec<String>>) -> Vec<Cell> {
+    let is_skewed = totals.skew > Some(NOTABLE_SKEW) && totals.records > Some(NOTABLE_RECORDS);
+    let skew = match totals.skew_text() {
+        Some(text) if is_skewed => Cell::Badge(Tone::Warn, text),
+        text => Cell::figure(text),
+    };
+    let configs = match configs {
+        Some(set) if set.is_empty() => Cell::muted("none"),
+        Some(set) => Cell::code(&some_of(&set, 2)),
+        None => Cell::figure(None::<String>),
+    };
+
+    vec![
+        Cell::Link(Link::topic(name_of(topic))),
+        state(topic.partitions.iter().map(condition_of).min().unwrap_or(Condition::NoLeader)),
+        Cell::Text(count(topic.partitions.len())),
+        Cell::figure(topic.partitions.first().map(|first| first.replica_nodes.len())),
+        Cell::figure(totals.records.map(count)),
+        Cell::figure(totals.bytes.map(size)),
+        Cell::figure(totals.rate.map(rounded)),
+        skew,
+        configs,
+    ]
+}
+
+pub(super) fn state(condition: Condition) -> Cell {
+    match condition {
+        Condition::NoLeader => Cell::badge(Tone::Bad, "no leader"),
+        Condition::UnderReplicated => Cell::badge(Tone::Warn, "under-replicated"),
+        Condition::Healthy => Cell::badge(Tone::Good, "healthy"),
+    }
+}
+
+impl Totals {
+    pub(super) fn of(visit: &Visit<'_>, topic: &MetadataResponseTopic, logs: &Logs) -> Totals {
+        let each = offsets::of_all(topic, |partition| logs.records(partition));
+        let records = each.as_ref().map(|each| each.iter().copied().fold(0, i64::saturating_add));
+        let largest = each.iter().flatten().max().filter(|largest| **largest > 0);
+
+        let end = offsets::total(topic, &logs.ends);
+        let partitions = topic.partitions.len() as f64;
+        Totals {
+            records,
+            bytes: offsets::total(topic, &logs.bytes),
+            rate: end.and_then(|end| visit.cluster.samples.borrow_mut().rate(name_of(topic), end)),
+            skew: largest
+                .zip(records)
+                .map(|(largest, all)| *largest as f64 * partitions / all as f64),
+        }
+    }
+
+    pub(super) fn skew_text(&self) -> Option<String> {
+        self.skew.map(|skew| format!("{skew:.1}×"))
+    }
+}

@@ -1,0 +1,8 @@
+//! Starts the web console (`quipu-console`) for `quipu serve`, `quipu dev` and `quipu console`. All
+//! three turn their flags into the configs `quipu.console.*`.
+
+pub(crate) mod error;
+pub(crate) mod flags;
+pub(crate) mod names;
+pub(crate) mod own_listener;
+pub(crate) mod plan;

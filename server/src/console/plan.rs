@@ -1,0 +1,202 @@
+//! The checked settings of a console, its port, and its start.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+
+use quipu_client::Address;
+use quipu_console::options::{Access, ConsoleOptions, HttpUrl, SchemaRegistry};
+use quipu_console::processes::Processes;
+use quipu_core::config::value_validation::words;
+use quipu_net::security::Security;
+
+use super::error::ConsoleError;
+use super::names::{ALLOW_ANONYMOUS, LISTEN, READ_ONLY, SCHEMA_REGISTRY, URL};
+use crate::addresses;
+use crate::cli::client_file::Properties;
+use crate::endpoint::{Endpoint, is_bare};
+use crate::security::console_logins::access;
+use crate::security::of_client;
+use crate::security::settings::SecuritySettings;
+
+/// The prefix of the registry's settings in the properties of Confluent's clients.
+const OF_REGISTRY: &str = "schema.registry.";
+
+/// A console that has no port yet.
+pub(crate) struct ConsolePlan {
+    listen: Endpoint,
+    allows_anonymous: bool,
+    options: ConsoleOptions,
+    /// The listener of this broker that it connects to.
+    listener: Option<String>,
+}
+
+/// A console that has its port, and does not answer yet.
+pub(crate) struct BoundConsole {
+    plan: ConsolePlan,
+    sockets: Vec<TcpListener>,
+    address: SocketAddr,
+}
+
+/// Returns a setting, unless it is empty.
+pub(crate) fn value_of<'a>(settings: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
+    settings.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+pub(crate) fn is_true(settings: &BTreeMap<String, String>, name: &str) -> bool {
+    value_of(settings, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+impl ConsolePlan {
+    /// `properties` are those of its Kafka client, and `tls` is its own.
+    pub(crate) fn new(
+        settings: &BTreeMap<String, String>,
+        bootstrap: Vec<Address>,
+        properties: &Properties,
+        tls: Security,
+    ) -> Result<ConsolePlan, ConsoleError> {
+        let listen = value_of(settings, LISTEN).unwrap_or_default();
+        if is_bare(listen) {
+            return Err(ConsoleError::WithoutPort(listen.to_owned()));
+        }
+
+        let urls = words(value_of(settings, URL).unwrap_or_default()).map(|text| url(URL, text));
+        let options = ConsoleOptions {
+            bootstrap,
+            client_id: value_of(&properties.0, "client.id").unwrap_or("quipu-console").to_owned(),
+            access: access(&SecuritySettings::new(&properties.0))?,
+            tls: tls.acceptor,
+            urls: urls.collect::<Result<_, _>>()?,
+            is_read_only: is_true(settings, READ_ONLY),
+            schema_registry: schema_registry(settings, &properties.0)?,
+            processes: None,
+        };
+
+        Ok(ConsolePlan {
+            listen: Endpoint::parse(listen)?,
+            allows_anonymous: is_true(settings, ALLOW_ANONYMOUS),
+            options,
+            listener: None,
+        })
+    }
+
+    pub(super) fn through(self, listener: &str) -> ConsolePlan {
+        ConsolePlan { listener: Some(listener.to_owned()), ..self }
+    }
+
+    pub(crate) fn bind(self) -> Result<BoundConsole, ConsoleError> {
+        let sockets = self.sockets()?;
+        self.bound(sockets)
+    }
+
+    /// Does the same, but lets the system choose a port if its own is taken. Returns that address too.
+    pub(crate) fn bind_anywhere(
+        mut self,
+    ) -> Result<(BoundConsole, Option<Endpoint>), ConsoleError> {
+        match self.sockets() {
+            Err(ConsoleError::Listen { endpoint, cause })
+                if cause.kind() == io::ErrorKind::AddrInUse =>
+            {
+                self.listen.port = 0;
+                Ok((self.bind()?, Some(endpoint)))
+            }
+            sockets => Ok((self.bound(sockets?)?, None)),
+        }
+    }
+
+    fn sockets(&self) -> Result<Vec<TcpListener>, ConsoleError> {
+        let addresses = addresses::of(&self.listen)?;
+        let is_loopback = addresses.iter().all(|at| at.ip().to_canonical().is_loopback());
+        if !is_loopback && !self.has_logins() && !self.allows_anonymous {
+            return Err(ConsoleError::Anonymous(self.listen.clone()));
+        }
+
+        let has_tls =
+            self.options.tls.is_some() || self.options.urls.iter().any(|url| url.is_https);
+        if !is_loopback && self.has_logins() && !has_tls {
+            tracing::warn!(
+                address = %self.listen,
+                "the console at {} takes passwords without TLS; see docs/console.md",
+                self.listen
+            );
+        }
+
+        let sockets: io::Result<_> = addresses.into_iter().map(quipu_net::listen).collect();
+        sockets.map_err(|cause| self.cannot_listen(cause))
+    }
+
+    fn bound(self, sockets: Vec<TcpListener>) -> Result<BoundConsole, ConsoleError> {
+        let address = sockets[0].local_addr().map_err(|cause| self.cannot_listen(cause))?;
+        Ok(BoundConsole { plan: self, sockets, address })
+    }
+
+    fn has_logins(&self) -> bool {
+        matches!(self.options.access, Access::Personal(_))
+    }
+
+    fn cannot_listen(&self, cause: io::Error) -> ConsoleError {
+        ConsoleError::Listen { endpoint: self.listen.clone(), cause }
+    }
+}
+
+impl fmt::Debug for ConsolePlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConsolePlan").field("listen", &self.listen).finish_non_exhaustive()
+    }
+}
+
+impl BoundConsole {
+    /// Takes the port that a listener has got, which the system may have chosen.
+    pub(crate) fn listener_is_at(&mut self, name: &str, port: u16) {
+        if self.plan.listener.as_deref() == Some(name) {
+            let unknown = self.plan.options.bootstrap.iter_mut().filter(|at| at.port == 0);
+            unknown.for_each(|at| at.port = port);
+        }
+    }
+
+    /// Lets the console kill and restart brokers.
+    pub(crate) fn controls(&mut self, processes: Processes) {
+        self.plan.options.processes = Some(processes);
+    }
+
+    /// Starts to answer. Returns the URL to open.
+    pub(crate) fn start(self) -> Result<String, ConsoleError> {
+        let ConsolePlan { listen, mut options, .. } = self.plan;
+        let host = if listen.is_wildcard() { "localhost".to_owned() } else { listen.host.clone() };
+        let own = Endpoint { host, port: self.address.port(), ..listen };
+        let own = format!("http{}://{own}/", if options.tls.is_some() { "s" } else { "" });
+
+        // The name in the address is one that the operator has chosen.
+        options.urls.extend(own.parse::<HttpUrl>());
+        quipu_console::start(self.sockets, options).map_err(ConsoleError::Thread)?;
+        Ok(own)
+    }
+}
+
+fn url(name: &'static str, text: &str) -> Result<HttpUrl, ConsoleError> {
+    text.parse().map_err(|cause| ConsoleError::Url { name, cause })
+}
+
+/// Returns the registry. Its login and its TLS are in the client's properties, under Confluent's names.
+fn schema_registry(
+    settings: &BTreeMap<String, String>,
+    properties: &BTreeMap<String, String>,
+) -> Result<Option<SchemaRegistry>, ConsoleError> {
+    let own = properties.iter().filter_map(|(name, value)| {
+        Some((name.strip_prefix(OF_REGISTRY)?.to_owned(), value.clone()))
+    });
+    let mut own: BTreeMap<String, String> = own.collect();
+
+    let of_file = value_of(&own, "url").and_then(|urls| words(urls).next());
+    let Some(text) = value_of(settings, SCHEMA_REGISTRY).or(of_file) else { return Ok(None) };
+    let url = url(SCHEMA_REGISTRY, text)?;
+
+    let login =
+        [&own, properties].into_iter().find_map(|all| value_of(all, "basic.auth.user.info"));
+    let login = login.map(str::to_owned);
+    own.insert("security.protocol".into(), if url.is_https { "SSL" } else { "PLAINTEXT" }.into());
+    let security = of_client(&SecuritySettings::new(&own)).map_err(ConsoleError::RegistryTls)?;
+
+    Ok(Some(SchemaRegistry { url, login, tls: security.connector }))
+}

@@ -1,0 +1,75 @@
+//! The console of `quipu dev`. It runs in the parent process, so it stays when brokers are killed.
+
+use std::collections::BTreeMap;
+
+use quipu_core::config::value_validation::words;
+
+use super::DevArgs;
+use super::error::DevError;
+use super::layout::Layout;
+use super::process::{Stream, say};
+use crate::console::error::ConsoleError;
+use crate::console::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
+use crate::console::own_listener::{self, OwnListener};
+use crate::console::plan::{BoundConsole, is_true, value_of};
+use crate::security::dynamic_stores::DynamicStores;
+use crate::security::settings::{Protocol, SecuritySettings};
+use crate::security::{CONSOLE_LISTENER, of_http};
+use crate::settings::{from_environment, from_sets, merge};
+
+/// The address that turns the console off.
+const OFF: &str = "off";
+
+/// Takes the console's port, unless it is turned off.
+pub(super) fn bind(args: &DevArgs, layout: &Layout) -> Result<Option<BoundConsole>, DevError> {
+    let settings = settings(args)?;
+    if value_of(&settings, LISTEN).is_none_or(|address| address == OFF) {
+        return Ok(None);
+    }
+
+    let tls = is_true(&settings, TLS).then(|| {
+        of_http(CONSOLE_LISTENER, &SecuritySettings::new(&settings), &DynamicStores::default())
+    });
+    let tls = tls.transpose().map_err(ConsoleError::Tls)?.unwrap_or_default();
+    let plan = own_listener::plan(&settings, &[listener(&settings, layout)?], tls)?;
+
+    let (console, taken) = plan.bind_anywhere()?;
+    if let Some(taken) = taken {
+        say(Stream::Error, &format!("{taken} is taken, so the console uses another port"));
+    }
+    Ok(Some(console))
+}
+
+/// Returns the settings of the environment and the flags. Those of the console are checked, since no
+/// broker gets them.
+fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevError> {
+    let mut given = from_environment(std::env::vars_os())?;
+    given.extend(from_sets(&args.set)?);
+    given.extend(args.console_flags.given());
+
+    let own = given.iter().filter(|given| given.name.starts_with(PREFIX)).cloned();
+    if let Some(wrong) = merge(&[own.collect()]).err().into_iter().flatten().next() {
+        return Err(wrong.into());
+    }
+
+    let mut settings = BTreeMap::from([(LISTEN.to_owned(), DEFAULT_ADDRESS.to_owned())]);
+    settings.extend(given.into_iter().map(|given| (given.name, given.value)));
+    settings.extend(args.console.clone().map(|address| (LISTEN.to_owned(), address)));
+    Ok(settings)
+}
+
+/// Returns the one listener that all brokers have.
+fn listener(
+    settings: &BTreeMap<String, String>,
+    layout: &Layout,
+) -> Result<OwnListener, ConsoleError> {
+    const NAME: &str = "PLAINTEXT";
+
+    let map = words(value_of(settings, "listener.security.protocol.map").unwrap_or_default());
+    let mapped = map
+        .filter_map(|pair| pair.split_once(':'))
+        .filter(|(name, _)| name.trim().eq_ignore_ascii_case(NAME));
+    let protocol = Protocol::parse(mapped.last().map_or(NAME, |(_, protocol)| protocol.trim()))?;
+
+    Ok(OwnListener { name: NAME.into(), protocol, addresses: layout.client_addresses()? })
+}
