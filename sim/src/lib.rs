@@ -21,6 +21,7 @@ pub mod perf;
 pub mod plan;
 pub mod planted_bugs;
 pub mod quorum_coverage;
+mod replay;
 mod response_records;
 pub mod rng;
 pub mod run;

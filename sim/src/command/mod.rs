@@ -41,6 +41,9 @@ pub enum Command {
         /// Print the plan, and do not run it.
         #[arg(long)]
         show_plan: bool,
+        /// Write a page that shows the replicas over simulated time, with the faults and the broken claim.
+        #[arg(long, value_name = "FILE", conflicts_with = "show_plan")]
+        html: Option<PathBuf>,
     },
     /// Run many seeds.
     Sweep {
@@ -180,10 +183,11 @@ impl Command {
     pub fn run(self) -> Result<bool, String> {
         crate::panics::keep_quiet();
         match self {
-            Command::Run { seed, brokers, plan, trace, show_plan } => run::run(
+            Command::Run { seed, brokers, plan, trace, show_plan, html } => run::run(
                 plan_file::plan_of(seed.map(|seed| (seed, brokers)), plan.as_deref())?,
                 trace,
                 show_plan,
+                html.as_deref(),
             ),
             Command::Sweep { seeds, brokers, jobs, twice_every, keep_going, floors } => {
                 let options = sweep::Options { brokers, jobs, twice_every, keep_going };

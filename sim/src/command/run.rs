@@ -1,11 +1,18 @@
-//! `quipu-sim run`: runs one plan, and prints its story if wanted.
+//! `quipu-sim run`: runs one plan, and prints its story or writes its page if wanted.
+
+use std::path::Path;
 
 use super::{failure, plan_file};
 use crate::plan::Plan;
-use crate::run;
+use crate::{replay, run};
 
 /// Runs a plan, or only prints it. Returns true if all claims held.
-pub(super) fn run(plan: Plan, trace: bool, show_plan: bool) -> Result<bool, String> {
+pub(super) fn run(
+    plan: Plan,
+    trace: bool,
+    show_plan: bool,
+    html: Option<&Path>,
+) -> Result<bool, String> {
     if show_plan {
         println!("{}", plan_file::to_json(&plan));
         return Ok(true);
@@ -27,6 +34,13 @@ pub(super) fn run(plan: Plan, trace: bool, show_plan: bool) -> Result<bool, Stri
     if let Some(why) = outcome.discarded {
         println!("it proves nothing: {why}");
     }
+    if let Some(path) = html {
+        let page = replay::record(&plan, &outcome, &failure::again(&plan)).to_string();
+        std::fs::write(path, page)
+            .map_err(|why| format!("cannot write {}: {why}", path.display()))?;
+        println!("open {} in a browser", path.display());
+    }
+
     match &outcome.broken {
         None => Ok(true),
         Some(broken) => {

@@ -43,6 +43,7 @@ impl World {
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("fault: {fault:?}"));
         *self.struck.entry(fault.name()).or_insert(0) += 1;
+        self.strikes.push((now, index));
         self.watch.struck(fault.name());
         self.strike_server(index, &fault);
         self.strike_peers(index, &fault);

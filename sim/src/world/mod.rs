@@ -24,6 +24,7 @@ mod offline_replicas;
 mod operator_mistakes;
 mod outside;
 mod peer_streams;
+mod picture;
 mod process;
 pub mod progress;
 mod quorum_convergence;
@@ -92,6 +93,8 @@ pub struct World {
     pub watch: Watch,
     /// How often each kind of fault struck.
     pub struck: BTreeMap<&'static str, u64>,
+    /// When each fault has struck, with its index in the plan.
+    pub(crate) strikes: Vec<(Moment, usize)>,
     /// Whether any machine has lost power.
     pub lost_power: bool,
     /// The claims about progress and health.
@@ -157,6 +160,7 @@ impl World {
             users,
             history: history_of(&plan),
             struck: BTreeMap::new(),
+            strikes: Vec::new(),
             lost_power: false,
             progress: progress::Progress::default(),
             load_checks: None,
