@@ -1,6 +1,7 @@
 """Measurements that compare no brokers: the limits of the disk and the client, and Quipu's starts and many partitions."""
 import concurrent.futures, contextlib, os, socket, statistics, sys, time, urllib.request
 
+import console
 import machine
 from brokers import ROOT, Quipu, free_port
 from failed_logins import FailedLogins
@@ -114,6 +115,9 @@ class Studies:
                     time.sleep(1.05)
                 yield "one producer, /metrics scraped each second", producing.result()
                 yield "/metrics with 10,000 partitions", {"ms": statistics.median(took) * 1000, "MB": len(page) / 1e6, "lines": page.count(b"\n")}
+
+    def console(self):
+        return console.measure(self.args, self.work, self.broker())
 
     @contextlib.contextmanager
     def secured(self, protocol, *settings):
@@ -235,4 +239,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "security", "logins", "quotas"]

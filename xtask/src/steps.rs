@@ -113,6 +113,14 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Command(protections),
     )
     .counts(3_000),
+    step(Phase::Test, "console", "the web console in Chromium", Work::Possible(console)).counts(30),
+    step(
+        Phase::Named,
+        "kafka-console",
+        "its topics, records and groups against Apache Kafka",
+        Work::Command(kafka_console),
+    )
+    .counts(20),
     step(Phase::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Phase::Test,
@@ -120,7 +128,7 @@ pub(crate) const STEPS: &[Step] = &[
         "each package is installed, and a compose file runs",
         Work::Possible(packages),
     )
-    .counts(6),
+    .counts(7),
     step(Phase::Test, "fuzzers", "a build of the fuzz targets", Work::Command(fuzz::build)),
     step(Phase::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(
@@ -386,6 +394,27 @@ fn protections() -> Command {
         "python3",
         &["tests/logins/protections.py", "--binary", &tested_server().to_string_lossy()],
     )
+}
+
+/// Tests the console. Only a developer's machine may lack the browser.
+fn console() -> Result<Command, String> {
+    if !exists("chromium", &["--version"]) && !in_ci() {
+        return Err("it needs chromium".into());
+    }
+    Ok(console_tests(&[]))
+}
+
+fn kafka_console() -> Command {
+    console_tests(&["--kafka"])
+}
+
+fn console_tests(flags: &[&str]) -> Command {
+    let mut tests = command(
+        "python3",
+        &["tests/console/run.py", "--binary", &tested_server().to_string_lossy()],
+    );
+    tests.args(flags);
+    tests
 }
 
 fn kafka_logins() -> Command {

@@ -1,0 +1,114 @@
+"""Records that confluent-kafka's own serializers have written."""
+
+import datetime
+import decimal
+import json
+
+import fixtures
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.schema_registry.json_schema import JSONSerializer
+from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
+from confluent_kafka.serialization import SerializationContext
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format, timestamp_pb2
+from registry import Registry
+from visitor import MARKUP, SharedClusterTest
+
+LARGEST = 9223372036854775807
+
+AVRO = {
+    "type": "record",
+    "name": "Order",
+    "namespace": "shop",
+    "fields": [
+        {"name": "id", "type": "long"},
+        {"name": "note", "type": ["null", "string"]},
+        {"name": "state", "type": {"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]}},
+        {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}},
+        {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+        {"name": "counts", "type": {"type": "map", "values": {"type": "array", "items": "int"}}},
+        {"name": "before", "type": ["null", "State"]},
+    ],
+}
+
+ADDRESS_PROTO = """name: "shop/address.proto" package: "shop" syntax: "proto3"
+    message_type { name: "Address" field { name: "city" number: 1 type: TYPE_STRING } }"""
+ORDER_PROTO = """name: "shop/order.proto" package: "shop" syntax: "proto3"
+    dependency: "shop/address.proto" dependency: "google/protobuf/timestamp.proto"
+    message_type { name: "Unused" }
+    message_type { name: "Events" nested_type { name: "Order"
+        field { name: "order_id" number: 1 type: TYPE_INT64 }
+        field { name: "address" number: 2 type: TYPE_MESSAGE type_name: ".shop.Address" }
+        field { name: "at" number: 3 type: TYPE_MESSAGE type_name: ".google.protobuf.Timestamp" } } }"""
+
+
+def order_class():
+    pool = descriptor_pool.DescriptorPool()
+    pool.AddSerializedFile(timestamp_pb2.DESCRIPTOR.serialized_pb)
+    for text in ADDRESS_PROTO, ORDER_PROTO:
+        pool.Add(text_format.Parse(text, descriptor_pb2.FileDescriptorProto()))
+
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.Events.Order"))
+
+
+class Schemas(SharedClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.registry = SchemaRegistryClient({"url": fixtures.registry().url})
+
+    def check(self, serializer, value, decoder, expected):
+        topic = self.cluster.topic()
+        self.cluster.produce(topic, ["without a schema", serializer(value, SerializationContext(topic, "value"))])
+
+        # The number is not in the bytes of Avro and Protobuf.
+        self.visitor.open("records", topic=topic, search=str(LARGEST))
+        self.visitor.sees(f"{decoder}, schema ")
+        self.visitor.follow("1")
+        shown = self.visitor.card("Value").locator("pre").inner_text()
+        self.assertEqual(json.loads(shown, parse_float=str), expected)
+
+        self.visitor.follow("As hex")
+        self.visitor.sees("00 00 00 00 0")
+
+    def test_avro(self):
+        plain = {"id": LARGEST, "note": MARKUP, "state": "PAID", "counts": {"a": [1, -2], "b": []}, "before": "NEW"}
+        at = datetime.datetime(2026, 11, 22, 1, 30, 5, 250_000, datetime.timezone.utc)
+        value = plain | {"price": decimal.Decimal("-1234.50"), "at": at}
+
+        expected = plain | {"price": "-1234.50", "at": "2026-11-22T01:30:05.25Z"}
+        self.check(AvroSerializer(self.registry, json.dumps(AVRO)), value, "Avro", expected)
+
+    def test_protobuf(self):
+        order = order_class()
+        value = order(order_id=LARGEST, address={"city": MARKUP}, at={"seconds": 1_795_311_005})
+
+        expected = {"order_id": LARGEST, "address": {"city": MARKUP}, "at": "2026-11-22T01:30:05Z"}
+        self.check(ProtobufSerializer(order, self.registry), value, "Protobuf", expected)
+
+    def test_json_schema(self):
+        schema = json.dumps({"title": "Order", "type": "object", "properties": {"id": {"type": "integer"}}})
+        self.check(JSONSerializer(schema, self.registry), {"id": LARGEST}, "JSON Schema", {"id": LARGEST})
+
+    def test_unknown_schema_and_wrong_bytes_are_named(self):
+        topic = self.cluster.topic()
+        known = fixtures.registry().register("number", {"schema": '"long"'})["id"]
+        self.cluster.produce(topic, [b"\0\0\0\x30\x39\2", b"\0" + known.to_bytes(4, "big") + b"\xff"])
+
+        self.visitor.open("records", topic=topic)
+        self.visitor.sees("not decoded with schema 12345: the schema registry does not have it")
+        self.visitor.sees("Avro: it ends too early")
+        self.assertEqual(self.visitor.records()[1][3], "00 00 00 30 39 02")
+
+    def test_registry_gets_the_login_of_the_client_properties(self):
+        registry = self.enterContext(Registry("reader:secret"))
+        registry.register("number", {"schema": '"long"'})
+        topic = self.cluster.topic()
+        self.cluster.produce(topic, [b"\0\0\0\0\1\x54"])
+
+        for login, expected in ("reader:secret", "Avro, schema 1"), ("reader:wrong", "401 Unauthorized"):
+            file = fixtures.directory() / "client.properties"
+            file.write_text(f"schema.registry.url={registry.url}\nbasic.auth.user.info={login}\n")
+
+            visitor = self.visit(fixtures.console(self.cluster.bootstrap, "--command-config", file).url)
+            visitor.open("records", topic=topic)
+            visitor.sees(expected)

@@ -1,0 +1,34 @@
+"""Runs docs/compose-console.yaml with podman-compose."""
+
+import os
+import urllib.request
+
+from commands import ROOT, Container, attempt, sh, until
+
+PROJECT = f"console{os.getpid()}"
+BROKERS = [Container(f"{PROJECT}_quipu-{n}_1") for n in (1, 2, 3)]
+
+
+def page(path):
+    """Returns a page of the console, or nothing while it does not answer."""
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:9080/{path}") as response:
+            return response.read().decode()
+    except OSError:
+        return ""
+
+
+def compose_file_with_a_console_shows_a_record():
+    try:
+        sh("podman-compose", "-p", PROJECT, "-f", ROOT / "docs/compose-console.yaml", "up", "-d")
+        until("the console sees all brokers", lambda: "healthy: 3 brokers" in page("overview"))
+
+        sh("kcat", "-b", "127.0.0.1:9094", "-P", "-t", "orders", input="from the host\n")
+        until("it shows the record", lambda: "from the host" in page("records?topic=orders"))
+    except Exception:
+        print(*(f"--- {broker.name}\n{broker.log()[-4000:]}" for broker in BROKERS), sep="\n")
+        raise
+    finally:
+        attempt("podman", "rm", "--force", "--volumes", "--time=0", *(broker.name for broker in BROKERS))
+        attempt("podman", "network", "rm", "--force", f"{PROJECT}_default")
+        attempt("podman", "volume", "rm", "--force", *(f"{PROJECT}_quipu_{n}_data" for n in (1, 2, 3)))
