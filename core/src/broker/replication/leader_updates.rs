@@ -85,6 +85,10 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let own_delay = disk_timing::disk_delay(logs, loads, step.now.mono)
         + lifecycle.controller_silence(metadata, controller, step.now.mono);
     replication.unwatch(log);
+    if is_role_outdated(metadata, logs, log) {
+        return;
+    }
+
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
     let Role::Leads(leading) = &mut partition.role else { return };
     let now = step.now.mono;
@@ -119,6 +123,21 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         replication.proposals.push((log, proposal));
     }
     completion::deleted(metadata, logs, waiting, step, log, low);
+}
+
+/// Returns whether a partition that is led here has changed in the metadata since this broker began
+/// to stop. A stopping broker takes no new roles, and its old ISR must not be judged by the newer
+/// metadata: that may no longer show the eligible leaders which hold the high watermark back.
+fn is_role_outdated(metadata: &Metadata, logs: &Logs, log: LogId) -> bool {
+    if !logs.has_ended() {
+        return false;
+    }
+    let Some(Partition { role: Role::Leads(leading), .. }) = logs.partitions.get(&log) else {
+        return false;
+    };
+
+    let state = metadata.image().partition(log);
+    state.is_none_or(|state| state.partition_epoch != leading.partition_epoch())
 }
 
 /// Returns what the decisions of a partition's leader depend on.

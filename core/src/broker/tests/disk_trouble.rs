@@ -8,7 +8,7 @@ use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::controller::decide::decide;
 use crate::broker::coordinators::shard_loading::reload_shard;
-use crate::broker::interface::Note;
+use crate::broker::interface::{Input, Note};
 use crate::broker::lifecycle::heartbeats::begin_new_run;
 use crate::broker::partitions::disk_errors::take_offline;
 use crate::broker::partitions::roles::take_role;
@@ -46,6 +46,29 @@ fn write(trio: &mut Trio, at: usize) -> ErrorCode {
     let to = trio.rigs[at].produce("t", -1, batch(&["a"]));
     trio.run(100);
     trio.rigs[at].produced(to).error_code
+}
+
+#[test]
+fn stopping_leader_commits_nothing_after_it_was_replaced() {
+    let mut trio = Trio::new();
+    let slow = trio.others()[0];
+    let log = led_by(&mut trio, slow);
+
+    trio.rigs[slow].prompt = false;
+    trio.rigs[slow].produce("t", -1, batch(&["a"]));
+    trio.run(100);
+
+    // The first stop hands the partition over, and the second one does not wait for the disk.
+    for _ in 0..2 {
+        trio.rigs[slow].now.mono = trio.now;
+        trio.rigs[slow].step(Input::Stop);
+        trio.run(500);
+    }
+    assert_eq!(leader_of(&trio, slow, log), Some(slow));
+
+    resume(&mut trio.rigs[slow]);
+    assert_ne!(leader_of(&trio, slow, log), Some(slow));
+    assert_eq!(ends(&trio, log)[slow], (Offset(0), Offset(1)));
 }
 
 #[test]
