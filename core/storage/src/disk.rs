@@ -9,6 +9,9 @@
 use bytes::Bytes;
 use quipu_protocol::time::Timestamp;
 
+/// The number of bytes that a disk writes whole or not at all.
+pub(crate) const SECTOR: u64 = 512;
+
 /// The error of a disk operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]

@@ -15,6 +15,7 @@ mod lookups;
 mod many_logs;
 mod outdated;
 mod power_loss;
+mod raised_offsets;
 mod removed;
 mod restart;
 mod salvage;

@@ -24,7 +24,7 @@ const MAGIC: i8 = 2;
 
 /// The most offsets that can be missing between two batches. A segment has no more, because its
 /// indexes hold offsets relative to its base.
-const MAX_GAP: i64 = i32::MAX as i64;
+pub const MAX_GAP: i64 = i32::MAX as i64;
 
 const CODEC_MASK: i16 = 0b111;
 const LOG_APPEND_TIME: i16 = 1 << 3;

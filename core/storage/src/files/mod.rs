@@ -5,6 +5,7 @@ pub(crate) mod checksummed_file;
 pub(crate) mod crash_file;
 pub(crate) mod election;
 pub(crate) mod epoch_file;
+pub(crate) mod gap_bound;
 pub(crate) mod high_watermark_file;
 pub(crate) mod journal_frames;
 pub mod meta_properties;

@@ -25,6 +25,8 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The marker file of a log whose offsets may have gaps, because compaction has removed batches
 /// here or on its leader.
 pub(crate) const COMPACTED: &str = "compacted";
+/// The suffix of the file that is named after the gap bound of a log. It must end with [`TMP`].
+const GAP_BOUND: &str = ".gaps.tmp";
 /// The suffix of a segment that compaction writes, until it is in its place.
 const CLEANED: &str = ".cleaned";
 /// The suffixes of the files that keep truncated bytes.
@@ -186,6 +188,11 @@ pub(crate) fn compacted(dir: &str) -> String {
     format!("{dir}/{COMPACTED}")
 }
 
+/// Returns the path of the empty file whose name records the gap bound of a compacted log.
+pub(crate) fn gap_bound(dir: &str, bound: Offset) -> String {
+    format!("{dir}/{:020}{GAP_BOUND}", bound.0)
+}
+
 /// A parsed file name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
@@ -203,6 +210,8 @@ pub(crate) enum Named {
     Epochs,
     /// The marker file of a compacted log.
     Compacted,
+    /// The gap bound of a compacted log.
+    GapBound(Offset),
     /// A file whose writing was not finished.
     Tmp,
 }
@@ -214,6 +223,9 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
     }
     if name == COMPACTED {
         return Some(Named::Compacted);
+    }
+    if let Some(bound) = name.strip_suffix(GAP_BOUND) {
+        return number(bound).map(Named::GapBound);
     }
     if let Some(unfinished) = name.strip_suffix(TMP) {
         // Other programs use the suffix too.
@@ -284,6 +296,7 @@ mod tests {
         }
 
         assert_eq!(parse(&compacted("d")[2..]), Some(Named::Compacted));
+        assert_eq!(parse(&gap_bound("d", offset)[2..]), Some(Named::GapBound(offset)));
         assert_eq!(parse(&cleaned("d", offset, 17)[2..]), Some(Named::Cleaned(offset, 17)));
         let path = snapshot("d", offset, LeaderEpoch(5));
         assert_eq!(parse(&path[2..]), Some(Named::Snapshot(offset, LeaderEpoch(5))));

@@ -7,7 +7,7 @@ use quipu_protocol::ids::Offset;
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::batch::HEADER_BYTES;
 
-use crate::disk::{Disk, DiskResult};
+use crate::disk::{Disk, DiskResult, SECTOR};
 use crate::files::zeros::are_zeros;
 use crate::files::{checksummed_file, names};
 use crate::ops::{TailKind, TruncatedTail};
@@ -16,8 +16,6 @@ use crate::ops::{TailKind, TruncatedTail};
 const MAX_OF_A_KIND: usize = 4;
 /// The number of bytes read at once.
 const CHUNK: usize = 256 << 10;
-/// The number of bytes that a disk writes whole or not at all.
-const SECTOR: u64 = 512;
 /// Bytes count as the header of a later batch only if it begins within so many offsets of the known
 /// ones.
 const NEARBY_OFFSETS: i64 = 1 << 20;

@@ -8,13 +8,13 @@ use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::time::Timestamp;
 
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskResult};
 use crate::error::LogDamage;
 use crate::error::SalvageRefusal;
 use crate::error::StorageError;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
-use crate::files::{epoch_file, truncated_tails};
+use crate::files::{epoch_file, gap_bound, truncated_tails};
 use crate::ops::RecoveredLog;
 use crate::recovery::compaction::{SegmentFiles, finish_compaction};
 use crate::recovery::error::RecoveryError;
@@ -133,6 +133,7 @@ fn recover_files<D: Disk>(
         producers: producers.kept,
         producer_files: producers.files,
         snapshot: snapshot.as_ref().map(|(at, epoch, _)| (*at, *epoch)),
+        gap_bound: recover_gap_bound(store, dir, files, scanned.end)?,
         ..LogWriter::new(state, scanned.end)
     };
     store.logs.insert(found.log, writer);
@@ -181,11 +182,32 @@ fn finish_restart<D: Disk>(
         epochs_changed: true,
         snapshot: snapshot.as_ref().map(|(at, epoch, _)| (*at, *epoch)),
         pending_reset: Some(pending_reset),
+        gap_bound: recover_gap_bound(store, dir, files, new.at)?,
         ..LogWriter::new(store.shared.put(point.log, state), new.at)
     };
     store.logs.insert(point.log, writer);
 
     Ok(RecoveredLog { snapshot, ..recovered })
+}
+
+/// Returns the gap bound of a log that ends at `end`. A compacted log of an older release gets one,
+/// unless the disk is full.
+fn recover_gap_bound<D: Disk>(
+    store: &mut Store<D>,
+    dir: &str,
+    files: &LogFiles,
+    end: Offset,
+) -> DiskResult<Option<Offset>> {
+    if !files.compacted || files.gap_bound.is_some() {
+        return Ok(files.gap_bound);
+    }
+
+    match gap_bound::save(&store.shared.disk, dir, None, end) {
+        Err(error) if error.is_shortage() => return Ok(None),
+        saved => saved?,
+    }
+    store.round.dirs.insert(dir.to_string());
+    Ok(Some(end))
 }
 
 /// Returns the recovery result for a log whose segments were not read.

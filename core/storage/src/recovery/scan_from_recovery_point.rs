@@ -53,11 +53,12 @@ pub(crate) fn scan<D: Disk>(
     for (base, bytes) in files.segments.range(first..) {
         let from =
             scanned.segments.last().filter(|s| s.span.base == *base).map_or(0, |s| s.span.bytes);
-        let read = match scanned.segments.last().filter(|s| s.span.base == *base) {
-            Some(_) => scanned.rest_of(store, dir, *bytes)?,
-            None => scanned.next_segment(store, dir, *base, *bytes)?,
-        };
         let next = files.segments.range(Offset(base.0 + 1)..).next().map(|(base, _)| *base);
+        let extent = Extent { bytes: *bytes, next, gap_bound: gap_bound(found, files, next) };
+        let read = match scanned.segments.last().filter(|s| s.span.base == *base) {
+            Some(_) => scanned.rest_of(store, dir, extent)?,
+            None => scanned.next_segment(store, dir, *base, extent)?,
+        };
 
         // If the next segment begins exactly at this offset, nothing is missing. The rest of the
         // file was truncated when the segment was closed, but not durably.
@@ -108,6 +109,26 @@ struct Touched<F> {
     file: F,
     from: u64,
     to: u64,
+}
+
+/// The limits of a segment that is read.
+#[derive(Clone, Copy)]
+struct Extent {
+    /// The length of its file.
+    bytes: u64,
+    /// The base offset of the next segment.
+    next: Option<Offset>,
+    /// The highest base offset that a batch after a gap may have, if that is known.
+    gap_bound: Option<Offset>,
+}
+
+/// Returns the gap bound for the segment before `next`. The bound covers only gaps that were
+/// appended, so it does not apply to a segment that this broker may have compacted itself.
+fn gap_bound(found: &FoundLog, files: &LogFiles, next: Option<Offset>) -> Option<Offset> {
+    let is_read_again = found.rescan || found.salvage.is_some();
+    let may_be_cleaned = is_read_again || (found.point.is_none() && next.is_some());
+
+    files.gap_bound.filter(|_| !may_be_cleaned)
 }
 
 /// The result of reading a segment.
@@ -214,7 +235,7 @@ impl ScannedLog {
         store: &mut Store<D>,
         dir: &str,
         base: Offset,
-        bytes: u64,
+        extent: Extent,
     ) -> DiskResult<ReadOn<D::File>> {
         if base != self.end {
             let damage =
@@ -222,7 +243,7 @@ impl ScannedLog {
             return Ok(ReadOn { file: None, torn: Some((base, damage)) });
         }
         self.segments.push(Segment::empty(base, store.next_generation()));
-        self.rest_of(store, dir, bytes)
+        self.rest_of(store, dir, extent)
     }
 
     /// Reads the part of the last segment that is not known yet.
@@ -230,9 +251,9 @@ impl ScannedLog {
         &mut self,
         store: &mut Store<D>,
         dir: &str,
-        bytes: u64,
+        extent: Extent,
     ) -> DiskResult<ReadOn<D::File>> {
-        if bytes == self.bytes() {
+        if extent.bytes == self.bytes() {
             return Ok(ReadOn { file: None, torn: None });
         }
 
@@ -241,7 +262,7 @@ impl ScannedLog {
         let path = names::file(dir, base, FileKind::Log);
         let file = disk.open(&path)?;
 
-        match self.read_on(disk, file.clone(), bytes, store.options.index_interval_bytes) {
+        match self.read_on(disk, file.clone(), extent, store.options.index_interval_bytes) {
             Ok(()) => Ok(ReadOn { file: Some(file), torn: None }),
             Err(ScanError::Io(e)) => Err(e),
             Err(ScanError::Bad { position, defect }) => {
@@ -251,22 +272,24 @@ impl ScannedLog {
         }
     }
 
-    /// Reads the last segment from its known end up to byte `limit`.
+    /// Reads the last segment from its known end on.
     fn read_on<D: Disk>(
         &mut self,
         disk: &D,
         file: D::File,
-        limit: u64,
+        extent: Extent,
         interval: u32,
     ) -> Result<(), ScanError> {
         let known = self.epochs.last().filter(|_| !self.lacks_epochs);
         let epoch = known.map_or(LeaderEpoch(i32::MIN), |e| e.epoch);
-        let gaps_below = self.compacted.then_some(Offset(i64::MAX));
-        let mut scanner = BatchScanner::headers(disk, file, self.bytes(), limit)
+        let gaps_below = self.compacted.then_some(extent.next.unwrap_or(Offset(i64::MAX)));
+        let mut scanner = BatchScanner::headers(disk, file, self.bytes(), extent.bytes)
             .whole(CHUNK)
             .expecting(self.end)
             .not_before(epoch)
-            .with_gaps_below(gaps_below);
+            .with_gaps_below(gaps_below)
+            .with_gap_bound(extent.gap_bound)
+            .maybe_torn();
 
         while let Some(step) = scanner.next()? {
             self.note(&step, interval);

@@ -2,16 +2,18 @@
 
 use bytes::Bytes;
 use quipu_protocol::ids::{LeaderEpoch, Offset};
-use quipu_protocol::record::batch::HEADER_BYTES;
+use quipu_protocol::record::batch::{HEADER_BYTES, MAX_GAP};
 use quipu_protocol::record::control::is_marker;
 use quipu_protocol::record::{Batch, BatchHeader};
 use quipu_protocol::time::Timestamp;
 
-use crate::disk::{Disk, DiskError};
+use crate::disk::{Disk, DiskError, SECTOR};
 use crate::error::BatchDefect;
 
 /// The number of bytes read at once if only headers are needed.
 const HEADERS_CHUNK: usize = 16 << 10;
+/// The size of the base offset, with which a batch begins.
+const BASE_OFFSET_BYTES: usize = 8;
 
 /// An iterator over the batches of a segment file. Each batch must begin at the offset where the
 /// previous one ended, unless the log is compacted: then [`BatchHeader::follows`] is the rule.
@@ -28,6 +30,10 @@ pub(crate) struct BatchScanner<'a, D: Disk> {
     /// Set if the log is compacted, so that batches may be missing: the offset where the segment
     /// ends at the latest.
     gaps_below: Option<Offset>,
+    /// The highest base offset that a batch after a gap may have, if that is known.
+    gap_bound: Option<Offset>,
+    /// Whether a power loss may have left zeros in place of some sectors.
+    may_be_torn: bool,
     /// The largest timestamp of the file's first batch, if it is known.
     first_timestamp: Option<Timestamp>,
     /// The bytes that were read last, and their position in the file.
@@ -74,6 +80,8 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
             expected: None,
             epoch: LeaderEpoch(i32::MIN),
             gaps_below: None,
+            gap_bound: None,
+            may_be_torn: false,
             first_timestamp: None,
             chunk: Bytes::new(),
             chunk_at: 0,
@@ -96,6 +104,16 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
     /// damage.
     pub(crate) fn with_gaps_below(self, gaps_below: Option<Offset>) -> BatchScanner<'a, D> {
         BatchScanner { gaps_below, ..self }
+    }
+
+    /// Accepts a batch after a gap only if it begins at this offset at the latest.
+    pub(crate) fn with_gap_bound(self, gap_bound: Option<Offset>) -> BatchScanner<'a, D> {
+        BatchScanner { gap_bound, ..self }
+    }
+
+    /// Makes the scanner expect the tail that a power loss leaves.
+    pub(crate) fn maybe_torn(self) -> BatchScanner<'a, D> {
+        BatchScanner { may_be_torn: true, ..self }
     }
 
     /// Sets the largest timestamp that the file's first batch must have. A batch does not name its
@@ -153,6 +171,7 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
         }
 
         self.check(&header).map_err(bad)?;
+        self.check_gap(&header, position + size)?;
         Ok(Some(ScannedBatch { header, position, size, batch: None }))
     }
 
@@ -189,7 +208,9 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
             return Err(BatchDefect::ImpossibleOffsets { base, delta });
         }
 
-        let is_after_gap = |end| self.gaps_below.is_some() && header.follows(end, self.epoch);
+        let may_follow_gap = self.gaps_below.is_some()
+            && self.gap_bound.is_none_or(|bound| header.base_offset <= bound);
+        let is_after_gap = |end| may_follow_gap && header.follows(end, self.epoch);
         if let Some(expected) =
             self.expected.filter(|e| *e != header.base_offset && !is_after_gap(*e))
         {
@@ -219,6 +240,41 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
         Ok(())
     }
 
+    /// Checks a batch after a gap against the next one, which begins at `next_position`. A raised
+    /// base offset looks like a gap, and only the overlap with the next batch shows the damage.
+    fn check_gap(&self, header: &BatchHeader, next_position: u64) -> Result<(), ScanError> {
+        let base = header.base_offset;
+        let Some(expected) = self.expected.filter(|end| *end < base) else { return Ok(()) };
+        let Some(next) = self.base_offset_at(next_position)? else { return Ok(()) };
+
+        // If the batch would not fit before the next one anywhere, the next one is damaged.
+        let earliest_end = expected + (header.next_offset() - base);
+        let overlaps = (earliest_end..header.next_offset()).contains(&next);
+
+        // A torn batch must not discredit the synced one before it.
+        if overlaps && !(self.may_be_torn && looks_torn(next, next_position, header)) {
+            let defect = BatchDefect::UnexpectedOffset { expected, base };
+            return Err(ScanError::Bad { position: self.position, defect });
+        }
+        Ok(())
+    }
+
+    /// Returns the base offset of the batch at this position, if there is one.
+    fn base_offset_at(&self, position: u64) -> Result<Option<Offset>, ScanError> {
+        if position + BASE_OFFSET_BYTES as u64 > self.limit {
+            return Ok(None);
+        }
+
+        let decode = |bytes: &[u8]| bytes.first_chunk().map(|it| Offset(i64::from_be_bytes(*it)));
+        let skip = position.checked_sub(self.chunk_at).and_then(|s| usize::try_from(s).ok());
+        if let Some(base) = skip.and_then(|skip| self.chunk.get(skip..)).and_then(decode) {
+            return Ok(Some(base));
+        }
+
+        let bytes = self.disk.read_at(&self.file, position, BASE_OFFSET_BYTES);
+        Ok(decode(&bytes.map_err(ScanError::Io)?))
+    }
+
     /// Returns the batch whose header `peek` has returned, after checking its CRC. The batch is not
     /// passed.
     pub(crate) fn take(&mut self, step: &ScannedBatch) -> Result<Batch, ScanError> {
@@ -244,4 +300,20 @@ impl<'a, D: Disk> BatchScanner<'a, D> {
         self.chunk_at = self.position;
         Ok(self.chunk.clone())
     }
+}
+
+/// Returns whether the base offset at `position` spans two sectors, and the loss of one of them
+/// could have lowered it to `base`. `previous` is the batch before it.
+fn looks_torn(base: Offset, position: u64, previous: &BatchHeader) -> bool {
+    let bytes_in_second = (position + BASE_OFFSET_BYTES as u64) % SECTOR;
+    if !(1..BASE_OFFSET_BYTES as u64).contains(&bytes_in_second) {
+        return false;
+    }
+
+    let unit_of_first = 1_i64 << (8 * bytes_in_second);
+    let highest_valid = previous.next_offset().0.saturating_add(MAX_GAP);
+
+    let lacks_first = base.0 < unit_of_first && unit_of_first <= highest_valid;
+    let lacks_second = base.0 % unit_of_first == 0;
+    lacks_first || lacks_second
 }

@@ -10,6 +10,7 @@ use quipu_protocol::record::batch::PREFIX_BYTES;
 use crate::disk::{Disk, DiskError};
 use crate::error::ReadError;
 use crate::error::{LogDirFailure, StoreError};
+use crate::files::gap_bound;
 use crate::files::journal_frames::SegmentWrite;
 use crate::files::names::{self, FileKind};
 use crate::locks::{read, write};
@@ -155,7 +156,8 @@ impl<D: Disk> Store<D> {
             let epoch = state.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
             (state.view(log, state.segments.len() - 1), state.end, epoch)
         };
-        if has_gap(log, end, epoch, &pending.batches) {
+        if let Some(base) = end_of_last_gap(log, end, epoch, &pending.batches) {
+            self.raise_gap_bound(log, base)?;
             self.mark_compacted(log)?;
         }
         if self.round.segments_written.len() >= self.options.max_open_files {
@@ -199,11 +201,29 @@ impl<D: Disk> Store<D> {
         }
 
         self.make_files(log)?;
+        self.raise_gap_bound(log, Offset(0))?;
+
         let dir = Arc::clone(&read(&state).dir);
         let made = self.shared.disk.create(&names::compacted(&dir));
         self.or_full(log, made)?;
         self.round.dirs.insert(dir.to_string());
         write(&state).compacted = true;
+        Ok(())
+    }
+
+    /// Lets recovery accept gaps that end at this offset or before. The bound becomes durable with
+    /// this round.
+    fn raise_gap_bound(&mut self, log: LogId, to: Offset) -> Result<(), StoreError> {
+        let old = self.writer(log).gap_bound;
+        if old.is_some_and(|old| old >= to) {
+            return Ok(());
+        }
+
+        let dir = Arc::clone(&read(&self.writer(log).state).dir);
+        let saved = gap_bound::save(&self.shared.disk, &dir, old, to);
+        self.or_full(log, saved)?;
+        self.round.dirs.insert(dir.to_string());
+        self.writer(log).gap_bound = Some(to);
         Ok(())
     }
 
@@ -233,19 +253,26 @@ fn is_active_loaded(state: &LogState) -> bool {
     state.segments.last().expect("a log has a segment").loaded.is_some()
 }
 
-/// Returns true if there is a gap before one of the batches. Panics if they do not follow the end
-/// of the log: otherwise two records could have the same offset (KAFKA-3047).
-fn has_gap(log: LogId, mut end: Offset, mut epoch: LeaderEpoch, batches: &[Batch]) -> bool {
-    let mut gap = false;
+/// Returns the base offset of the last batch that follows a gap. Panics if the batches do not
+/// follow the end of the log: otherwise two records could have the same offset (KAFKA-3047).
+fn end_of_last_gap(
+    log: LogId,
+    mut end: Offset,
+    mut epoch: LeaderEpoch,
+    batches: &[Batch],
+) -> Option<Offset> {
+    let mut gap_end = None;
     for batch in batches {
         let header = batch.header();
         let base = header.base_offset;
         assert!(header.follows(end, epoch), "{log:?} ends at {end}, an append begins at {base}");
-        gap |= base != end;
+        if base != end {
+            gap_end = Some(base);
+        }
         (end, epoch) = (header.next_offset(), header.leader_epoch);
     }
 
-    gap
+    gap_end
 }
 
 /// Returns the parts of a vectored write: for each batch the prefix with its offset and epoch, and

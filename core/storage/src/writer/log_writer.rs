@@ -43,6 +43,8 @@ pub(crate) struct LogWriter {
     /// Set while a log that was truncated inside a gap lacks the empty batch that ends there: the
     /// new end, and the leader epoch of the gap.
     pub(crate) fills_to: Option<(Offset, LeaderEpoch)>,
+    /// The gap bound in the log's directory, if there is one.
+    pub(crate) gap_bound: Option<Offset>,
 }
 
 impl LogWriter {
@@ -62,6 +64,7 @@ impl LogWriter {
             known_at: None,
             pending_reset: None,
             fills_to: None,
+            gap_bound: None,
         }
     }
 
