@@ -18,12 +18,50 @@ pub struct HighWatermarkNeverFalls {
     /// Logs that may lack committed records, because of an unclean leader election or because disks
     /// have lost them.
     let_go: BTreeSet<LogId>,
+    /// The falls in paused logs, by broker. A move between disks holds back the operation that
+    /// replaces or restarts a log, so these falls are judged when the pause ends.
+    paused_falls: Vec<Vec<Fall>>,
+}
+
+/// A step in which the high watermark or the start offset of a log has fallen.
+#[derive(Clone)]
+struct Fall {
+    log: LogId,
+    topic: String,
+    before: (i64, i64),
+    after: (i64, i64),
 }
 
 impl HighWatermarkNeverFalls {
     /// Returns the claim for `servers` brokers.
     pub fn new(servers: usize) -> HighWatermarkNeverFalls {
-        HighWatermarkNeverFalls { seen: vec![BTreeMap::new(); servers], let_go: BTreeSet::new() }
+        HighWatermarkNeverFalls {
+            seen: vec![BTreeMap::new(); servers],
+            let_go: BTreeSet::new(),
+            paused_falls: vec![Vec::new(); servers],
+        }
+    }
+
+    /// Forgets a log whose place another one takes.
+    fn replaced(&mut self, server: usize, log: LogId) {
+        self.seen[server].remove(&log);
+        self.paused_falls[server].retain(|fall| fall.log != log);
+    }
+
+    fn restarted(&mut self, server: usize, log: LogId, at: i64) {
+        let falls = self.paused_falls[server].iter_mut().filter(|fall| fall.log == log);
+        let before_falls = falls.map(|fall| &mut fall.before);
+
+        for marks in before_falls.chain(self.seen[server].get_mut(&log)) {
+            *marks = begun_anew(*marks, at);
+        }
+    }
+
+    /// Judges the falls in logs that are no longer paused.
+    fn judge_falls(&mut self, server: usize, is_paused: impl Fn(LogId) -> bool) -> Verdict {
+        self.paused_falls[server]
+            .extract_if(.., |fall| !is_paused(fall.log))
+            .try_for_each(|fall| advances(&fall.topic, fall.log.partition, fall.before, fall.after))
     }
 }
 
@@ -48,7 +86,7 @@ impl Claim for HighWatermarkNeverFalls {
         match effect {
             // A follower whose leader lacks committed records starts again from the leader's log.
             Effect::Store { op: StoreOp::Restart { log, .. }, .. } if self.let_go.contains(log) => {
-                self.seen[scene.server].remove(log);
+                self.replaced(scene.server, *log);
             }
             // A partition that is moved away may come back. It then has a new log.
             // Another log takes its place.
@@ -60,11 +98,9 @@ impl Claim for HighWatermarkNeverFalls {
                     | StoreOp::AbandonCopy { log },
                 ..
             }
-            | Effect::Placed { log, dir: None } => drop(self.seen[scene.server].remove(log)),
+            | Effect::Placed { log, dir: None } => self.replaced(scene.server, *log),
             Effect::Store { op: StoreOp::Restart { log, at, .. }, .. } => {
-                if let Some(marks) = self.seen[scene.server].get_mut(log) {
-                    *marks = begun_anew(*marks, at.0);
-                }
+                self.restarted(scene.server, *log, at.0);
             }
             _ => {}
         }
@@ -72,6 +108,8 @@ impl Claim for HighWatermarkNeverFalls {
     }
 
     fn stepped(&mut self, scene: &Scene<'_>, model: &BrokerModel) -> Verdict {
+        self.judge_falls(scene.server, |log| scene.broker.is_paused(log))?;
+
         let several = self.seen.len() > 1;
         let (mut new, mut seen) = (Vec::new(), self.seen[scene.server].iter_mut().peekable());
         for (log, topic, _) in scene.logs() {
@@ -85,7 +123,14 @@ impl Claim for HighWatermarkNeverFalls {
                     now
                 }
             };
-            advances(topic, log.id().partition, before, now)?;
+            match advances(topic, log.id().partition, before, now) {
+                Err(_) if scene.broker.is_paused(log.id()) => {
+                    let fall = Fall { log: log.id(), topic: topic.to_string(), before, after: now };
+                    self.paused_falls[scene.server].push(fall);
+                }
+                verdict => verdict?,
+            }
+
             // The high watermark must also cover what earlier runs of the process have committed,
             // unless the disk was damaged. For the metadata log it is known only once the quorum
             // has a leader again.
@@ -105,6 +150,7 @@ impl Claim for HighWatermarkNeverFalls {
 
     fn ended(&mut self, server: usize, _: bool) {
         self.seen[server].clear();
+        self.paused_falls[server].clear();
     }
 }
 
@@ -133,7 +179,7 @@ fn advances(topic: &str, partition: i32, before: (i64, i64), now: (i64, i64)) ->
 
 #[cfg(test)]
 mod tests {
-    use super::{advances, begun_anew};
+    use super::*;
 
     #[test]
     fn falling_high_watermark_breaks_the_claim() {
@@ -141,6 +187,23 @@ mod tests {
         assert!(advances("t", 0, (5, 3), (5, 2)).is_err());
         assert!(advances("t", 0, (5, 3), (5, 3)).is_ok());
         assert!(advances("t", 0, (5, 3), (9, 5)).is_ok());
+    }
+
+    #[test]
+    fn fall_in_a_paused_log_needs_its_restart_once_the_pause_ends() {
+        let log = LogId::METADATA;
+        let judged = |before, restarts: &[i64]| {
+            let mut claim = HighWatermarkNeverFalls::new(1);
+            claim.paused_falls[0].push(Fall { log, topic: "t".into(), before, after: (5, 5) });
+            assert!(claim.judge_falls(0, |_| true).is_ok());
+
+            restarts.iter().for_each(|at| claim.restarted(0, log, *at));
+            claim.judge_falls(0, |_| false)
+        };
+
+        assert!(judged((7, 7), &[7, 5]).is_ok());
+        assert!(judged((7, 7), &[7]).is_err());
+        assert!(judged((8, 7), &[5]).is_err());
     }
 
     #[test]
