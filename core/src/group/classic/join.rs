@@ -30,7 +30,7 @@ pub(crate) struct Join {
     pub protocol_type: String,
     /// Copied from the request, because a member lives longer than the frame that contained it.
     pub protocols: Vec<(String, Bytes)>,
-    pub reason: String,
+    reason: Option<String>,
 }
 
 impl Join {
@@ -56,7 +56,15 @@ impl Join {
             instance: request.group_instance_id.map(Id::from),
             protocol_type: request.protocol_type,
             protocols: request.protocols.into_iter().map(|p| (p.name, own(&p.metadata))).collect(),
-            reason: request.reason.map_or_else(|| "not provided".to_owned(), |r| start_of(&r)),
+            reason: request.reason.filter(|reason| !reason.is_empty()).map(|it| start_of(&it)),
+        }
+    }
+
+    /// Returns a line for the history, with the reason that the client has given.
+    pub(crate) fn explain(&self, event: String) -> String {
+        match &self.reason {
+            Some(reason) => format!("{event}: {reason}"),
+            None => event,
         }
     }
 
@@ -236,7 +244,7 @@ impl ClassicGroup {
         context.alarm(alarm, context.config.new_member_join_timeout_ms);
         history.rebalance_begins(
             context.now,
-            &format!("member {id} at {} joined: {}", join.client_host, join.reason),
+            &join.explain(format!("member {id} at {} joined", join.client_host)),
         );
         self.rebalance(context, history, "a member is new");
     }
@@ -249,7 +257,7 @@ impl ClassicGroup {
         id: &Id,
         what: &str,
     ) {
-        let reason = format!("member {id} {what}: {}", join.reason);
+        let reason = join.explain(format!("member {id} {what}"));
         self.renew_member(context, &join, id);
         self.wait_for_join(context, &join, id);
         self.rebalance(context, history, &reason);

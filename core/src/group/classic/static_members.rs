@@ -34,7 +34,7 @@ impl ClassicGroup {
         member.client_id.clone_from(&join.client_id);
         member.client_host.clone_from(&join.client_host);
         self.heard_of(context, new);
-        history.note(context.now, format!("member {old} came back as {new}: {}", join.reason));
+        history.note(context.now, join.explain(format!("member {old} came back as {new}")));
 
         match self.state {
             State::Stable => match self.kept_assignment(context, old, new) {
