@@ -10,10 +10,9 @@ use quipu_core::broker::history::ClusterEvent;
 use quipu_picture::picture::{BrokerColumn, Picture};
 use quipu_picture::replay::{Frame, Replay};
 use quipu_picture::timeline::{Entry, Timeline};
-use serde_json::Value;
 
 use crate::plan::Plan;
-use crate::plan::fault::Fault;
+use crate::plan::fault_texts::describe;
 use crate::run::Outcome;
 use crate::world::World;
 
@@ -182,47 +181,4 @@ fn entry(at_us: u64, kind: &'static str, text: String) -> Entry {
 
 fn milliseconds(us: u64) -> i64 {
     (us / 1_000) as i64
-}
-
-/// Describes a fault. A plan counts brokers from 0, and the picture from 1.
-fn describe(fault: &Fault) -> String {
-    let json = serde_json::to_value(fault).expect("a fault is part of a plan in JSON");
-    let fields = json.as_object().and_then(|variant| variant.values().next()?.as_object());
-    let id = |index: &Value| index.as_u64().unwrap_or(0) + 1;
-    let broker = |index: &Value| format!("broker {}", id(index));
-
-    let field = |(name, value): (&String, &Value)| match name.as_str() {
-        "draw" | "shape" | "tells" | "weather" => None,
-        "server" | "one" | "other" => Some(broker(value)),
-        "from" | "to" => Some(format!("{name} {}", broker(value))),
-        "user" => Some(format!("client {value}")),
-        "ms" => Some(format!("for {value} ms")),
-        "down_ms" => Some(format!("down for {value} ms")),
-        "ways" => {
-            let ways =
-                value.as_array()?.iter().map(|way| format!("{}→{}", id(&way[0]), id(&way[1])));
-            Some(format!("cuts {}", ways.collect::<Vec<_>>().join(" ")))
-        }
-        _ => Some(format!("{name} {}", with_brokers(value).to_string().replace('"', ""))),
-    };
-
-    let mut details: Vec<String> = fields.into_iter().flatten().filter_map(field).collect();
-    details.sort_by_key(|detail| !detail.starts_with("broker"));
-    [fault.name().to_owned()].into_iter().chain(details).collect::<Vec<_>>().join(", ")
-}
-
-/// Replaces the index of a server by the id of its broker, in the details of an operator's mistake.
-fn with_brokers(value: &Value) -> Value {
-    let field = |(name, value): (&String, &Value)| match value.as_u64().filter(|_| name == "server")
-    {
-        Some(index) => ("broker".to_owned(), (index + 1).into()),
-        None => (name.clone(), value.clone()),
-    };
-
-    value.as_object().map_or(value.clone(), |fields| fields.iter().map(field).collect())
-}
-
-#[test]
-fn fault_names_the_broker_of_the_picture() {
-    assert_eq!(describe(&Fault::Kill { server: 0, down_ms: 70 }), "kill, broker 1, down for 70 ms");
 }

@@ -5,6 +5,7 @@ pub mod brokers;
 pub mod costs;
 pub mod draw;
 pub mod fault;
+pub(crate) mod fault_texts;
 pub(crate) mod heavy_load;
 pub mod limits;
 pub mod load_bursts;
