@@ -20,24 +20,41 @@ use crate::settings::{from_environment, from_sets, merge};
 /// The address that turns the console off.
 const OFF: &str = "off";
 
-/// Takes the console's port, unless it is turned off.
+/// Takes the console's port, unless it is turned off. A console that nobody has asked for does not
+/// keep the brokers from starting.
 pub(super) fn bind(args: &DevArgs, layout: &Layout) -> Result<Option<BoundConsole>, DevError> {
-    let settings = settings(args)?;
+    let mut settings = settings(args)?;
+    let is_asked_for = settings.keys().any(|name| name.starts_with(PREFIX));
+
+    settings.entry(LISTEN.to_owned()).or_insert(DEFAULT_ADDRESS.to_owned());
     if value_of(&settings, LISTEN).is_none_or(|address| address == OFF) {
         return Ok(None);
     }
 
-    let tls = is_true(&settings, TLS).then(|| {
-        of_http(CONSOLE_LISTENER, &SecuritySettings::new(&settings), &DynamicStores::default())
+    match take_port(&settings, layout) {
+        Err(why) if !is_asked_for => {
+            say(Stream::Error, &format!("there is no console: {why}"));
+            Ok(None)
+        }
+        console => Ok(Some(console?)),
+    }
+}
+
+fn take_port(
+    settings: &BTreeMap<String, String>,
+    layout: &Layout,
+) -> Result<BoundConsole, ConsoleError> {
+    let tls = is_true(settings, TLS).then(|| {
+        of_http(CONSOLE_LISTENER, &SecuritySettings::new(settings), &DynamicStores::default())
     });
     let tls = tls.transpose().map_err(ConsoleError::Tls)?.unwrap_or_default();
-    let plan = own_listener::plan(&settings, &[listener(&settings, layout)?], tls)?;
+    let plan = own_listener::plan(settings, &[listener(settings, layout)?], tls)?;
 
     let (console, taken) = plan.bind_anywhere()?;
     if let Some(taken) = taken {
         say(Stream::Error, &format!("{taken} is taken, so the console uses another port"));
     }
-    Ok(Some(console))
+    Ok(console)
 }
 
 /// Returns the settings of the environment and the flags. Those of the console are checked, since no
@@ -52,8 +69,8 @@ fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevError> {
         return Err(wrong.into());
     }
 
-    let mut settings = BTreeMap::from([(LISTEN.to_owned(), DEFAULT_ADDRESS.to_owned())]);
-    settings.extend(given.into_iter().map(|given| (given.name, given.value)));
+    let mut settings: BTreeMap<String, String> =
+        given.into_iter().map(|given| (given.name, given.value)).collect();
     settings.extend(args.console.clone().map(|address| (LISTEN.to_owned(), address)));
     Ok(settings)
 }
