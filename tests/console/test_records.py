@@ -3,6 +3,7 @@
 import json
 import random
 
+from confluent_kafka.admin import NewPartitions
 from playwright.sync_api import expect
 from visitor import MARKUP, SharedClusterTest
 
@@ -119,3 +120,8 @@ class Records(SharedClusterTest):
 
         expect(visitor.page.locator("#records tbody tr")).to_have_count(2)
         self.assertEqual([partition for partition, *_ in visitor.records()], [1, 0])
+
+        self.cluster.admin.create_partitions([NewPartitions(topic, 3)])[topic].result()
+        fixtures.until("it has grown", lambda: len(self.cluster.metadata(topic).topics[topic].partitions) == 3)
+        self.cluster.produce(topic, [{"value": "wanted in a new partition", "partition": 2}])
+        visitor.sees("wanted in a new partition")

@@ -81,6 +81,20 @@ class Topics(SharedClusterTest):
         visitor.confirm("Delete topic", topic)
         fixtures.until("it is gone", lambda: visitor.open("topic", topic=topic) == 404)
 
+    def test_preview_does_not_apply_to_a_new_topic_of_that_name(self):
+        visitor = self.visitor
+        topic = self.cluster.topic()
+        self.cluster.produce(topic, ["old"])
+        visitor.open("delete-records", topic=topic)
+        visitor.submit("Preview", {"Delete all records before": "the end"})
+
+        self.cluster.admin.delete_topics([topic])[topic].result()
+        self.cluster.topic(name=topic)
+        self.cluster.produce(topic, ["new"])
+
+        self.assertEqual(visitor.confirm("Delete records", topic), 400)
+        visitor.sees("created again")
+
     def test_markup_in_any_parameter_stays_text(self):
         names = ["topic", "group", "search", "id", "user", "config", "notice", "page", "principal", "name", "host"]
         routes = "replicas topics topic records record groups group security produce set-config delete-records delete-group"

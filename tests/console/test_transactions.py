@@ -30,6 +30,7 @@ class Transactions(SharedClusterTest):
 
         ended = ["committed", "commit marker", "aborted", "abort marker"]
         self.assertEqual(self.states(topic), [*ended, "pending"])
+        self.assertEqual(len(visitor.download("Download the committed ones").splitlines()), 1)
 
         visitor.open("transactions")
         expect(visitor.row(MARKUP, "Ongoing")).to_contain_text(f"{topic}-0")

@@ -52,6 +52,12 @@ impl Connection {
         Connection { timeout, ..self.clone() }
     }
 
+    /// Makes this client share with another one of the same cluster what its errors rely on: whether
+    /// the bootstrap servers are right.
+    pub fn beside(self, other: &Connection) -> Connection {
+        Connection { was_answered: other.was_answered.clone(), ..self }
+    }
+
     /// Sends a request, and returns its response.
     pub async fn send<R>(
         &self,
@@ -62,12 +68,13 @@ impl Connection {
         Response: Answer<R>,
     {
         let request = request.into();
-        let needs_quorum = target == Target::Controller
-            || matches!(request, Request::ApiVersions(_) | Request::Metadata(_));
+        let is_for_controller = target == Target::Controller;
+        let needs_quorum =
+            is_for_controller || matches!(request, Request::ApiVersions(_) | Request::Metadata(_));
         let response = match self.kafka.call(target, request, self.timeout).await {
             Ok(response) => response,
             Err(error) if !is_silence(&error) => return Err(error.into()),
-            Err(error) if needs_quorum => return Err(self.explain(error).await),
+            Err(error) if needs_quorum => return Err(self.explain(error, is_for_controller).await),
             Err(error) => return Err(self.unanswered(error)),
         };
         self.was_answered.store(true, Relaxed);
@@ -77,9 +84,12 @@ impl Connection {
     }
 
     /// Tells a broker that holds requests back from a wrong address.
-    async fn explain(&self, error: CallError) -> AdminError {
+    async fn explain(&self, error: CallError, is_for_controller: bool) -> AdminError {
         match first_waiting(&self.security, &self.bootstrap).await {
             Some(address) => AdminError::NotServing { address },
+            None if is_for_controller && self.was_answered.load(Relaxed) => {
+                AdminError::NoController(error)
+            }
             None => self.unanswered(error),
         }
     }

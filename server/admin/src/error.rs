@@ -86,6 +86,13 @@ pub enum AdminError {
     #[error("{0} (a broker of the cluster is down or hangs; `quipu cluster health` tells more)")]
     BrokerDown(CallError),
 
+    /// The active controller has not answered, although a broker has answered another request.
+    #[error(
+        "{0} (no active controller has answered. There is none without a majority of the voters; \
+         `quipu cluster health` tells more. A change that was sent may still be made)"
+    )]
+    NoController(CallError),
+
     /// A broker seems to run, but holds its requests back.
     #[error(
         "{address} accepts connections, but has not answered in time. A broker does that while it \

@@ -113,6 +113,11 @@ pub async fn fetch(
 }
 
 impl TransactionState {
+    /// Returns whether the records count: they need no commit, or have had it.
+    pub fn is_committed(self) -> bool {
+        matches!(self, TransactionState::None | TransactionState::Committed)
+    }
+
     /// Returns whether the batch is a marker, which consumers never see.
     pub fn is_marker(self) -> bool {
         matches!(self, TransactionState::CommitMarker | TransactionState::AbortMarker)

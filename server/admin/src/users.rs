@@ -30,9 +30,9 @@ pub async fn describe(
     cluster: &Connection,
     user: Option<&str>,
 ) -> Result<Vec<UserCredential>, AdminError> {
-    let request = DescribeUserScramCredentialsRequest {
-        users: user.map(|name| vec![UserName { name: name.into() }]),
-    };
+    // An empty list asks for all, as null does. Kafka 4.4 never sends its denial of null.
+    let users = user.map(|name| UserName { name: name.into() }).into_iter().collect();
+    let request = DescribeUserScramCredentialsRequest { users: Some(users) };
     let response: DescribeUserScramCredentialsResponse = cluster.send(Target::Any, request).await?;
     accepted(response.error_code, &response.error_message)?;
 

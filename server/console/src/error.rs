@@ -63,9 +63,10 @@ fn status_of(error: &AdminError) -> StatusCode {
         | AdminError::TopicNotListed { .. }
         | AdminError::GroupNotFound { .. }
         | AdminError::TransactionNotFound { .. } => StatusCode::NOT_FOUND,
-        AdminError::Unanswered(_) | AdminError::BrokerDown(_) | AdminError::NotServing { .. } => {
-            StatusCode::SERVICE_UNAVAILABLE
-        }
+        AdminError::Unanswered(_)
+        | AdminError::BrokerDown(_)
+        | AdminError::NoController(_)
+        | AdminError::NotServing { .. } => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::UNPROCESSABLE_ENTITY,
     }
 }

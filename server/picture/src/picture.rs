@@ -133,6 +133,10 @@ impl PartitionRow {
         self.leader == Some(replica.broker)
     }
 
+    fn has_silent_leader(&self) -> bool {
+        self.replicas.iter().any(|replica| replica.is_offline && self.leads(replica))
+    }
+
     fn role(&self, replica: &Replica) -> Role {
         let (class, label) = match (replica.is_offline, self.leads(replica), replica.is_in_sync) {
             (true, true, _) => ("offline", "Leader, offline"),

@@ -65,7 +65,6 @@ impl ClientFile {
             bootstrap: servers.map(server_address).collect::<Result<_, _>>()?,
             client_id: values.get("client.id").cloned(),
             security: Security::default(),
-
             properties: Properties(values),
         })
     }

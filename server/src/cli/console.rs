@@ -148,8 +148,9 @@ impl Flags {
     fn tls(&self) -> Result<Security, ConsoleError> {
         let Some(certificate) = &self.tls_certificate else { return Ok(Security::default()) };
         let read = |path: &PathBuf| {
-            std::fs::read_to_string(path)
-                .map_err(|cause| ConsoleError::Read { path: path.clone(), cause })
+            let bytes = std::fs::read(path)
+                .map_err(|cause| ConsoleError::Read { path: path.clone(), cause })?;
+            String::from_utf8(bytes).map_err(|_| ConsoleError::NotPem(path.clone()))
         };
 
         // A file with both is read again when it changes, as the keystore of a listener is.

@@ -52,6 +52,8 @@ pub(crate) enum ConsoleError {
     RegistryTls(SecurityError),
     #[error("{}: {cause}", .path.display())]
     Read { path: PathBuf, cause: io::Error },
+    #[error("{} is not in PEM format; `openssl x509` and `openssl pkey` convert it with -inform DER", .0.display())]
+    NotPem(PathBuf),
     #[error("cannot start the console's thread: {0}")]
     Thread(io::Error),
     #[error(transparent)]

@@ -1,6 +1,7 @@
 //! Adds and deletes ACLs.
 
 use std::fmt::Debug;
+use std::net::IpAddr;
 
 use quipu_admin::acls;
 use quipu_core::security::acl::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceType};
@@ -48,7 +49,9 @@ pub(super) async fn add_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
         select("resource", "Resource", ResourceType::VALUES, &ResourceType::Topic),
         Field::text("name", "Name").help("A name, a prefix, or * for all. The cluster needs none."),
         select("pattern", "The name is", PatternType::VALUES, &PatternType::Literal),
-        Field::text("host", "From host").with_default("*").help("An IP address, or * for all."),
+        Field::text("host", "From host")
+            .with_default("*")
+            .help("An IP address, a network such as 10.0.0.0/8, or * for all."),
     ]))
 }
 
@@ -60,12 +63,22 @@ pub(super) async fn add(visit: &Visit<'_>) -> Submitted {
         _ => params.required("name")?,
     };
 
+    // Brokers accept both of these, and the ACL then applies to nothing.
+    if name == "*" && acl.pattern == PatternType::Prefixed {
+        return Err(ConsoleError::invalid("pattern", "Only a literal * stands for all names."));
+    }
+    let host = params.required("host")?;
+    let address = host.split('/').next().unwrap_or(host);
+    if host != "*" && address.parse::<IpAddr>().is_err() {
+        return Err(ConsoleError::invalid("host", "Enter an IP address, a network, or *."));
+    }
+
     let creation = AclCreation {
         resource_type: acl.resource as i8,
         resource_name: name.to_owned(),
         resource_pattern_type: acl.pattern as i8,
         principal: params.required("principal")?.to_owned(),
-        host: params.required("host")?.to_owned(),
+        host: host.to_owned(),
         operation: acl.operation as i8,
         permission_type: acl.permission as i8,
     };

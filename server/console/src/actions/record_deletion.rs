@@ -48,6 +48,7 @@ pub(super) async fn preview(visit: &Visit<'_>) -> Submitted {
     };
 
     let partition: Option<i32> = params.number("partition")?;
+    let id = topic_id(visit, topic).await?;
     let plan =
         record_deletion::plan(&visit.cluster.client.admin, topic, partition.as_slice(), before)
             .await?;
@@ -58,14 +59,21 @@ pub(super) async fn preview(visit: &Visit<'_>) -> Submitted {
         return Err(ConsoleError::invalid("at", "There are no records before that."));
     }
 
-    Ok(Outcome::Next(confirmation(topic, &moves)))
+    Ok(Outcome::Next(confirmation(topic, &id, &moves)))
 }
 
 pub(super) async fn confirm_form(visit: &Visit<'_>) -> Result<Form, ConsoleError> {
-    Ok(confirmation(visit.params.name("topic")?, &offset_plan::read(visit.params.posted(PLAN))?))
+    let params = visit.params;
+    let plan = offset_plan::read(params.posted(PLAN))?;
+
+    Ok(confirmation(params.name("topic")?, params.text("id"), &plan))
 }
 
-fn confirmation(topic: &str, plan: &[Move]) -> Form {
+async fn topic_id(visit: &Visit<'_>, topic: &str) -> Result<String, ConsoleError> {
+    Ok(visit.cluster.client.topic(topic).await?.topic_id.to_string())
+}
+
+fn confirmation(topic: &str, id: &str, plan: &[Move]) -> Form {
     let records = plan
         .iter()
         .map(|it| it.to.saturating_sub(it.from.unwrap_or(0)))
@@ -75,7 +83,7 @@ fn confirmation(topic: &str, plan: &[Move]) -> Form {
     let columns = ["Partition", "#Starts at", "#Will start at", "#Deleted"];
 
     Form::new("Delete records".into(), Some(Link::topic(topic)), "Delete records")
-        .posting_to(url("confirm-deletion", &[("topic", topic)]))
+        .posting_to(url("confirm-deletion", &[("topic", topic), ("id", id)]))
         .intro(&text)
         .preview(offset_plan::table(plan, columns, count))
         .fields([offset_plan::field(plan)])
@@ -85,6 +93,12 @@ fn confirmation(topic: &str, plan: &[Move]) -> Form {
 pub(super) async fn delete(visit: &Visit<'_>) -> Submitted {
     let topic = visit.params.name("topic")?;
     let plan = offset_plan::read(visit.params.posted(PLAN))?;
+    if topic_id(visit, topic).await? != visit.params.text("id") {
+        let text =
+            "The topic was deleted and created again since this preview. Nothing was changed.";
+        return Err(ConsoleError::invalid(PLAN, text));
+    }
+
     let deletion =
         |it: &Move| Deletion { partition: it.partition, from: it.from.unwrap_or(0), to: it.to };
     let plan: Vec<Deletion> = plan.iter().map(deletion).collect();

@@ -13,6 +13,8 @@ use crate::error::ConsoleError;
 
 /// How long a page waits for a newer result before it shows the one that it has.
 const PATIENCE: Duration = Duration::from_millis(120);
+/// How long ago a verdict may have ceased to be current, and still be shown.
+const GRACE: Duration = Duration::from_secs(5);
 /// How long an error is kept.
 const ERROR_LIFE: Duration = Duration::from_secs(1);
 
@@ -62,7 +64,18 @@ impl<T: 'static> Cached<T> {
         self.last()
     }
 
-    /// Does the same, but waits for the first result.
+    /// Does the same for a verdict, which misleads if it is from an earlier visit.
+    pub(crate) async fn recent(
+        self: &Rc<Self>,
+        load: impl Future<Output = Result<T, ConsoleError>> + 'static,
+    ) -> Option<Outcome<T>> {
+        if self.loading_since.get().is_none() {
+            self.last.borrow_mut().take_if(|last| last.current_until.elapsed() > GRACE);
+        }
+        self.soon(load).await
+    }
+
+    /// Does the same as [`Self::soon`], but waits for the first result.
     pub(crate) async fn get(
         self: &Rc<Self>,
         load: impl Future<Output = Result<T, ConsoleError>> + 'static,
@@ -155,6 +168,18 @@ async fn request_that_hangs_leaves_the_last_value() {
 
         cached.expire();
         assert_eq!(*cached.get(std::future::pending()).await.unwrap(), 1);
+    };
+    tokio::task::LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test]
+async fn verdict_of_an_earlier_visit_is_not_shown() {
+    let test = async {
+        let cached = Cached::new(|_: &i32| Duration::ZERO);
+        assert_eq!(*cached.get(async { Ok(1) }).await.unwrap(), 1);
+        cached.last.borrow_mut().as_mut().unwrap().current_until -= 2 * GRACE;
+
+        assert!(cached.recent(std::future::pending()).await.is_none());
     };
     tokio::task::LocalSet::new().run_until(test).await;
 }

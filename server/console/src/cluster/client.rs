@@ -51,8 +51,8 @@ impl Client {
         let admin = connect(&settings, &security);
         Client {
             quick: admin.with_timeout(QUICK_TIMEOUT),
-            reader: connect(&settings, &security),
-            patient: connect(&settings, &security).with_timeout(LONG_TIMEOUT),
+            reader: connect(&settings, &security).beside(&admin),
+            patient: connect(&settings, &security).with_timeout(LONG_TIMEOUT).beside(&admin),
             admin,
             settings,
             security,
@@ -68,7 +68,7 @@ impl Client {
         let first_bootstrap = quipu_admin::connection::responsive(&self.security, bootstrap).await;
         let settings = ClientSettings { first_bootstrap, ..self.settings.clone() };
 
-        connect(&settings, &self.security).with_timeout(LONG_TIMEOUT)
+        connect(&settings, &self.security).with_timeout(LONG_TIMEOUT).beside(&self.admin)
     }
 
     pub(crate) fn broker_ids(&self) -> BTreeSet<i32> {

@@ -99,7 +99,7 @@ impl Cluster {
 
     pub(crate) async fn checkup(self: &Rc<Self>) -> Option<Outcome<Checkup>> {
         let this = self.clone();
-        self.checkup.soon(async move { this.load_checkup().await }).await
+        self.checkup.recent(async move { this.load_checkup().await }).await
     }
 
     pub(crate) async fn controller(self: &Rc<Self>) -> Option<i32> {
@@ -156,7 +156,7 @@ impl Cluster {
             Ok(hanging_transactions::find(&this.client.admin, &catalog.metadata).await?)
         };
 
-        self.hanging.soon(load).await
+        self.hanging.recent(load).await
     }
 
     async fn load_catalog(&self) -> Result<Catalog, ConsoleError> {

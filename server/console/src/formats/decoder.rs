@@ -24,6 +24,8 @@ const FAILURE_LIFE: Duration = Duration::from_secs(15);
 const ENCODED_BYTES: usize = 2 << 20;
 /// The bytes before a value with a schema: a zero, and the id of the schema.
 const FRAME_BYTES: usize = 5;
+/// Registries count their ids from 1, and rarely get this far.
+const LIKELY_IDS: u32 = 1 << 24;
 /// The most bytes that are shown in hexadecimal.
 const HEX_BYTES: usize = 16 << 10;
 
@@ -123,6 +125,8 @@ impl Decoder {
         let known = self.schemas.borrow().get(&id).map(|known| known.schema.clone());
 
         let decoded = match known {
+            // Other binary formats often begin with a zero, too.
+            None if self.registry.is_none() && id >= LIKELY_IDS => return None,
             None if self.registry.is_none() => {
                 Err("no schema registry was named at the start".into())
             }

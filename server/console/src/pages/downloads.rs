@@ -36,15 +36,16 @@ pub(crate) async fn download(visit: &Visit<'_>) -> Result<Response, ConsoleError
 }
 
 /// Writes the records in the order of their offsets, so that `quipu produce` can send them again.
+/// That would commit aborted and pending records, so those are left out.
 async fn page(visit: &Visit<'_>, topic: &str) -> Result<Response, ConsoleError> {
     let mut scanned = request::whole_page(visit, &visit.cluster.client.topic(topic).await?).await?;
-    if !scanned.rest.is_empty() || !scanned.problems.is_empty() {
+    if !scanned.rest.is_empty() {
         let text =
             "Not all of these records can be read at once now. Try again, or use `quipu consume`.";
         return Err(ConsoleError::Failed(text.into()));
     }
 
-    scanned.records.retain(|stored| !stored.state.is_marker());
+    scanned.records.retain(|stored| stored.state.is_committed());
     scanned.records.sort_by_key(|stored| (stored.partition, stored.record.offset));
 
     let mut lines = String::new();

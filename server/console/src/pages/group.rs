@@ -132,7 +132,12 @@ fn offsets(visit: &Visit<'_>, view: &GroupView) -> Html {
 
     let pager = Pager::new(visit.params, "group", "page", all.len(), PAGE_ROWS);
     let rows = pager.of(&all).iter().map(|of| {
-        let lag = view.lag(of).map(|lag| Cell::meter(lag, largest, count(lag)));
+        let lag = match view.committed.get(of).zip(view.end(of)) {
+            Some((committed, end)) if *committed > end => {
+                Some(Cell::badge(Tone::Warn, "beyond the end"))
+            }
+            _ => view.lag(of).map(|lag| Cell::meter(lag, largest, count(lag))),
+        };
         vec![
             Cell::Link(Link::topic(&of.topic)),
             Cell::figure(Some(of.partition)),

@@ -31,6 +31,9 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let columns = ["Group", "Kind", "State", "Topics", "#Lag", "Recent lag"];
     let body = match (shown.is_empty(), visit.params.text("search")) {
         (false, _) => pager.below(Table::html(&columns, rows)),
+        (true, _) if !list.failures.is_empty() => {
+            empty("No group is known", "Some brokers have not answered.")
+        }
         (true, "") => empty("No groups yet", "A group appears here when its first consumer joins."),
         (true, _) => empty("No group matches", "Change the filter."),
     };

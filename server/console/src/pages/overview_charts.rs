@@ -53,5 +53,8 @@ fn bytes_per_second(bytes: f64) -> String {
 }
 
 fn milliseconds(ms: f64) -> String {
-    format!("{} ms", rounded(ms))
+    match ms {
+        1e3.. => format!("{} s", rounded(ms / 1e3)),
+        _ => format!("{} ms", rounded(ms)),
+    }
 }

@@ -54,6 +54,7 @@ struct Row {
     href: String,
     time: String,
     key: Option<String>,
+    is_key_hex: bool,
     value: Option<String>,
     is_marker: bool,
     state: Option<(Tone, &'static str)>,
@@ -107,8 +108,14 @@ fn is_following(visit: &Visit<'_>) -> bool {
 fn links(visit: &Visit<'_>, topic: &str) -> Vec<Link> {
     let (text, follow) =
         if is_following(visit) { ("Stop following", "") } else { ("Follow live", "on") };
-    let from_newest =
-        [("follow", follow), ("start", ""), ("at", ""), ("cursor", ""), ("searched", "")];
+    let from_newest = [
+        ("follow", follow),
+        ("start", ""),
+        ("at", ""),
+        ("cursor", ""),
+        ("searched", ""),
+        ("skipped", ""),
+    ];
 
     let follow = Link::new(text, visit.params.url_with("records", &from_newest));
     let produce = visit.change("Produce", "produce", &[("topic", topic)]).map(Link::primary);
@@ -135,6 +142,9 @@ async fn add_records(
             "{undecoded} keys or values may have a schema, but were searched as bytes."
         ));
     }
+    if !params.text("skipped").is_empty() {
+        problems.push("An earlier page has named batches that it has skipped.".into());
+    }
     if !problems.is_empty() {
         page.add(banner(Tone::Warn, "Not everything could be read", &problems));
     }
@@ -144,7 +154,15 @@ async fn add_records(
     let searched =
         offsets_in(&scanned.covered).saturating_add(params.text("searched").parse().unwrap_or(0));
     let link = |route, cursor: &Cursor, searched: &str| {
-        params.url_with(route, &[("cursor", &cursor::write(cursor)), ("searched", searched)])
+        let skipped = if scanned.has_skipped && is_search && !is_live {
+            "yes"
+        } else {
+            params.text("skipped")
+        };
+        params.url_with(
+            route,
+            &[("cursor", &cursor::write(cursor)), ("searched", searched), ("skipped", skipped)],
+        )
     };
 
     let has_more = !scanned.rest.is_empty();
@@ -166,10 +184,20 @@ async fn add_records(
             && !params.text("cursor").is_empty(),
     };
 
-    let download = (!scanned.records.is_empty() && !is_live)
-        .then(|| Link::new("Download these", link("download", &found_in(scanned), "")));
+    let download = download_label(scanned).filter(|_| !is_live);
+    let download = download.map(|label| Link::new(label, link("download", &found_in(scanned), "")));
     let title = if is_search { "Matches" } else { "Records" };
     page.add(Card::new(title, Html::of(&list)).links(download).html());
+}
+
+fn download_label(scanned: &Scanned) -> Option<&'static str> {
+    let mut states = scanned.records.iter().map(|it| it.state).filter(|state| !state.is_marker());
+    if !states.clone().any(TransactionState::is_committed) {
+        return None;
+    }
+
+    let is_whole = states.all(TransactionState::is_committed);
+    Some(if is_whole { "Download these" } else { "Download the committed ones" })
 }
 
 fn no_records(is_search: bool, is_live: bool, has_more: bool) -> Html {
@@ -256,6 +284,7 @@ impl Row {
             },
             problem: problem.map(|problem| visible(problem, PROBLEM_BYTES, &[])),
             key: key.as_ref().map(|key| one_line(key, KEY_BYTES)),
+            is_key_hex: key.is_some_and(|key| key.format == Format::Hex),
             value: value.as_ref().map(|value| one_line(value, VALUE_BYTES)),
             is_marker,
             state: transaction_badge(stored.state),

@@ -17,12 +17,14 @@ use crate::view::link::Link;
 use crate::view::message::{Tone, empty};
 use crate::view::page::Page;
 use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
-use crate::view::text::{count, counted, duration, rounded, some_of};
+use crate::view::text::{count, counted, duration, rounded, shown};
 use crate::visit::Visit;
 
 /// The skew from which a topic is marked, if it has enough records for that to mean something.
 const NOTABLE_SKEW: f64 = 2.0;
 const NOTABLE_RECORDS: i64 = 1_000;
+/// The most configs in the row of a topic.
+const LISTED_CONFIGS: usize = 2;
 
 const COLUMNS: [&str; 9] = [
     "Topic",
@@ -119,7 +121,11 @@ fn row(topic: &MetadataResponseTopic, totals: &Totals, configs: Option<Vec<Strin
     };
     let configs = match configs {
         Some(set) if set.is_empty() => Cell::muted("none"),
-        Some(set) => Cell::code(&some_of(&set, 2)),
+        Some(set) => {
+            let more = (set.len() > LISTED_CONFIGS)
+                .then(|| format!("and {} more", set.len() - LISTED_CONFIGS));
+            Cell::Lines(set.iter().take(LISTED_CONFIGS).map(|it| shown(it)).chain(more).collect())
+        }
         None => Cell::figure(None::<String>),
     };
 

@@ -77,6 +77,10 @@ async fn read(
             let text = "To begin there, set Start to offset or time. Otherwise, empty the field.";
             return Err(ConsoleError::invalid("at", text));
         }
+        // A live view takes in the partitions that are added.
+        (cursor, ..) if !params.text("follow").is_empty() => {
+            (from(0).into_iter().chain(cursor::read(cursor)?).collect(), None)
+        }
         (cursor, ..) => (cursor::read(cursor)?, None),
     };
 

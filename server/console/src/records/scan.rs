@@ -56,6 +56,8 @@ pub(crate) struct Scanned {
     pub(crate) future: Cursor,
     /// The partitions that cannot be read now, and the batches that cannot be read at all.
     pub(crate) problems: Vec<String>,
+    /// Whether some of the problems are batches, which later pages leave out too.
+    pub(crate) has_skipped: bool,
     /// The keys and values that were searched without their schema.
     pub(crate) undecoded: usize,
 }
@@ -305,6 +307,7 @@ impl Scan<'_> {
             scanned.covered.extend((!covered.is_empty()).then_some((scan.partition, covered)));
             scanned.rest.extend((!rest.is_empty()).then_some((scan.partition, rest)));
 
+            scanned.has_skipped |= !scan.skipped.is_empty();
             let problems = scan.failure.iter().chain(&scan.skipped);
             scanned
                 .problems

@@ -24,6 +24,8 @@ pub(crate) enum Cell {
     Text(String),
     Muted(String),
     Code(String),
+    /// Lines of code, which are cut off and not wrapped.
+    Lines(Vec<String>),
     Link(Link),
     Badge(Tone, String),
     /// A bar that is filled to this percentage, and a text.
