@@ -3,6 +3,7 @@
 import json
 import random
 
+import fixtures
 from confluent_kafka.admin import NewPartitions
 from playwright.sync_api import expect
 from visitor import MARKUP, SharedClusterTest
@@ -122,6 +123,8 @@ class Records(SharedClusterTest):
         self.assertEqual([partition for partition, *_ in visitor.records()], [1, 0])
 
         self.cluster.admin.create_partitions([NewPartitions(topic, 3)])[topic].result()
-        fixtures.until("it has grown", lambda: len(self.cluster.metadata(topic).topics[topic].partitions) == 3)
-        self.cluster.produce(topic, [{"value": "wanted in a new partition", "partition": 2}])
+        producer = self.cluster.producer()
+        fixtures.until("it has grown", lambda: 2 in producer.list_topics(topic).topics[topic].partitions)
+        producer.produce(topic, "wanted in a new partition", partition=2)
+        producer.flush(fixtures.PATIENCE_S)
         visitor.sees("wanted in a new partition")

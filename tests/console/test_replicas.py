@@ -54,6 +54,17 @@ class Replicas(ConsoleTest):
         expect(self.replica(first)).to_contain_text("Leader")
         visitor.sees("the preferred leader is in sync, and takes over")
 
+    def test_lost_quorum_does_not_look_healthy(self):
+        visitor = self.visitor
+        leader = self.leader()
+        for broker in leader % 3 + 1, leader:
+            visitor.submit(f"Kill broker {broker}")
+
+        expect(self.row).to_contain_text("leader does not answer")
+        visitor.open("topics")
+        expect(visitor.row(self.topic)).to_contain_text("no answer")
+        visitor.sees("without a majority of its voters")
+
     def test_console_outlives_paused_and_killed_brokers(self):
         visitor = self.visitor
         visitor.submit("Pause broker 1")

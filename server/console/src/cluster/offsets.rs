@@ -24,12 +24,17 @@ pub(crate) type Placed = (TopicPartition, i32);
 /// A number for each partition.
 pub(crate) type Figures = BTreeMap<TopicPartition, i64>;
 
+/// The offsets that each broker has reported.
+pub(crate) type Answers = BTreeMap<i32, Result<Offsets, ConsoleError>>;
+
 /// The logs of partitions at their leaders.
 #[derive(Default)]
 pub(crate) struct Logs {
     pub(crate) starts: Figures,
     pub(crate) ends: Figures,
     pub(crate) bytes: Figures,
+    /// The leaders that have not answered.
+    pub(crate) silent: BTreeSet<i32>,
 }
 
 /// Returns those of a topic's partitions that have a leader, with it.
@@ -49,7 +54,7 @@ pub(crate) async fn by_broker(
     placed: &[Placed],
     timestamp: i64,
     end: EndOffset,
-) -> BTreeMap<i32, Result<Offsets, ConsoleError>> {
+) -> Answers {
     let mut asked: BTreeMap<i32, Vec<(&TopicPartition, i64)>> = BTreeMap::new();
     for (partition, broker) in placed {
         asked.entry(*broker).or_default().push((partition, timestamp));
@@ -64,7 +69,15 @@ pub(crate) async fn by_broker(
 
 /// Requests offsets from leaders. Returns those that are known.
 pub(crate) async fn known(connection: &Connection, placed: &[Placed], timestamp: i64) -> Figures {
-    let answers = by_broker(connection, placed, timestamp, EndOffset::HighWatermark).await;
+    figures(by_broker(connection, placed, timestamp, EndOffset::HighWatermark).await)
+}
+
+/// Returns the brokers that have not answered.
+pub(crate) fn silent(answers: &Answers) -> BTreeSet<i32> {
+    answers.iter().filter(|(_, answer)| answer.is_err()).map(|(broker, _)| *broker).collect()
+}
+
+fn figures(answers: Answers) -> Figures {
     let offsets = answers.into_values().flatten().flatten();
 
     offsets.filter_map(|(partition, offset)| Some((partition, offset.ok()?))).collect()
@@ -74,10 +87,10 @@ impl Logs {
     pub(crate) async fn measure(connection: &Connection, placed: &[Placed]) -> Logs {
         let (starts, ends, bytes) = tokio::join!(
             known(connection, placed, START),
-            known(connection, placed, END),
+            by_broker(connection, placed, END, EndOffset::HighWatermark),
             sizes(connection, placed)
         );
-        Logs { starts, ends, bytes }
+        Logs { starts, silent: silent(&ends), ends: figures(ends), bytes }
     }
 
     /// Returns the number of offsets in a partition. Compaction and transactions leave some unused.

@@ -85,7 +85,7 @@ pub(super) async fn measure(
     };
 
     let rows = partitions.iter().map(row).collect();
-    (rows, ends.iter().filter(|(_, answer)| answer.is_err()).map(|(broker, _)| *broker).collect())
+    (rows, offsets::silent(&ends))
 }
 
 async fn group_positions(

@@ -17,7 +17,7 @@ use crate::processes::{ProcessCommand, ProcessState};
 use crate::view::card::{Card, beside};
 use crate::view::form::{Field, filter};
 use crate::view::html::Html;
-use crate::view::message::{empty, error_banner, failed, loading};
+use crate::view::message::{empty, error_banner, failed, loading, silent_banner};
 use crate::view::page::Page;
 use crate::view::table::Pager;
 use crate::view::text::{count, counted, duration, visible};
@@ -47,7 +47,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let (picture, timeline) = tokio::join!(picture(visit, catalog.as_deref()), timeline(visit));
     if let Ok(catalog) = &catalog {
         page.subtitle = format!(
-            "{}, {} unhealthy, counted {} ago",
+            "{}, {} unhealthy in the metadata of {} ago",
             counted(catalog.partition_count(), "partition"),
             count(catalog.unhealthy),
             duration(catalog.age())
@@ -84,7 +84,7 @@ async fn picture(visit: &Visit<'_>, catalog: Result<&Catalog, &ConsoleError>) ->
 
     let note = match &fresh {
         Err(error) => error_banner(error),
-        Ok(_) if !partitions.is_empty() => Html::default(),
+        Ok(_) if !partitions.is_empty() => silent_banner(&silent),
         Ok(_) if visit.params.text("search").is_empty() => {
             empty("No partitions yet", "Create a topic, and its replicas appear here.")
         }

@@ -8,7 +8,7 @@ use quipu_client::TopicPartition;
 use quipu_core::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
 use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
-use crate::cluster::catalog::{condition_of, name_of};
+use crate::cluster::catalog::name_of;
 use crate::cluster::groups::{self, Group};
 use crate::cluster::offsets::{self, Logs, MAX_MEASURED};
 use crate::error::ConsoleError;
@@ -18,7 +18,7 @@ use crate::pages::topics::{Totals, state};
 use crate::view::card::{Card, columns, tile, tiles};
 use crate::view::html::Html;
 use crate::view::link::Link;
-use crate::view::message::{empty, failed, loading};
+use crate::view::message::{empty, failed, loading, silent_banner};
 use crate::view::page::Page;
 use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
 use crate::view::text::{count, rounded};
@@ -48,6 +48,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     page.links.extend(visit.change("Delete topic", "delete-topic", &this).map(Link::danger));
 
     let totals = Totals::of(visit, &topic, &logs);
+    page.add(silent_banner(&logs.silent));
     page.add(tiles(&[
         tile("Partitions", Some(count(all.len()))),
         tile("Replicas", all.first().map(|first| count(first.replica_nodes.len()))),
@@ -84,7 +85,7 @@ fn partitions(
 
         vec![
             Cell::Link(Link::new(&format!("Partition {number}"), browse)),
-            state(condition_of(partition)),
+            state(std::slice::from_ref(partition), logs),
             Cell::figure(Some(partition.leader_id).filter(|leader| *leader >= 0)),
             list(&partition.replica_nodes),
             list(&partition.isr_nodes),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_admin::configs::{self, ResourceKind};
 use quipu_admin::text::size;
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use quipu_picture::picture::Condition;
 
 use crate::cluster::catalog::{condition_of, name_of};
@@ -14,7 +14,7 @@ use crate::error::ConsoleError;
 use crate::view::card::Card;
 use crate::view::form::{Field, filter};
 use crate::view::link::Link;
-use crate::view::message::{Tone, empty};
+use crate::view::message::{Tone, empty, silent_banner};
 use crate::view::page::Page;
 use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
 use crate::view::text::{count, counted, duration, rounded, shown};
@@ -62,9 +62,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         set_configs(visit, topics)
     );
 
-    let rows = topics
-        .iter()
-        .map(|topic| row(topic, &Totals::of(visit, topic, &logs), configs.remove(name_of(topic))));
+    let rows = topics.iter().map(|topic| row(visit, topic, &logs, configs.remove(name_of(topic))));
     let body = match (topics.is_empty(), visit.params.text("search")) {
         (false, _) => pager.below(Table::html(&COLUMNS, rows)),
         (true, "") => empty("No topics yet", "Topics that this user may describe appear here."),
@@ -77,6 +75,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
 
     let note =
         format!("{}, listed {} ago", counted(listed.len(), "topic"), duration(catalog.age()));
+    page.add(silent_banner(&logs.silent));
     page.add(Card::new("Topics", body).note(note).html());
     Ok(page)
 }
@@ -113,7 +112,13 @@ async fn set_configs(
     set
 }
 
-fn row(topic: &MetadataResponseTopic, totals: &Totals, configs: Option<Vec<String>>) -> Vec<Cell> {
+fn row(
+    visit: &Visit<'_>,
+    topic: &MetadataResponseTopic,
+    logs: &Logs,
+    configs: Option<Vec<String>>,
+) -> Vec<Cell> {
+    let totals = Totals::of(visit, topic, logs);
     let is_skewed = totals.skew > Some(NOTABLE_SKEW) && totals.records > Some(NOTABLE_RECORDS);
     let skew = match totals.skew_text() {
         Some(text) if is_skewed => Cell::Badge(Tone::Warn, text),
@@ -131,7 +136,7 @@ fn row(topic: &MetadataResponseTopic, totals: &Totals, configs: Option<Vec<Strin
 
     vec![
         Cell::Link(Link::topic(name_of(topic))),
-        state(topic.partitions.iter().map(condition_of).min().unwrap_or(Condition::NoLeader)),
+        state(&topic.partitions, logs),
         Cell::Text(count(topic.partitions.len())),
         Cell::figure(topic.partitions.first().map(|first| first.replica_nodes.len())),
         Cell::figure(totals.records.map(count)),
@@ -142,9 +147,13 @@ fn row(topic: &MetadataResponseTopic, totals: &Totals, configs: Option<Vec<Strin
     ]
 }
 
-pub(super) fn state(condition: Condition) -> Cell {
-    match condition {
+/// Returns the worst state of these partitions.
+pub(super) fn state(partitions: &[MetadataResponsePartition], logs: &Logs) -> Cell {
+    let is_silent = partitions.iter().any(|it| logs.silent.contains(&it.leader_id));
+
+    match partitions.iter().map(condition_of).min().unwrap_or(Condition::NoLeader) {
         Condition::NoLeader => Cell::badge(Tone::Bad, "no leader"),
+        _ if is_silent => Cell::badge(Tone::Bad, "no answer"),
         Condition::UnderReplicated => Cell::badge(Tone::Warn, "under-replicated"),
         Condition::Healthy => Cell::badge(Tone::Good, "healthy"),
     }

@@ -1,13 +1,17 @@
 //! Messages: errors, notes, and what stands in place of a list that is empty or still loading.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 
 use crate::error::ConsoleError;
 use crate::view::html::Html;
-use crate::view::text::visible;
+use crate::view::text::{some_of, visible};
 
 /// The most bytes of a message. One may list thousands of partitions.
 const MESSAGE_BYTES: usize = 1_200;
+/// The most brokers that a message names.
+const SILENT_BROKERS: usize = 5;
 
 /// Whether something is good or bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +68,18 @@ pub(crate) fn banner<T: AsRef<str>>(tone: Tone, headline: &str, paragraphs: &[T]
 
 pub(crate) fn error_banner(error: &ConsoleError) -> Html {
     banner(Tone::Bad, error.headline(), &[error.to_string()])
+}
+
+/// Names the brokers that have not answered although the metadata lists them, if there are any.
+pub(crate) fn silent_banner(brokers: &BTreeSet<i32>) -> Html {
+    if brokers.is_empty() {
+        return Html::default();
+    }
+
+    let names: Vec<String> = brokers.iter().map(|id| format!("broker {id}")).collect();
+    let text = "The cluster has not given these up yet. It cannot without a majority of its voters, \
+                and its metadata then stays as it was. The overview tells more.";
+    banner(Tone::Bad, &format!("No answer from {}", some_of(&names, SILENT_BROKERS)), &[text])
 }
 
 /// Returns the content of a card that has nothing to list.
