@@ -4,6 +4,7 @@ mod cordons;
 pub mod outcome;
 pub mod placement;
 pub mod progress;
+mod spread;
 
 use std::collections::BTreeMap;
 

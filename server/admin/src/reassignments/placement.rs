@@ -1,10 +1,11 @@
 //! Chooses the brokers for the replicas of each partition: as requested, evenly, and with as few
 //! moves as possible.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
+use super::spread::{Assignment, rack_count, spread};
 use crate::error::AdminError;
 
 /// The requested placement.
@@ -17,7 +18,7 @@ pub(super) struct Constraints {
     pub(super) keeping: Vec<i32>,
     /// The number of replicas of each partition. `None` keeps the present number.
     pub(super) replicas: Option<usize>,
-    /// Whether replicas also move from brokers with many replicas to brokers with few.
+    /// Whether replicas and preferred leaders also move from brokers with many to brokers with few.
     pub(super) spread: bool,
 }
 
@@ -54,13 +55,13 @@ pub(super) fn place(
 ) -> Result<Vec<Move>, AdminError> {
     let mut brokers = Brokers::new(metadata, constraints);
     let mut moves = Vec::new();
+    let mut is_spread = constraints.spread;
     for (topic, p) in chosen {
         let count = constraints.replicas.unwrap_or(p.replica_nodes.len());
-        let to = match chosen.len() == 1 && constraints.spread && count == constraints.open.len() {
-            // If the user names every replica of a single partition, their order is kept.
-            true => Some(constraints.open.clone()),
-            false => brokers.fit(p, count),
-        };
+        // If the user names every replica of a single partition, their order is kept.
+        let is_named = chosen.len() == 1 && constraints.spread && count == constraints.open.len();
+        let to = if is_named { Some(constraints.open.clone()) } else { brokers.fit(p, count) };
+        is_spread &= !is_named;
 
         let to = to.ok_or_else(|| AdminError::TooFewBrokers {
             topic: topic.to_string(),
@@ -77,8 +78,8 @@ pub(super) fn place(
         });
     }
 
-    if constraints.spread {
-        brokers.spread(&mut moves);
+    if is_spread {
+        brokers.spread(metadata, &mut moves);
     }
 
     moves.retain(|m| m.from != m.to);
@@ -105,13 +106,6 @@ impl Brokers {
 
     fn load(&self, broker: i32) -> usize {
         self.load.get(&broker).copied().unwrap_or_default()
-    }
-
-    /// Returns the number of different racks of these replicas. A broker without a rack counts as a
-    /// rack of its own.
-    fn racks(&self, replicas: &[i32]) -> usize {
-        let rack = |id: &i32| self.racks.get(id).cloned().unwrap_or_else(|| format!("broker {id}"));
-        replicas.iter().map(rack).collect::<BTreeSet<String>>().len()
     }
 
     /// Returns new replicas for a partition, with as few changes as possible. `None` if there are
@@ -149,7 +143,7 @@ impl Brokers {
     /// few replicas.
     fn best(&self, replicas: &[i32]) -> Option<i32> {
         let free = self.open.iter().copied().filter(|id| !replicas.contains(id));
-        let racks = |id: i32| self.racks(&[replicas, &[id]].concat());
+        let racks = |id: i32| rack_count(&[replicas, &[id]].concat(), &self.racks);
         free.min_by_key(|id| (usize::MAX - racks(*id), self.load(*id)))
     }
 
@@ -158,38 +152,34 @@ impl Brokers {
         come.into_iter().for_each(|id| *self.load.entry(id).or_default() += 1);
     }
 
-    /// Moves replicas from the brokers with most replicas to those with fewest, until no move makes
-    /// them more even.
-    fn spread(&mut self, moves: &mut [Move]) {
-        while let Some((at, replica, to)) = self.next_move(moves) {
-            let gone = std::mem::replace(&mut moves[at].to[replica], to);
-            self.count(Some(gone), Some(to));
-        }
-    }
+    /// Evens out the new replicas of these partitions. All others count, and stay.
+    fn spread(&self, metadata: &MetadataResponse, moves: &mut [Move]) {
+        let mut movable: BTreeMap<(&str, i32), &mut Vec<i32>> =
+            moves.iter_mut().map(|m| ((m.topic.as_str(), m.partition), &mut m.to)).collect();
 
-    /// Returns the next move: the index of the partition, the index of the replica, and its new
-    /// broker.
-    fn next_move(&self, moves: &[Move]) -> Option<(usize, usize, i32)> {
-        let mut by_load = self.open.clone();
-        by_load.sort_by_key(|id| self.load(*id));
-        for from in by_load.iter().rev() {
-            for to in by_load.iter().take_while(|to| self.load(**to) + 1 < self.load(*from)) {
-                let fits = |m: &Move| {
-                    let replica =
-                        m.to.iter().position(|id| id == from).filter(|_| !m.to.contains(to))?;
-                    let mut after = m.to.clone();
-                    after[replica] = *to;
-                    (self.racks(&after) >= self.racks(&m.to)).then_some(replica)
-                };
+        let mut assignments = Vec::new();
+        let mut results = Vec::new();
+        for (place, topic) in metadata.topics.iter().enumerate() {
+            let name = topic.name.as_deref().unwrap_or_default();
+            for partition in &topic.partitions {
+                let result = movable.remove(&(name, partition.partition_index));
+                let replicas = result.as_deref().unwrap_or(&partition.replica_nodes).clone();
 
-                let found = moves.iter().enumerate().find_map(|(at, m)| Some((at, fits(m)?)));
-                if let Some((at, replica)) = found {
-                    return Some((at, replica, *to));
-                }
+                assignments.push(Assignment {
+                    topic: place,
+                    replicas,
+                    is_movable: result.is_some(),
+                });
+                results.push(result);
             }
         }
 
-        None
+        spread(&mut assignments, &self.open, &self.racks);
+        for (assignment, result) in assignments.into_iter().zip(results) {
+            if let Some(result) = result {
+                *result = assignment.replicas;
+            }
+        }
     }
 }
 
@@ -262,6 +252,7 @@ mod tests {
         let moves = placed(&metadata, &constraints(&[1, 2, 3, 4], None, true)).unwrap();
         assert_eq!(moves.len(), 3, "{moves:?}");
         assert!(moves.iter().all(|(_, to)| to.contains(&4)), "{moves:?}");
+        assert!(moves.iter().any(|(_, to)| to[0] == 4), "{moves:?}");
         assert_eq!(
             placed(&metadata, &constraints(&[1, 2, 3], None, true)).unwrap(),
             [],
