@@ -17,6 +17,7 @@ mod config_changes;
 mod confirm;
 mod console;
 mod consume;
+mod decommission;
 mod delete_records;
 mod doctor;
 mod doctor_local;

@@ -50,14 +50,23 @@ pub async fn unregister(cluster: &Connection, broker: i32) -> Result<Unregistere
         return Err(AdminError::OnlyHolder { broker, partition });
     }
 
+    let note = remove_registration(cluster, broker).await?;
+    let replicas_left = replicas_at(&cluster.metadata(None).await?, broker);
+    Ok(Unregistered { replicas_left, note })
+}
+
+/// Unregisters a broker that is known to have no replicas. Returns a remark of the controller.
+pub async fn remove_registration(
+    cluster: &Connection,
+    broker: i32,
+) -> Result<Option<String>, AdminError> {
     let response: UnregisterBrokerResponse =
         cluster.send(Target::Any, UnregisterBrokerRequest { broker_id: broker }).await?;
     let note = response.error_message.filter(|note| !note.is_empty());
     BrokerError::check(response.error_code, note.as_deref())
         .map_err(|cause| AdminError::AtBroker { broker, cause: Box::new(cause.into()) })?;
 
-    let replicas_left = replicas_at(&cluster.metadata(None).await?, broker);
-    Ok(Unregistered { replicas_left, note })
+    Ok(note)
 }
 
 /// Returns the requests and versions that a broker supports. `software` is the name of the caller.

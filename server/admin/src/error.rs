@@ -1,6 +1,8 @@
 //! The errors of admin operations.
 
-use std::fmt;
+mod missing;
+mod obstacle;
+mod quorum;
 
 use quipu_client::ConnectionFailure;
 use quipu_client::{Address, CallError, Failure, TopicPartition};
@@ -8,6 +10,9 @@ use quipu_core::cluster::topic_names::TRANSACTION_STATE;
 use quipu_core::wire::messages::describe_producers::ProducerState;
 use quipu_core::wire::{ApiKey, ErrorCode};
 
+pub use self::missing::Missing;
+pub use self::obstacle::Obstacle;
+pub use self::quorum::QuorumError;
 use crate::text::{counted, list};
 
 /// An error code in a broker's response.
@@ -257,6 +262,28 @@ pub enum AdminError {
         broker: i32,
         /// One of these partitions.
         partition: TopicPartition,
+    },
+
+    /// A broker cannot leave its cluster.
+    #[error("broker {broker} cannot be decommissioned: {obstacle}")]
+    Decommission {
+        /// The id of the broker.
+        broker: i32,
+        /// The reason.
+        obstacle: Obstacle,
+    },
+
+    /// A decommission was cancelled while its broker is down.
+    #[error(
+        "cancelled {}, but broker {broker} does not run, so a cordon cannot be lifted; run this \
+         again once it does",
+        counted(*.cancelled, "move")
+    )]
+    CordonStays {
+        /// The id of the broker.
+        broker: i32,
+        /// The number of reassignments that were cancelled.
+        cancelled: usize,
     },
 
     /// A group has neither members nor offsets.
@@ -531,71 +558,6 @@ pub enum AdminError {
     /// The system gives no random bytes for a salt.
     #[error("cannot get random bytes")]
     NoRandomBytes,
-}
-
-/// The reason why the state of the quorum is unknown.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QuorumError {
-    /// The cluster is a Kafka before 3.3, or one with ZooKeeper.
-    #[error("{reason}")]
-    Unsupported {
-        /// The message of the client.
-        reason: String,
-    },
-    /// No broker has answered.
-    #[error("{0}")]
-    Unreachable(CallError),
-    /// The broker has answered with an error.
-    #[error(transparent)]
-    Refused(#[from] BrokerError),
-    /// The response belongs to another request.
-    #[error("the broker sent an unexpected response: {0}")]
-    UnexpectedResponse(ApiKey),
-    /// The response lacks the metadata log.
-    #[error("the broker's response does not contain the metadata quorum")]
-    Missing,
-}
-
-impl QuorumError {
-    /// Returns whether the cluster has no quorum that it could describe.
-    pub fn is_unsupported(&self) -> bool {
-        matches!(self, QuorumError::Unsupported { .. })
-    }
-
-    /// Returns whether the user may not describe the quorum. That says nothing about its state.
-    pub fn is_denial(&self) -> bool {
-        matches!(self, QuorumError::Refused(cause) if cause.is_denial())
-    }
-}
-
-/// The part that a response lacks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Missing {
-    /// The result for the only topic of the request.
-    TopicResult,
-    /// The result for the configs of the request.
-    Configs,
-    /// The topic of this name.
-    Topic(String),
-    /// This partition.
-    Partition(TopicPartition),
-    /// The group with this id.
-    Group(String),
-    /// The transaction with this transactional id.
-    Transaction(String),
-}
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Missing::TopicResult => f.write_str("the topic"),
-            Missing::Configs => f.write_str("the configs"),
-            Missing::Topic(name) => write!(f, "topic {name}"),
-            Missing::Partition(partition) => write!(f, "{partition}"),
-            Missing::Group(id) => write!(f, "group {id}"),
-            Missing::Transaction(id) => write!(f, "transactional id {id}"),
-        }
-    }
 }
 
 impl AdminError {

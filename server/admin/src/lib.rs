@@ -13,6 +13,7 @@ pub mod brokers;
 pub mod cluster_view;
 pub mod configs;
 pub mod connection;
+pub mod decommission;
 mod direct;
 pub mod elections;
 pub mod envelope;

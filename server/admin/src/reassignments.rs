@@ -125,8 +125,16 @@ pub async fn cancel(
     filter: &PartitionFilter,
 ) -> Result<Vec<Partition>, AdminError> {
     let partitions: Vec<Partition> = list(cluster, filter).await?.into_keys().collect();
-    alter(cluster, partitions.iter().map(|of| (of.clone(), None)).collect()).await?;
+    call_off(cluster, &partitions).await?;
     Ok(partitions)
+}
+
+/// Cancels the reassignments of these partitions.
+pub(crate) async fn call_off(
+    cluster: &Connection,
+    partitions: &[Partition],
+) -> Result<(), AdminError> {
+    alter(cluster, partitions.iter().map(|of| (of.clone(), None)).collect()).await
 }
 
 impl PartitionFilter {

@@ -12,6 +12,7 @@ use quipu_core::ids::TopicId;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};
 
+use super::decommission::DecommissionArgs;
 use super::elect::ElectArgs;
 use super::error::CommandError;
 use super::reassign::ReassignArgs;
@@ -39,6 +40,8 @@ pub(crate) enum ClusterCommand {
     Reassign(ReassignArgs),
     /// Put preferred leaders back, or let a replica lead that may lack records
     Elect(ElectArgs),
+    /// Take a broker out of the cluster: move its replicas, remove its vote, and unregister it
+    Decommission(DecommissionArgs),
     /// Unregister a broker that is gone for good
     Unregister(UnregisterArgs),
 }
@@ -72,6 +75,7 @@ impl ClusterCommand {
             }
             ClusterCommand::Reassign(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Elect(args) => args.run().await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::Decommission(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Unregister(args) => unregister(args).await.map(|()| ExitCode::SUCCESS),
         }
     }

@@ -217,6 +217,10 @@ pub(crate) enum CommandError {
          brokers run. The reassignment continues by itself; --cancel cancels it"
     )]
     ReassignmentStalled { summary: String, seconds: f64 },
+    #[error(
+        "broker {broker} keeps getting new replicas; stop what assigns them, and run this again"
+    )]
+    NeverEmpty { broker: i32 },
     #[error("{path}: {cause}")]
     ReadPositions { path: PathBuf, cause: io::Error },
     #[error("line {line} of {path} {cause}")]

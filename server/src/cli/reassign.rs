@@ -1,28 +1,22 @@
 //! `quipu cluster reassign`: moves replicas of partitions, shows the progress, and cancels it.
 
-mod progress;
+pub(super) mod follow;
+pub(super) mod progress;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
 
 use clap::{ArgGroup, Args};
 use quipu_admin::connection::Connection;
-use quipu_admin::reassignments::outcome::check_outcome;
+
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment, measure};
 use quipu_admin::reassignments::{self, Goal, PartitionFilter};
-use quipu_admin::text::{list, named};
+use quipu_admin::text::named;
 use serde_json::{Value, json};
 
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
-use super::table::table;
 use super::visibility::note_hidden;
-
-/// The time between two checks whether the reassignment is complete.
-const PAUSE: Duration = Duration::from_millis(500);
-/// The time between two progress messages.
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Flags of `quipu cluster reassign`.
 #[derive(Args, Debug)]
@@ -78,7 +72,7 @@ pub(crate) struct ReassignArgs {
 }
 
 const HELP: &str = "Examples:
-  quipu cluster reassign --from 3                          empty broker 3 before it leaves
+  quipu cluster reassign --from 3                          empty broker 3
   quipu cluster reassign --from 3 --to 4                   put broker 4 in its place
   quipu cluster reassign --all --to 1,2,3,4                give the new broker 4 its share
   quipu cluster reassign -t orders --replication-factor 3  give a topic more replicas
@@ -98,7 +92,7 @@ impl ReassignArgs {
         if self.list {
             let ongoing = reassignments::list(&cluster, &filter).await?;
             return match self.wait {
-                true => self.follow(&cluster, &ongoing.into_keys().collect()).await,
+                true => follow::follow(&cluster, &ongoing.into_keys().collect()).await,
                 false => self.show(&cluster, ongoing).await,
             };
         }
@@ -121,9 +115,7 @@ impl ReassignArgs {
 
         self.print(&moves);
         if self.wait {
-            let ours = moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
-            self.follow(&cluster, &ours).await?;
-            check_outcome(&cluster, &moves).await?;
+            follow::complete(&cluster, &moves).await?;
         }
         Ok(())
     }
@@ -165,62 +157,9 @@ impl ReassignArgs {
         Ok(())
     }
 
-    /// Waits until none of these partitions is being reassigned, and shows the progress on standard
-    /// error.
-    async fn follow(
-        &self,
-        cluster: &Connection,
-        ours: &BTreeSet<Partition>,
-    ) -> Result<(), CommandError> {
-        let mut last = String::new();
-        let mut moved = Instant::now();
-        let mut reported_at = None::<Instant>;
-
-        loop {
-            let mut ongoing = reassignments::list(cluster, &PartitionFilter::default()).await?;
-            ongoing.retain(|of, _| ours.contains(of));
-            if ongoing.is_empty() {
-                eprintln!("all replicas are in place");
-                return Ok(());
-            }
-
-            measure(cluster, &cluster.metadata(None).await?, &mut ongoing).await;
-            let state = format!("{ongoing:?}");
-            let summary = progress::summary(&ongoing);
-
-            if state != last {
-                (last, moved) = (state, Instant::now());
-            }
-
-            if moved.elapsed() > cluster.timeout {
-                return Err(CommandError::ReassignmentStalled {
-                    summary,
-                    seconds: cluster.timeout.as_secs_f64(),
-                });
-            }
-
-            if reported_at.is_none_or(|at| at.elapsed() > REPORT_INTERVAL) {
-                eprintln!("{summary}");
-                reported_at = Some(Instant::now());
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
     fn print(&self, moves: &[Move]) {
         if self.remote.format == Format::Json {
-            // The input format of kafka-reassign-partitions, with one more field.
-            let one = |m: &Move| {
-                json!({
-                    "topic": m.topic,
-                    "partition": m.partition,
-                    "replicas": m.to,
-                    "before": m.from,
-                })
-            };
-
-            let partitions: Vec<Value> = moves.iter().map(one).collect();
-            return put(json!({"version": 1, "partitions": partitions}));
+            return put(json!({"version": 1, "partitions": progress::plan_json(moves)}));
         }
 
         if moves.is_empty() {
@@ -229,14 +168,7 @@ impl ReassignArgs {
             );
         }
 
-        let row =
-            |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
-        put(table(
-            &["TOPIC", "PARTITION", "FROM", "TO"],
-            &moves.iter().map(row).collect::<Vec<_>>(),
-        )
-        .trim_end());
-
+        put(progress::plan(moves).trim_end());
         if self.dry_run {
             put("nothing was changed: this was a dry run");
         } else if !self.wait {

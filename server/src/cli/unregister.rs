@@ -11,7 +11,8 @@ use super::remote::{Format, Remote, put};
 /// Flags of `quipu cluster unregister`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "For a broker that will not come back. Stop it first: when it starts again, it \
+    after_help = "For a broker that will not come back; `quipu cluster decommission ID` does all steps. \
+                  Stop it first: when it starts again, it \
                   registers again. Move its replicas away with `quipu cluster reassign --from \
                   ID`: a broker that alone has all records of a partition is not unregistered. \
                   Also remove its vote, if it has one, with `quipu cluster remove-voter ID`."

@@ -1,7 +1,8 @@
-//! Formats the reassignments in progress, and how much of them is copied.
+//! Formats planned moves, the reassignments in progress, and how much of them is copied.
 
 use std::collections::BTreeMap;
 
+use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment};
 use quipu_admin::text::{counted, list, named};
 use serde_json::{Value, json};
@@ -47,6 +48,26 @@ fn share(copied: Option<(i64, i64)>) -> String {
         Some(_) => "all".into(),
         None => "unknown".into(),
     }
+}
+
+/// Formats planned moves as a table.
+pub(crate) fn plan(moves: &[Move]) -> String {
+    let row = |m: &Move| vec![m.topic.clone(), m.partition.to_string(), list(&m.from), list(&m.to)];
+    table(&["TOPIC", "PARTITION", "FROM", "TO"], &moves.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Formats planned moves as kafka-reassign-partitions reads them, with one more field.
+pub(crate) fn plan_json(moves: &[Move]) -> Value {
+    let one = |m: &Move| {
+        json!({
+            "topic": m.topic,
+            "partition": m.partition,
+            "replicas": m.to,
+            "before": m.from,
+        })
+    };
+
+    moves.iter().map(one).collect()
 }
 
 /// Formats the reassignments as a table.

@@ -1,6 +1,7 @@
 //! The command line with real brokers: the daily work of operators, and what the commands report
 //! when something is wrong.
 
+mod decommissioning;
 mod health;
 mod moving;
 mod retiring;
