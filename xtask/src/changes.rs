@@ -194,6 +194,7 @@ mod tests {
         let all = [
             "quipu",
             "quipu-admin",
+            "quipu-console",
             "quipu-core",
             END_TO_END,
             "quipu-fuzz",
@@ -207,6 +208,7 @@ mod tests {
             "quipu",
             "quipu-admin",
             "quipu-client",
+            "quipu-console",
             "quipu-fuzz",
             "quipu-net",
             "quipu-sim",
