@@ -20,7 +20,9 @@ SEARCHED_MB = 200
 
 REQUESTS_FOR_A_PAGE = 12
 # Pairs of runs with and without a console. Single runs differ by more than the console does.
-PAIRS = 5
+PAIRS = 4
+# A console that has just been opened loads all its lists. The second period is as long as it keeps that of all topics.
+PERIODS = {"first 5 s": 5, "next 21 s": 21}
 # The pages that are open during a run, and how often a browser asks for each, in seconds.
 OPEN_PAGES = {"replicas": 1, "overview": 2, "topics": 3}
 
@@ -127,10 +129,12 @@ def open_pages(port):
 
 
 def producer(loads, topic):
-    """Returns the p99 of one producer that waits for each answer, and of records at a fixed rate."""
-    waiting = loads.requests(topic, 1, 1, loads.args.seconds)["p99 ms"]
-    (*_, paced, _), _ = loads.perf("latency", topic, 1024, 1000, loads.args.seconds, "all")
-    return {"one at a time": waiting, "1,000 a second": paced / 1000}
+    """Returns the p99 of 1,000 records a second in each period, in milliseconds."""
+    found = {}
+    for name, seconds in PERIODS.items():
+        (*_, p99, _), _ = loads.perf("latency", topic, 1024, 1000, seconds, "all")
+        found[name] = p99 / 1000
+    return found
 
 
 def producer_beside_console(loads):

@@ -39,12 +39,8 @@ pub async fn plan(cluster: &Connection, broker: i32) -> Result<Plan, AdminError>
 
     let metadata = cluster.metadata(None).await?;
     let view = ClusterView::describe(cluster, &metadata).await;
-    let voters = &view
-        .quorum
-        .as_ref()
-        .map_err(|why| AdminError::QuorumUnknown(why.clone()))?
-        .state
-        .current_voters;
+    let quorum = view.quorum.as_ref().map_err(|why| AdminError::QuorumUnknown(why.clone()))?;
+    let voters = &quorum.state.current_voters;
     let is_voter = voters.iter().any(|voter| voter.replica_id == broker);
     let is_running = is_listed(&metadata, broker) && !view.silent.contains_key(&broker);
 
