@@ -70,6 +70,7 @@ ACLS = SASL | {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "Use
 
 HTTP = OPEN_WITH_STORES | {"quipu.http.listen": "127.0.0.1:{http}"}
 HTTPS = HTTP | {"quipu.http.tls": "true"}
+CONSOLE = OPEN_WITH_STORES | {"quipu.console.listen": "127.0.0.1:{http}"}
 
 ONLY_VOTER = TLS | {"quipu.voters": "1@127.0.0.1:{peer}"}
 SECURED_VOTER = ONLY_VOTER | {"inter.broker.listener.name": "OUTER_NET"}

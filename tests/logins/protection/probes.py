@@ -254,7 +254,7 @@ def accepts_node_of_other_host(broker, seconds):
 # The HTTP endpoint.
 
 
-def http_clients(broker):
+def http_clients(broker, path="/health/live"):
     port = broker.ports["http"]
     candidates = {
         "plain": lambda: connect(port),
@@ -262,12 +262,16 @@ def http_clients(broker):
         "of-ca": lambda: connect_tls(port, "of-ca"),
     }
 
-    return " ".join(name for name, open_connection in candidates.items() if gets_health(open_connection))
+    return " ".join(name for name, open_connection in candidates.items() if gets(path, open_connection))
 
 
-def gets_health(open_connection):
+def console_clients(broker):
+    return http_clients(broker, "/icon.svg")
+
+
+def gets(path, open_connection):
     with contextlib.suppress(*clients.REFUSALS), open_connection() as connection:
-        connection.sendall(b"GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
 
         with connection.makefile("rb") as stream:
             return stream.read(12) == b"HTTP/1.1 200"
