@@ -4,7 +4,7 @@
 //! breaks, so the pictures can be spread over it, and show the partition in question.
 
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use quipu_core::broker::history::ClusterEvent;
 use quipu_picture::picture::{BrokerColumn, Picture};
@@ -60,8 +60,13 @@ pub(crate) fn record(plan: &Plan, outcome: &Outcome, again: &str) -> Replay {
         is_healed: false,
     };
 
-    // A panic is the broken claim that the outcome names. The pictures up to it are kept.
-    let _ = catch_unwind(AssertUnwindSafe(|| recorder.run(outcome, end_us)));
+    // A panic may be the broken claim that the outcome names. The pictures up to it are kept.
+    let recorded = catch_unwind(AssertUnwindSafe(|| recorder.run(outcome, end_us)));
+    if let Err(panic) = recorded
+        && outcome.broken.is_none()
+    {
+        resume_unwind(panic);
+    }
 
     let mut entries = recorder.faults;
     entries.extend(recorder.events.split_off(recorder.events.len().saturating_sub(MAX_EVENTS)));
