@@ -13,10 +13,9 @@ use quipu_core::wire::messages::metadata::MetadataResponse;
 use crate::connection::Connection;
 use crate::error::AdminError;
 use crate::log_sizes::leaders;
+use crate::pace::{PARTITIONS_AT_ONCE, Pace};
 use crate::transactions::{self, OPEN, TransactionFilter};
 
-/// The most partitions in one request, so that a broker answers others in between.
-const PARTITIONS_AT_ONCE: usize = 250;
 /// The most transactions that are described at once.
 const TRANSACTIONS_AT_ONCE: usize = 50;
 
@@ -105,7 +104,9 @@ async fn open_in(cluster: &Connection, leaders: &BTreeMap<(String, i32), i32>) -
 
     let mut found = Found::default();
     for (leader, partitions) in by_leader {
+        let mut pace = Pace::default();
         for some in partitions.chunks(PARTITIONS_AT_ONCE) {
+            pace.next_request().await;
             let target = Target::Broker(BrokerId(leader));
             match cluster.send(target, request(some)).await {
                 Ok(response) => found.add(response),

@@ -25,14 +25,13 @@ use crate::cluster_view::why_no_quorum;
 use crate::connection::Connection;
 use crate::direct::{PATIENCE, call_any};
 use crate::error::{AdminError, QuorumError, is_denial};
+use crate::pace::{Pace, TOPICS_AT_ONCE};
 use crate::reassignments::progress::list_all;
 use crate::text::counted;
 
 /// A voter that has not fetched for this long, or has not caught up with the leader for this long,
 /// is a problem. Followers of Quipu and of Kafka fetch at least every half second to a second.
 const PATIENCE_MS: i64 = 10_000;
-/// The most topics in one DescribeConfigs request.
-const TOPICS_AT_ONCE: usize = 500;
 
 /// All findings: first those about the quorum, then about brokers, then about partitions.
 #[derive(Debug)]
@@ -58,7 +57,9 @@ async fn expectations(
     };
 
     let mut expected = Expectations::default();
+    let mut pace = Pace::default();
     for some in names.chunks(TOPICS_AT_ONCE) {
+        pace.next_request().await;
         let resources = some.iter().map(resource).collect();
         let request = DescribeConfigsRequest { resources, ..Default::default() };
         let response = call_any(cluster, metadata, request).await?;

@@ -27,6 +27,8 @@ pub mod log_sizes;
 pub mod moment;
 pub mod offset_reset;
 pub mod offsets;
+pub mod pace;
+pub mod paged_metadata;
 mod probe;
 pub mod quotas;
 pub mod reassignments;

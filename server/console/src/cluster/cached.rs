@@ -28,6 +28,7 @@ pub(crate) struct Cached<T> {
     /// Since when a request is under way.
     loading_since: Cell<Option<Instant>>,
     is_expired: Cell<bool>,
+    expired: Notify,
     loaded: Notify,
 }
 
@@ -49,6 +50,7 @@ impl<T: 'static> Cached<T> {
             last: RefCell::new(None),
             loading_since: Cell::new(None),
             is_expired: Cell::new(false),
+            expired: Notify::new(),
             loaded: Notify::new(),
         })
     }
@@ -98,6 +100,17 @@ impl<T: 'static> Cached<T> {
     /// Makes the next use load it again.
     pub(crate) fn expire(&self) {
         self.is_expired.set(true);
+        self.expired.notify_waiters();
+    }
+
+    /// Waits for the next call of [`Self::expire`].
+    pub(crate) async fn expiry(&self) {
+        self.expired.notified().await;
+    }
+
+    /// Returns whether a result is wanted sooner than usual.
+    pub(crate) fn is_expired(&self) -> bool {
+        self.is_expired.get()
     }
 
     /// Starts a request if one is due. Returns since when one is under way.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::select_ok;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::{AdminError, BrokerError};
+use quipu_admin::paged_metadata;
 use quipu_admin::topics::topic_of;
 use quipu_client::{ClientSettings, Target, metadata_of};
 use quipu_core::ids::BrokerId;
@@ -91,6 +92,15 @@ impl Client {
 
         topic.partitions.sort_by_key(|partition| partition.partition_index);
         Ok(topic)
+    }
+
+    /// Requests the metadata of all topics in pages, which takes seconds but holds up no producer.
+    pub(crate) async fn paged_metadata(&self) -> Result<MetadataResponse, AdminError> {
+        let metadata = self.metadata(Some(&[])).await?;
+        let broker = self.preferred().map_or(Target::Any, |id| Target::Broker(BrokerId(id)));
+        let topics = paged_metadata::topics(&self.quick, broker).await?;
+
+        Ok(MetadataResponse { topics, ..metadata })
     }
 
     /// Requests the metadata of these topics, or of all. If the first broker takes a tenth of the

@@ -9,6 +9,7 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::group_offsets::{self, Committed};
 use quipu_admin::offsets::END;
+use quipu_admin::pace::{GROUPS_AT_ONCE, Pace};
 use quipu_admin::share_groups::{SHARE, share_offsets};
 use quipu_client::TopicPartition;
 
@@ -17,8 +18,6 @@ use crate::cluster::client::Client;
 use crate::cluster::offsets::{self, MAX_MEASURED, Placed};
 use crate::error::ConsoleError;
 
-/// The most groups whose offsets are requested at once.
-const GROUPS_AT_ONCE: usize = 100;
 /// The most groups that are kept as the readers of one topic.
 const READERS_OF_A_TOPIC: usize = 50;
 
@@ -93,7 +92,9 @@ impl GroupList {
 impl Readers {
     pub(crate) async fn load(client: &Client, list: &GroupList) -> Readers {
         let mut readers = Readers { groups: list.groups.len(), ..Readers::default() };
+        let mut pace = Pace::default();
         for some in list.groups.chunks(GROUPS_AT_ONCE) {
+            pace.next_request().await;
             let groups: Vec<&Group> = some.iter().collect();
             let found = positions(&client.admin, &groups).await;
 

@@ -4,6 +4,7 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use quipu_admin::offsets::END;
+use quipu_admin::pace::{PARTITIONS_AT_ONCE, Pace};
 use tokio::time::sleep;
 
 use crate::cluster::catalog::name_of;
@@ -18,8 +19,6 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 /// The most partitions that are counted per interval. A larger cluster is counted less often.
 const PARTITIONS_PER_INTERVAL: usize = 2_000;
-/// The most partitions in one request, so that a broker answers others in between.
-const PARTITIONS_AT_ONCE: usize = 500;
 
 /// Samples a cluster until its login has ended.
 pub(crate) async fn run(cluster: Weak<Cluster>) {
@@ -65,7 +64,9 @@ async fn sample_records(cluster: &Rc<Cluster>) -> usize {
     let placed: Vec<_> =
         topics.iter().flat_map(|topic| offsets::at_leaders(topic, &topic.partitions)).collect();
     let mut ends = Figures::new();
+    let mut pace = Pace::default();
     for some in placed.chunks(PARTITIONS_AT_ONCE) {
+        pace.next_request().await;
         ends.extend(offsets::known(&cluster.client.quick, some, END).await);
     }
 

@@ -23,6 +23,8 @@ use crate::error::ConsoleError;
 
 /// How long a broker may take before health reports that it does not answer.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most partitions whose metadata is routinely requested at once.
+const LARGE_CATALOG: usize = 1_000;
 
 /// The client of a login, and its lists.
 pub(crate) struct Cluster {
@@ -94,7 +96,9 @@ impl Cluster {
 
     pub(crate) async fn catalog(self: &Rc<Self>) -> Outcome<Catalog> {
         let this = self.clone();
-        self.catalog.get(async move { this.load_catalog().await }).await
+        let is_urgent = self.catalog.is_expired();
+
+        self.catalog.get(async move { this.load_catalog(is_urgent).await }).await
     }
 
     pub(crate) async fn checkup(self: &Rc<Self>) -> Option<Outcome<Checkup>> {
@@ -159,15 +163,29 @@ impl Cluster {
         self.hanging.recent(load).await
     }
 
-    async fn load_catalog(&self) -> Result<Catalog, ConsoleError> {
-        let catalog = Catalog::new(self.client.metadata(None).await?);
+    async fn load_catalog(&self, is_urgent: bool) -> Result<Catalog, ConsoleError> {
         let known = self.catalog.last().and_then(Result::ok);
+        let is_large = known.as_ref().is_some_and(|known| known.partition_count() > LARGE_CATALOG);
+
+        let paged = if is_large && !is_urgent { self.unhurried_metadata().await } else { None };
+        let catalog = Catalog::new(match paged {
+            Some(metadata) => metadata,
+            None => self.client.metadata(None).await?,
+        });
         if known.is_some_and(|known| known.unhealthy != catalog.unhealthy) {
             self.checkup.expire();
         }
 
         self.samples.borrow_mut().keep_topics(|topic| catalog.topic(topic).is_some());
         Ok(catalog)
+    }
+
+    /// Returns the metadata from pages. `None` if that fails, or if a change makes it urgent.
+    async fn unhurried_metadata(&self) -> Option<MetadataResponse> {
+        tokio::select! {
+            paged = self.client.paged_metadata() => paged.ok(),
+            () = self.catalog.expiry() => None,
+        }
     }
 
     async fn load_checkup(self: &Rc<Self>) -> Result<Checkup, ConsoleError> {

@@ -1,0 +1,68 @@
+//! The metadata of all topics, requested a page at a time (KIP-966).
+
+use quipu_client::Target;
+use quipu_core::wire::messages::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
+    DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
+    DescribeTopicPartitionsResponseTopic,
+};
+use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+
+use crate::connection::Connection;
+use crate::error::AdminError;
+use crate::pace::{PARTITIONS_AT_ONCE, Pace};
+
+/// Returns all topics, ordered by name. Kafka before 3.8 does not have this request.
+pub async fn topics(
+    cluster: &Connection,
+    broker: Target,
+) -> Result<Vec<MetadataResponseTopic>, AdminError> {
+    let mut request = DescribeTopicPartitionsRequest {
+        response_partition_limit: PARTITIONS_AT_ONCE as i32,
+        ..Default::default()
+    };
+    let mut topics = Vec::new();
+    let mut pace = Pace::default();
+
+    loop {
+        pace.next_request().await;
+        let page: DescribeTopicPartitionsResponse =
+            cluster.send(broker.clone(), request.clone()).await?;
+        page.topics.into_iter().for_each(|part| add(&mut topics, part));
+
+        let Some(next) = page.next_cursor else { return Ok(topics) };
+        request.cursor = Some(DescribeTopicPartitionsRequestCursor {
+            topic_name: next.topic_name,
+            partition_index: next.partition_index,
+        });
+    }
+}
+
+/// Adds a part of a topic. One with many partitions continues on the next page.
+fn add(topics: &mut Vec<MetadataResponseTopic>, part: DescribeTopicPartitionsResponseTopic) {
+    let partitions = part.partitions.into_iter().map(partition);
+
+    match topics.last_mut().filter(|last| last.name == part.name) {
+        Some(last) => last.partitions.extend(partitions),
+        None => topics.push(MetadataResponseTopic {
+            error_code: part.error_code,
+            name: part.name,
+            topic_id: part.topic_id,
+            is_internal: part.is_internal,
+            partitions: partitions.collect(),
+            ..Default::default()
+        }),
+    }
+}
+
+fn partition(described: DescribeTopicPartitionsResponsePartition) -> MetadataResponsePartition {
+    MetadataResponsePartition {
+        error_code: described.error_code,
+        partition_index: described.partition_index,
+        leader_id: described.leader_id,
+        leader_epoch: described.leader_epoch,
+        replica_nodes: described.replica_nodes,
+        isr_nodes: described.isr_nodes,
+        offline_replicas: described.offline_replicas,
+    }
+}
