@@ -69,6 +69,7 @@ impl Driver {
                 | Effect::ListenerStores(_)
                 | Effect::LogLevels(_)
                 | Effect::Peers(_)
+                | Effect::Voters(_)
                 | Effect::Send { .. } => {
                     unreachable!("these are taken over under the lock")
                 }

@@ -240,6 +240,7 @@ impl Driver {
                     self.log_filter.iter().for_each(|filter| filter.set(&levels))
                 }
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
+                Effect::Voters(voters) => self.peers().set_voters(voters),
                 Effect::Send { to, message } => locked.messages.push((to, message)),
                 other => carried.effects.push(other),
             }

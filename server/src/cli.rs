@@ -7,6 +7,7 @@ mod exit_code;
 mod advice;
 mod alter;
 mod arguments;
+mod balance;
 mod cells;
 pub(crate) mod client_file;
 mod client_file_error;
@@ -29,6 +30,7 @@ mod group_config;
 mod group_output;
 
 mod lines;
+mod maintenance;
 mod moment;
 mod names;
 
@@ -135,6 +137,11 @@ pub(crate) struct ServeArgs {
     /// listed have no vote [default: this broker alone] [env: QUIPU_VOTERS]
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     pub(crate) voters: Option<String>,
+
+    /// Join a running cluster, in place of --voters: the address at which any member listens for
+    /// other brokers [env: QUIPU_JOIN]
+    #[arg(long, value_name = "HOST:PORT,...")]
+    pub(crate) join: Option<String>,
 
     /// The address for /metrics, /health/live and /health/ready [default: none] [env:
     /// QUIPU_HTTP_LISTEN]

@@ -4,6 +4,7 @@ mod console;
 mod container;
 mod effect;
 pub(crate) mod error;
+mod join;
 mod kraft;
 mod listener_names;
 pub(crate) mod listeners;
@@ -213,13 +214,23 @@ fn complete(
     }
 
     let config = BrokerConfig::new(settings.clone());
+    if config.cluster.has_joined {
+        return join::search(&config, data_dir(settings)?).map(Some);
+    }
+
     match kraft::quorum(&config, kafkas.sets(kraft::VOTERS) || kafkas.sets(kraft::SERVERS))? {
         Quorum::Unused => Ok(None),
         Quorum::Voters(voters) => kraft::adopt(settings, &voters).map(|()| None),
         Quorum::Servers(servers) => {
             let listen = kraft::peer_listener(settings)?.listen;
             let data_dir = data_dir(settings)?;
-            Ok(Some(VoterSearch { node: config.node_id, listen, servers, data_dir }))
+            Ok(Some(VoterSearch {
+                node: config.node_id,
+                listen,
+                servers,
+                data_dir,
+                joins_at: None,
+            }))
         }
     }
 }
@@ -293,6 +304,7 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
         ("--http-listen", "quipu.http.listen", args.http_listen.clone()),
         ("--console", "quipu.console.listen", args.console.clone()),
         ("--voters", "quipu.voters", args.voters.clone()),
+        ("--join", "quipu.join", args.join.clone()),
     ];
 
     let given = all.into_iter().filter_map(|(flag, name, value)| {

@@ -1,12 +1,15 @@
-//! Finds the ids of the voters in `controller.quorum.bootstrap.servers`. They are kept in the data
-//! directory, so that only the first start of a node needs all voters.
+//! Finds the ids of the voters in `controller.quorum.bootstrap.servers`, or asks a member in
+//! `quipu.join` for them. They are kept in the data directory, so that only the first start of a node
+//! depends on that.
+
+use tokio::time::timeout;
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
+use futures::future::{join_all, select_ok};
 use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
 use quipu_net::peer::DiscoveryError;
@@ -34,14 +37,92 @@ pub(crate) struct VoterSearch {
     pub(crate) listen: Endpoint,
     pub(crate) servers: Vec<Endpoint>,
     pub(crate) data_dir: PathBuf,
+    /// The address of this node for others, if `servers` are members of a cluster to join.
+    pub(crate) joins_at: Option<String>,
+}
+
+/// A node would join under the id of a voter that is somewhere else.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "broker {id} of that cluster is a voter at {address}: give this broker another --node-id. If it \
+     replaces that one, decommission that one first, or give this one its address"
+)]
+pub(crate) struct IdInUse {
+    id: BrokerId,
+    address: String,
 }
 
 impl VoterSearch {
     /// Asks until every id is known. Returns the voters as a list of `id@host:port`.
-    pub(crate) async fn run(&self, discovery: &Discovery) -> String {
+    pub(crate) async fn run(&self, discovery: &Discovery) -> Result<String, IdInUse> {
         let stored = fs::read_to_string(self.data_dir.join(FILE)).unwrap_or_default();
+
+        match &self.joins_at {
+            Some(own) => self.ask_members(discovery, stored, own).await,
+            None => Ok(self.ask_voters(discovery, &stored).await),
+        }
+    }
+
+    /// Asks until one member names the voters. This node is left out: its vote, if it gets one, is in the
+    /// metadata. After the first start, the metadata and the stored list are enough.
+    async fn ask_members(
+        &self,
+        discovery: &Discovery,
+        stored: String,
+        own: &str,
+    ) -> Result<String, IdInUse> {
+        let mut reminder = Instant::now() + Duration::from_secs(1);
+
+        loop {
+            let asked = self.servers.iter().map(|at| {
+                Box::pin(async move {
+                    discovery
+                        .ask_for_voters(&at.host, at.port)
+                        .await
+                        .map_err(|why| format!("{at} ({why})"))
+                })
+            });
+            let answer = match stored.is_empty() {
+                true => select_ok(asked).await,
+                false => {
+                    timeout(CONFIRMATION, select_ok(asked)).await.unwrap_or(Err(String::new()))
+                }
+            };
+
+            let why = match answer {
+                Ok((mut voters, _)) => {
+                    let known_at =
+                        voters.remove(&self.node).filter(|at| at != own && stored.is_empty());
+                    if let Some(address) = known_at {
+                        return Err(IdInUse { id: self.node, address });
+                    }
+                    if !voters.is_empty() {
+                        let voters = voters.iter().map(|(id, address)| format!("{id}@{address}"));
+                        return Ok(voters.collect::<Vec<String>>().join(","));
+                    }
+                    "another voter: this broker is the only one".to_owned()
+                }
+                Err(why) => why,
+            };
+            if !stored.is_empty() {
+                return Ok(stored);
+            }
+
+            if Instant::now() >= reminder {
+                reminder += REMINDER;
+                warn!(
+                    broker = self.node.0,
+                    "waiting for {why}. --join needs the address at which a running member listens \
+                     for other brokers: its entry in --voters, or its --peer-listen"
+                );
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn ask_voters(&self, discovery: &Discovery, stored: &str) -> String {
         let known = |at: &Endpoint| {
-            words(&stored).find(|voter| voter.ends_with(&format!("@{at}"))).map(str::to_string)
+            words(stored).find(|voter| voter.ends_with(&format!("@{at}"))).map(str::to_string)
         };
         let mut voters: Vec<Option<String>> = self.servers.iter().map(known).collect();
         let mut reminder = Instant::now() + Duration::from_secs(1);
@@ -90,7 +171,7 @@ async fn ask(
 ) -> Option<Result<BrokerId, DiscoveryError>> {
     let answer = async { discovery.ask(&[(at.host.as_str(), at.port)]).await.pop() };
 
-    if is_known { tokio::time::timeout(CONFIRMATION, answer).await.ok()? } else { answer.await }
+    if is_known { timeout(CONFIRMATION, answer).await.ok()? } else { answer.await }
 }
 
 /// Stores the result of a search. A failure, as on a full disk, only makes the next start search

@@ -248,6 +248,7 @@ impl UnderWay {
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)
+            | Effect::Voters(_)
             | Effect::OldestProtocol(_)
             | Effect::Stopped => {}
         }

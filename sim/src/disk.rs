@@ -103,7 +103,9 @@ impl SimDisk {
             fail_at: None,
             fail_sync: false,
             is_unsynced: false,
+            keeps_power: false,
             room: None,
+            reported_size: None,
             refuses_opens: false,
             betray_at: None,
             betrayed: Vec::new(),
@@ -176,6 +178,16 @@ impl SimDisk {
             (None, None, None, false);
         (world.betray_at, world.fail_reads, world.refuses_opens) = (None, 0, false);
         world.trouble = None;
+    }
+
+    /// Halves the memory of its files. It must not lose power afterwards.
+    pub(crate) fn keep_power(&self) {
+        self.lock().keeps_power = true;
+    }
+
+    /// Lets the disk report this size. It reports a twentieth as free however much it holds.
+    pub fn report_size(&self, bytes: u64) {
+        self.lock().reported_size = Some(bytes);
     }
 
     /// Returns whether hardly any room is left.

@@ -25,6 +25,7 @@ mod replay;
 mod response_records;
 pub mod rng;
 pub mod run;
+mod scale;
 pub mod scenarios;
 mod scene;
 #[cfg(madsim)]

@@ -78,6 +78,8 @@ pub struct Watch {
     pub deposed_told: bool,
     /// Whether a deposed leader has returned offsets since the caller last reset this.
     pub deposed_listed: bool,
+    /// Whether no claim is checked, since the models of a vast cluster would not fit into memory.
+    is_off: bool,
 }
 
 impl Watch {
@@ -105,7 +107,14 @@ impl Watch {
             leader_epochs: LeaderEpochs::new(servers),
             deposed_told: false,
             deposed_listed: false,
+            is_off: false,
         }
+    }
+
+    /// Checks no state claim from now on.
+    pub(crate) fn switch_off(&mut self) {
+        self.is_off = true;
+        self.claims.clear();
     }
 
     /// Returns the number of elections won in the metadata quorum of several brokers.
@@ -151,6 +160,10 @@ impl Watch {
 
     /// Checks the claims after a broker's process has opened its log directory.
     pub fn started(&mut self, server: usize, disk: &SimDisk, found: &Recovered) {
+        if self.is_off {
+            return;
+        }
+
         if let Some(dirs) = &found.log_dirs {
             let placed = dirs.placements.iter().map(|(log, placement)| (log, &placement.dir));
             placed.chain(&dirs.unplaced).for_each(|(log, dir)| disk.place(*log, dir.0));
@@ -187,6 +200,10 @@ impl Watch {
 
     /// Records an input just before a broker takes it.
     pub fn asking(&mut self, server: usize, broker: &Broker, input: &Input) {
+        if self.is_off {
+            return;
+        }
+
         if let Input::Stored { result: Ok(stored), lane } = input {
             self.models[server].stored(broker, *lane, stored.done, stored.kept);
             if self.models.len() > 1 {
@@ -199,6 +216,10 @@ impl Watch {
 
     /// Checks the claims after a broker's step.
     pub fn stepped(&mut self, scene: &Scene<'_>, effects: &[Effect]) {
+        if self.is_off {
+            return;
+        }
+
         self.steps += 1;
         self.trace.mark(&[scene.server as u64, effects.len() as u64]);
         self.broker_coverage.stepped(scene, &self.models[scene.server], effects);

@@ -12,7 +12,7 @@ fn check(brokers: Brokers, seeds: &[u64]) {
 
     for &seed in seeds {
         let outcome = run(brokers.plan(seed), false);
-        let again = format!("quipu-sim run --seed {seed} --brokers {} --trace", brokers.word());
+        let again = format!("quipu-sim run --seed {seed} --brokers {brokers} --trace");
         assert_eq!(outcome.broken, None, "to repeat: {again}");
 
         proves_something |=

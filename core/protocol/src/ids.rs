@@ -124,6 +124,11 @@ pub struct LogId {
 }
 
 impl LogId {
+    /// Returns the range of all partitions of a topic.
+    pub fn all_of(topic: TopicId) -> std::ops::RangeInclusive<LogId> {
+        LogId { topic, partition: 0 }..=LogId { topic, partition: i32::MAX }
+    }
+
     /// The metadata log.
     pub const METADATA: LogId = LogId { topic: TopicId::METADATA, partition: 0 };
 

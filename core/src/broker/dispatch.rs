@@ -1,6 +1,7 @@
 //! The table of handlers: each API with its function in `api`, and the parts that it needs.
 
 use crate::broker::api;
+use crate::broker::controller::balancer;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::wire::Request as Api;
@@ -146,6 +147,9 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         }
 
         // Configs and client metrics
+        Api::DescribeConfigs(request) if balancer::status::is_asked(&request) => {
+            balancer::status::handle(context, &parts.metadata, &mut parts.controller)
+        }
         Api::DescribeConfigs(request) => api::describe_configs::handle(context, parts, request),
         Api::AlterConfigs(request) => api::alter_configs::handle(
             context,

@@ -242,6 +242,8 @@ pub enum Effect {
     /// configs and all registered brokers. At startup the peers are the voters alone. A standalone
     /// broker does not emit it.
     Peers(BTreeMap<BrokerId, String>),
+    /// The voters have these addresses from now on. Brokers that join are told them.
+    Voters(BTreeMap<BrokerId, String>),
     /// Check record batches on connections by these rules from now on.
     Rules(Arc<Rules>),
     /// Throttle connections by these quotas from now on. A client may use its quota of so much time

@@ -10,6 +10,7 @@ use crate::broker::partitions::compaction_reports;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTask;
+use crate::broker::partitions::usage_reports;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
@@ -72,6 +73,7 @@ fn period_ms(metadata: &Metadata, task: PeriodicTask) -> i64 {
         PeriodicTask::HighWatermarks => metadata.config().cluster.keep_marks_ms,
         PeriodicTask::Compaction => metadata.config().cleaner.backoff_ms,
         PeriodicTask::CompactionReports => metadata.config().cleaner.backoff_ms.clamp(250, 15_000),
+        PeriodicTask::UsageReport => 0,
     }
     .max(1)
 }
@@ -105,7 +107,8 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
         | PeriodicTask::Retention
         | PeriodicTask::ExpireProducers
         | PeriodicTask::Compaction
-        | PeriodicTask::CompactionReports => {}
+        | PeriodicTask::CompactionReports
+        | PeriodicTask::UsageReport => {}
     }
 
     let from = logs.tasks.cursors.remove(&task);
@@ -123,6 +126,7 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
             PeriodicTask::Retention => logs.retain(metadata, lifecycle, step, *log),
             PeriodicTask::Compaction => logs.consider_compaction(metadata, step, *log),
             PeriodicTask::CompactionReports => logs.finish_copy(step, *log),
+            PeriodicTask::UsageReport => {}
             _ if lifecycle.clock_is_trusted(metadata, step.now) => {
                 expire_producers(metadata, logs, step.now.wall, *log)
             }
@@ -142,6 +146,10 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
     }
 
     let more = slice.len() == at_once;
+    if task == PeriodicTask::UsageReport {
+        usage_reports::report(metadata_log, logs, step, &slice, !more);
+    }
+
     if let Some(last) = slice.last().filter(|_| more) {
         logs.tasks.cursors.insert(task, *last);
     } else if task == PeriodicTask::Compaction {
@@ -159,6 +167,10 @@ pub(crate) fn run_due(parts: &mut Parts, step: &mut StepContext) {
 
     while let Some(task) = parts.logs.tasks.due(step.now.mono) {
         let has_more = run(parts, step, task);
+        if !has_more && task == PeriodicTask::UsageReport {
+            continue;
+        }
+
         let wait_ms = if has_more { 1 } else { period_ms(&parts.metadata, task) };
         parts.logs.tasks.again(step.now.mono.after_ms(wait_ms), task);
     }

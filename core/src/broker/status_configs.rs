@@ -71,6 +71,15 @@ const QUORUM: &str = "quipu.quorum.voters";
 const QUORUM_DOC: &str = "Ids of the voters of the metadata quorum, by the metadata that this \
                           broker has. Not a setting.";
 
+/// `quipu.voters` with the changes that operators have made since.
+const EXPECTED: &str = "quipu.expected.voters";
+const EXPECTED_DOC: &str = "Ids in quipu.voters, with the voters that were added and without those \
+                            that were removed; empty with quipu.join. Not a setting.";
+
+/// The brokers in maintenance.
+const MAINTENANCE: &str = "quipu.brokers.in.maintenance";
+const MAINTENANCE_DOC: &str = "Ids of the brokers in maintenance. Not a setting.";
+
 const HISTORY_DOC: &str =
     "Recent elections, ISR changes and rebalances, one a line. Not a setting.";
 
@@ -81,13 +90,27 @@ const TRAFFIC_DOC: &str =
     "Bytes from and to clients, and durations of produce requests, since the start. Not a setting.";
 
 /// Returns those of the `names` that are shown only to a request that names them.
-pub(crate) fn named_entries(history: &History, names: &[String]) -> Vec<ConfigEntry> {
+pub(crate) fn named_entries(
+    metadata: &Metadata,
+    history: &History,
+    names: &[String],
+) -> Vec<ConfigEntry> {
     let is_named = |name: &str| names.iter().any(|named| named == name);
     let mut entries = Vec::new();
 
     if is_named(HISTORY) {
         let lines = history.events().map(|event| format!("{event}\n")).collect();
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
+    }
+    if is_named(EXPECTED) {
+        let ids = list(metadata.expected_voters().into_iter().flatten());
+        entries.push(entry(EXPECTED, Kind::List, ids, EXPECTED_DOC));
+    }
+    if is_named(MAINTENANCE) {
+        let image = metadata.image();
+        let excluded = image.balancer().exclusions().keys().copied();
+        let ids = list(excluded.filter(|id| image.is_in_maintenance(*id)));
+        entries.push(entry(MAINTENANCE, Kind::List, ids, MAINTENANCE_DOC));
     }
     if is_named(TRAFFIC) {
         entries.push(entry(TRAFFIC, Kind::String, String::new(), TRAFFIC_DOC));
@@ -107,10 +130,9 @@ pub(crate) fn status_entries(
         value: ms.map(|ms| ms.to_string()),
         ..entry(CLOCK_AHEAD, Kind::Long, String::new(), CLOCK_DOC)
     });
-    let voters = metadata_log.quorum().map(|quorum| {
-        let ids: Vec<String> = quorum.voters().ids().iter().map(BrokerId::to_string).collect();
-        entry(QUORUM, Kind::List, ids.join(","), QUORUM_DOC)
-    });
+    let voters = metadata_log
+        .quorum()
+        .map(|quorum| entry(QUORUM, Kind::List, list(quorum.voters().nodes()), QUORUM_DOC));
 
     // This looks at every log.
     let damaged: Vec<String> =
@@ -132,6 +154,10 @@ pub(crate) fn status_entries(
     });
 
     ahead.into_iter().chain(of_disk).chain(offline_dirs).chain(voters)
+}
+
+fn list(ids: impl Iterator<Item = BrokerId>) -> String {
+    ids.map(|id| id.to_string()).collect::<Vec<String>>().join(",")
 }
 
 /// Returns a status value as a read-only config, since tools already ask for configs.

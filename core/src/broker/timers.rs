@@ -2,6 +2,7 @@
 //! does not compile until it handles them.
 
 use crate::broker::client_metrics::state::ClientMetrics;
+use crate::broker::controller::balancer;
 use crate::broker::controller::fencing;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::coordinators::state::Coordinators;
@@ -165,7 +166,8 @@ impl Part for Lifecycle {
 
 impl Part for ActiveController {
     fn next_deadline(&self, parts: &Parts) -> Option<Instant> {
-        fencing::next_expiry(&parts.metadata, self, &parts.lifecycle)
+        let expiry = fencing::next_expiry(&parts.metadata, self, &parts.lifecycle);
+        earlier(expiry, balancer::tick::next_deadline(&parts.metadata, self, &parts.logs))
     }
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {
@@ -174,6 +176,7 @@ impl Part for ActiveController {
 
         let Parts { metadata, controller, lifecycle, logs, .. } = parts;
         fencing::fence_expired_brokers(metadata, controller, lifecycle, logs, step);
+        balancer::tick::wake(metadata, controller, logs, step);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}

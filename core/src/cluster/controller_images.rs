@@ -18,6 +18,11 @@ pub struct Controller {
     /// The same image with the records that are appended but not committed yet. Decisions are made
     /// against this one.
     speculative: MetadataImage,
+    /// This broker, until it is a voter or the active controller.
+    observer: Option<BrokerId>,
+    /// Whether the topics of the draft have no partitions. Only a controller decides about those, so an
+    /// observer saves their memory.
+    is_outline: bool,
     under_way: VecDeque<Decided>,
     /// The first offset that is not in the committed image, and the epoch of the last record that
     /// is.
@@ -38,11 +43,57 @@ struct Decided {
 }
 
 impl Controller {
+    /// Returns empty images for this broker.
+    pub(crate) fn of(me: BrokerId) -> Controller {
+        Controller { observer: Some(me), ..Controller::default() }
+    }
+
+    /// Gives the draft its partitions, for good.
+    pub(crate) fn complete_draft(&mut self) {
+        self.observer = None;
+        if self.is_outline {
+            self.rebuild_draft();
+        }
+    }
+
+    fn rebuild_draft(&mut self) {
+        self.speculative = self.committed.clone();
+        self.is_outline = false;
+
+        let records = self.under_way.iter().flat_map(|decided| &decided.records);
+        records.for_each(|record| self.speculative.apply(record));
+        self.fit_draft_to_role();
+    }
+
+    fn fit_draft_to_role(&mut self) {
+        let Some(me) = self.observer else { return };
+        let voters = self.speculative.voters();
+
+        if voters.contains_key(&me) {
+            self.complete_draft();
+        } else if !voters.is_empty() && !self.is_outline {
+            self.is_outline = true;
+            self.speculative.topics.values_mut().for_each(|topic| topic.partitions = Vec::new());
+        }
+    }
+
+    fn apply_to_draft(&mut self, record: &MetadataRecord) {
+        self.speculative.apply(record);
+
+        if self.is_outline
+            && let MetadataRecord::TopicCreated { id, .. }
+            | MetadataRecord::PartitionsAdded { id, .. } = record
+            && let Some(topic) = self.speculative.topics.get_mut(id)
+        {
+            topic.partitions = Vec::new();
+        }
+    }
+
     /// Starts from a snapshot.
     pub fn restore(&mut self, image: MetadataImage, position: (Offset, LeaderEpoch)) {
         assert!(self.under_way.is_empty(), "a snapshot over decisions under way");
-        self.speculative = image.clone();
         self.committed = image;
+        self.rebuild_draft();
         self.position = position;
         self.note_away_in_snapshot();
     }
@@ -56,10 +107,10 @@ impl Controller {
     ) -> MetadataImage {
         assert!(position.0 >= self.position.0, "a snapshot of what is known already");
         self.under_way.clear();
-        self.speculative = image.clone();
         self.position = position;
 
         let before = std::mem::replace(&mut self.committed, image);
+        self.rebuild_draft();
         self.note_away_in_snapshot();
         before
     }
@@ -105,7 +156,8 @@ impl Controller {
     /// Applies a committed record that is read back from the log. `next` is the offset after it.
     pub fn replay(&mut self, record: &MetadataRecord, next: Offset, epoch: LeaderEpoch) {
         self.committed.apply(record);
-        self.speculative.apply(record);
+        self.apply_to_draft(record);
+        self.fit_draft_to_role();
         self.position = (next, epoch);
         self.note_away(record);
     }
@@ -113,8 +165,9 @@ impl Controller {
     /// Applies records that were appended to the log and end before `end`, but are not committed
     /// yet.
     pub fn decided(&mut self, records: Vec<MetadataRecord>, end: Offset, epoch: LeaderEpoch) {
-        records.iter().for_each(|f| self.speculative.apply(f));
+        records.iter().for_each(|record| self.apply_to_draft(record));
         self.under_way.push_back(Decided { end, epoch, records });
+        self.fit_draft_to_role();
     }
 
     /// Returns the records that [`Self::commit`] would apply next.
@@ -147,11 +200,7 @@ impl Controller {
     /// Drops the decisions beyond `to`, because the log was truncated there.
     pub fn cut(&mut self, to: Offset) {
         self.under_way.retain(|decided| decided.end <= to);
-        self.speculative = self.committed.clone();
-        self.under_way
-            .iter()
-            .flat_map(|decided| &decided.records)
-            .for_each(|record| self.speculative.apply(record));
+        self.rebuild_draft();
     }
 
     /// Returns the records that a truncation to this offset would drop.
@@ -201,6 +250,29 @@ impl Controller {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn observer_gets_the_partitions_of_its_draft_with_a_vote() {
+        let formed = |ids: &[i32]| MetadataRecord::QuorumFormed {
+            cluster_id: "c".into(),
+            voters: ids.iter().map(|id| (BrokerId(*id), [1; 16])).collect(),
+        };
+        let created = |id: u8| MetadataRecord::TopicCreated {
+            id: TopicId([id; 16]),
+            name: format!("t{id}"),
+            replicas: vec![vec![BrokerId(1)]],
+            configs: Default::default(),
+        };
+
+        let mut images = Controller::of(BrokerId(2));
+        images.decided(vec![formed(&[1]), created(1)], Offset(2), LeaderEpoch(0));
+        images.commit(Offset(2));
+        images.decided(vec![created(2)], Offset(3), LeaderEpoch(0));
+        assert_eq!((images.image().partition_count(), images.draft().partition_count()), (1, 0));
+
+        images.decided(vec![formed(&[1, 2])], Offset(4), LeaderEpoch(0));
+        assert_eq!(images.draft().partition_count(), 2);
+    }
 
     #[test]
     fn truncated_decisions_are_dropped() {

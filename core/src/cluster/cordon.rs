@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::balancer::state::Exclusion;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::Registration;
@@ -24,6 +25,10 @@ impl MetadataImage {
     /// Returns true if a broker gets no new replicas. Its dynamic config takes precedence over its
     /// static one.
     pub fn is_cordoned(&self, broker: BrokerId) -> bool {
+        if self.is_draining(broker) {
+            return true;
+        }
+
         match self.config_of(broker, CORDONED_LOG_DIRS) {
             Some(value) => {
                 let dirs =
@@ -32,6 +37,16 @@ impl MetadataImage {
             }
             None => self.config_of(broker, STATIC_CORDON).is_some(),
         }
+    }
+
+    /// Returns true if a broker is being decommissioned.
+    pub fn is_draining(&self, broker: BrokerId) -> bool {
+        self.balancer.exclusion(broker) == Some(Exclusion::Draining)
+    }
+
+    /// Returns true if a broker is in maintenance.
+    pub fn is_in_maintenance(&self, broker: BrokerId) -> bool {
+        self.balancer.exclusion(broker) == Some(Exclusion::Maintenance)
     }
 
     /// Returns the record that stores what a broker reports about itself, or `None` if it is recorded
@@ -56,15 +71,30 @@ impl MetadataImage {
         configs
     }
 
-    /// Returns the registered brokers that are not cordoned.
+    /// Returns the registered brokers that are not cordoned. Those in maintenance count as fenced, so
+    /// that they get replicas last and lead none.
     pub(super) fn uncordoned_brokers(&self) -> BTreeMap<BrokerId, Registration> {
         let open = self.brokers.iter().filter(|(id, _)| !self.is_cordoned(**id));
-        open.map(|(id, registration)| (*id, registration.clone())).collect()
+        let placed = |(id, known): (&BrokerId, &Registration)| {
+            let fenced = known.fenced || self.is_in_maintenance(*id);
+            (*id, Registration { fenced, ..known.clone() })
+        };
+
+        open.map(placed).collect()
     }
 
     /// Checks the brokers that a client has chosen for new replicas.
     pub(super) fn check_not_cordoned(&self, brokers: &[BrokerId]) -> Result<(), ApiError> {
         let Some(broker) = brokers.iter().find(|id| self.is_cordoned(**id)) else { return Ok(()) };
+        if self.is_draining(*broker) {
+            let why = format!(
+                "The manual partition assignment includes broker {broker}, which is being \
+                 decommissioned; choose another broker, or run `quipu cluster decommission \
+                 {broker} --cancel`."
+            );
+            return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
+        }
+
         let why = format!(
             "The manual partition assignment includes broker {broker}, whose log directory is \
              cordoned; choose another broker, or remove its {CORDONED_LOG_DIRS}."

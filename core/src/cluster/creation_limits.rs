@@ -2,13 +2,16 @@
 //! checked against each other.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::balancer::operator_moves;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition_memory::PartitionMemory;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names;
 use crate::cluster::topics::{self, NewTopic};
+use crate::ids::LogId;
 use crate::ids::TopicId;
 use crate::wire::error::ErrorCode;
 
@@ -21,6 +24,8 @@ pub const MAX_PARTITIONS: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct Additions {
     records: Vec<MetadataRecord>,
+    /// The records for the partitions whose replicas the request has chosen.
+    pins: Vec<MetadataRecord>,
     partitions: usize,
     shown: BTreeSet<String>,
     memory: Option<PartitionMemory>,
@@ -63,8 +68,10 @@ impl Additions {
         };
 
         self.has_room(partitions)?;
+        let assigned = 0..topic.assignments.len();
         let record = topics::create(image, topic, id)?;
         self.check_memory(image, partitions)?;
+        self.pin(image, id, assigned);
         self.shown.insert(shown);
         Ok(self.add(partitions, record))
     }
@@ -82,6 +89,9 @@ impl Additions {
         self.has_room(more)?;
         let record = topics::grow(image, topic, count, given)?;
         self.check_memory(image, more)?;
+
+        let first = topic.partitions.len();
+        self.pin(image, topic.id, first..first + given.map_or(0, <[_]>::len));
         Ok(self.add(more, record))
     }
 
@@ -93,13 +103,18 @@ impl Additions {
 
     /// Returns the records in the order in which they were added.
     pub fn into_records(self) -> Vec<MetadataRecord> {
-        self.records
+        self.records.into_iter().chain(self.pins).collect()
     }
 
     /// The former name of [`Self::into_records`].
     #[deprecated(note = "renamed to `into_records`")]
     pub fn into_facts(self) -> Vec<MetadataRecord> {
         self.into_records()
+    }
+
+    fn pin(&mut self, image: &MetadataImage, topic: TopicId, partitions: Range<usize>) {
+        let logs = partitions.map(|index| LogId { topic, partition: index as i32 });
+        self.pins.extend(operator_moves::pin(image, logs.collect()));
     }
 
     fn has_room(&self, more: i32) -> Result<(), ApiError> {

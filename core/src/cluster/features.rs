@@ -20,6 +20,7 @@
 //! | 9 | 10 | commit markers are stored without headers |
 //! | 10 | 11 | subscriptions to client metrics, with snapshot format 7; UnregisterController is forwarded |
 //! | 11 | 12 | share groups write to dead-letter topics |
+//! | 12 | 13 | the balancer and added voters, with snapshot format 8; reports of disks and sizes |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
 //! brokers have new messages.
@@ -75,8 +76,11 @@ impl FeatureLevel {
     /// The level from which on every leader and share coordinator knows records that wait for their
     /// dead-letter topic.
     pub const DEAD_LETTERS: FeatureLevel = FeatureLevel(11);
+    /// The level from which on the metadata has the state of the balancer, and the added voters.
+    pub const BALANCER: FeatureLevel = FeatureLevel(12);
+
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::DEAD_LETTERS;
+    pub const NEWEST: FeatureLevel = FeatureLevel::BALANCER;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

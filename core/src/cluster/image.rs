@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::balancer::state::BalancerState;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
@@ -58,6 +59,12 @@ pub struct MetadataImage {
     /// Only snapshots of format 7 have them.
     #[serde(skip)]
     pub(super) client_metrics: Arc<SubscriptionConfigs>,
+    /// Only snapshots of format 8 have it.
+    #[serde(skip)]
+    pub(super) balancer: BalancerState,
+    /// The voters that an operator has added. The same holds for them.
+    #[serde(skip)]
+    pub(super) added_voters: BTreeSet<BrokerId>,
 }
 
 /// A topic.
@@ -110,8 +117,9 @@ impl MetadataImage {
                 self.metadata_leader = Some((*leader, *epoch))
             }
             MetadataRecord::FeatureLevelRaised { level } => self.level = self.level.max(*level),
-            MetadataRecord::VoterRemoved { broker } => drop(self.removed_voters.insert(*broker)),
-            MetadataRecord::VoterAllowed { broker } => drop(self.removed_voters.remove(broker)),
+            MetadataRecord::VoterRemoved { broker } => self.voter_removed(*broker),
+            MetadataRecord::VoterAllowed { broker } => self.voter_allowed(*broker),
+            MetadataRecord::Balancer(record) => self.balancer.apply(record),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::GroupConfigured { group, configs } => {
@@ -155,7 +163,9 @@ impl MetadataImage {
                     stopping: false,
                 };
 
-                self.brokers.insert(*broker, registration);
+                if self.brokers.insert(*broker, registration).is_none() {
+                    self.balancer.broker_added(*broker, *directory);
+                }
                 self.marks.remove(broker);
             }
             MetadataRecord::DirectoryMarked { broker, incarnation, mark } => {
@@ -177,7 +187,8 @@ impl MetadataImage {
             }
             MetadataRecord::BrokerUnregistered { broker, incarnation } => {
                 if self.brokers.get(broker).is_some_and(|r| r.incarnation == *incarnation) {
-                    self.brokers.remove(broker);
+                    let directory = self.brokers.remove(broker).and_then(|it| it.directory);
+                    self.balancer.broker_unregistered(*broker, directory);
                     self.marks.remove(broker);
                 }
             }
@@ -226,6 +237,7 @@ impl MetadataImage {
     fn topic_deleted(&mut self, id: TopicId) {
         if let Some(topic) = self.topics.remove(&id) {
             self.names.remove(&topic.name);
+            self.balancer.topic_deleted(id);
             self.unclean.retain(|log, _| log.topic != id);
             self.holders.retain(|log, _| log.topic != id);
             self.compaction_watermarks.retain(|log, _| log.topic != id);
@@ -242,6 +254,9 @@ impl MetadataImage {
         state.apply(change);
 
         let after = state.clone();
+        if !after.is_reassigning() {
+            self.balancer.move_ended(log);
+        }
         if unclean {
             self.unclean.insert(log, after.leader_epoch);
             self.compaction_watermarks.entry(log).and_modify(|below| *below = Offset(0));
@@ -284,6 +299,11 @@ impl MetadataImage {
     /// Returns the ACLs, credentials, quotas and delegation tokens.
     pub fn security(&self) -> &SecurityState {
         &self.security
+    }
+
+    /// Returns the state of the balancer.
+    pub fn balancer(&self) -> &BalancerState {
+        &self.balancer
     }
 
     /// Returns the topic with this name.
@@ -359,6 +379,20 @@ impl MetadataImage {
         })
     }
 
+    /// Returns the partitions after one, or all of them, ordered by their ids.
+    pub fn partitions_after(
+        &self,
+        last: Option<LogId>,
+    ) -> impl Iterator<Item = (LogId, &PartitionState)> {
+        let topics = self.topics.range(last.map_or(TopicId::ZERO, |last| last.topic)..);
+
+        topics.flat_map(move |(id, topic)| {
+            let seen = last.filter(|last| last.topic == *id).map_or(0, |last| last.partition + 1);
+            let rest = topic.partitions.iter().skip(seen as usize);
+            (seen..).map(|partition| LogId { topic: *id, partition }).zip(rest)
+        })
+    }
+
     /// Returns the cluster id, once the quorum has formed.
     pub fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
@@ -407,11 +441,6 @@ impl MetadataImage {
         self.level >= FeatureLevel::RUNS
             && known.is_some_and(|r| r.incarnation != incarnation)
             && self.newest_mark(broker).is_some_and(|mark| !runs.contains(&mark))
-    }
-
-    /// Returns whether an operator has removed this voter.
-    pub fn is_removed_voter(&self, broker: BrokerId) -> bool {
-        self.removed_voters.contains(&broker)
     }
 
     /// Returns the next producer id to allocate.

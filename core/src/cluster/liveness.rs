@@ -203,7 +203,12 @@ impl Liveness {
         };
 
         self.restarted.retain(|id| !is_known(id));
-        let overdue = self.expiries.range(..=(now, BrokerId(i32::MAX))).map(|(_, id)| *id);
+        // A fenced broker is watched again from its next contact on.
+        let due = ..=(now, BrokerId(i32::MAX));
+        let is_fenced = |id: &BrokerId| image.brokers().get(id).is_none_or(|r| r.fenced);
+        self.expiries.extract_if(due, |(_, id)| is_fenced(id)).for_each(drop);
+
+        let overdue = self.expiries.range(due).map(|(_, id)| *id);
         let candidates: BTreeSet<BrokerId> =
             overdue.chain(self.restarted.iter().copied()).collect();
         let run =

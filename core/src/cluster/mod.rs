@@ -3,6 +3,7 @@
 
 pub mod alter_partition;
 pub mod api_error;
+pub mod balancer;
 pub mod broker_registration;
 pub mod clock_check;
 pub mod compaction_watermarks;
@@ -29,6 +30,7 @@ pub mod snapshot;
 pub mod topic_names;
 pub mod topics;
 pub mod view;
+mod voter_changes;
 
 #[cfg(test)]
 mod tests;

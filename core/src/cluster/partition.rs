@@ -142,6 +142,11 @@ impl PartitionState {
         self.replicas.iter().copied().filter(|b| !self.adding.contains(b)).collect()
     }
 
+    /// Returns the replicas without those that a reassignment removes.
+    pub fn target_replicas(&self) -> Vec<BrokerId> {
+        self.replicas.iter().copied().filter(|b| !self.removing.contains(b)).collect()
+    }
+
     /// Returns whether a broker is in the ISR under another broker as the leader.
     pub fn has_in_sync_follower(&self, broker: BrokerId) -> bool {
         self.leader.is_some_and(|leader| leader != broker) && self.isr.contains(&broker)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress};
@@ -155,7 +156,8 @@ pub enum MetadataRecord {
         /// The broker.
         broker: BrokerId,
     },
-    /// An operator has allowed a removed voter to vote again.
+    /// An operator has allowed a removed voter to vote again. From feature level 12 on, this records
+    /// every voter that an operator adds, so that `quipu.voters` need not name it.
     VoterAllowed {
         /// The broker.
         broker: BrokerId,
@@ -202,6 +204,14 @@ pub enum MetadataRecord {
         /// All that are set. Without any, the subscription is deleted.
         configs: BTreeMap<String, String>,
     },
+    /// The state of the balancer has changed.
+    Balancer(BalancerRecord),
+}
+
+impl From<BalancerRecord> for MetadataRecord {
+    fn from(record: BalancerRecord) -> MetadataRecord {
+        MetadataRecord::Balancer(record)
+    }
 }
 
 /// The owner of a config.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use crate::cluster::balancer::state::BalancerState;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
@@ -11,6 +12,10 @@ use crate::cluster::records::ConfigOwner;
 use crate::cluster::registered_broker::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
+
+/// Format 7, followed by the state of the balancer and the added voters. It is written only if there
+/// are any.
+const BALANCED: u8 = 8;
 
 /// Format 6, followed by the subscriptions to client metrics. It is written only if there are any.
 const SUBSCRIBED: u8 = 7;
@@ -40,7 +45,7 @@ const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The snapshot has this unknown format, or is empty.
-    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {SUBSCRIBED}")]
+    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {BALANCED}")]
     UnknownFormat(Option<u8>),
     /// The bytes do not fit their format.
     #[error("the metadata snapshot cannot be read: {0}")]
@@ -51,6 +56,11 @@ impl MetadataImage {
     /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
         let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
+        if self.balancer != BalancerState::default() || !self.added_voters.is_empty() {
+            let parts = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
+            return postcard::to_extend(&parts, vec![BALANCED])
+                .expect("an image has a postcard form");
+        }
         if !self.client_metrics.is_empty() {
             return postcard::to_extend(&(parts, &self.client_metrics), vec![SUBSCRIBED])
                 .expect("an image has a postcard form");
@@ -84,6 +94,7 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
+            Some((&BALANCED, body)) => decode_balanced(body),
             Some((&SUBSCRIBED, body)) => postcard::from_bytes(body).map(
                 |(rest, security, group_configs, compaction_watermarks, client_metrics)| {
                     MetadataImage {
@@ -120,6 +131,28 @@ impl MetadataImage {
 
         read.map_err(SnapshotError::Malformed)
     }
+}
+
+fn decode_balanced(body: &[u8]) -> Result<MetadataImage, postcard::Error> {
+    let (
+        rest,
+        security,
+        group_configs,
+        compaction_watermarks,
+        client_metrics,
+        balancer,
+        added_voters,
+    ) = postcard::from_bytes(body)?;
+
+    Ok(MetadataImage {
+        security,
+        group_configs,
+        compaction_watermarks,
+        client_metrics,
+        balancer,
+        added_voters,
+        ..rest
+    })
 }
 
 /// The image in format 1.
@@ -192,7 +225,9 @@ impl AlonePartition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::balancer::state::{BalancerRecord, Exclusion, Reason};
     use crate::cluster::records::MetadataRecord;
+    use crate::ids::LogId;
     use crate::security::quotas::{Entity, QuotaType, Rate};
     use crate::security::state::SecurityRecord;
 
@@ -270,6 +305,37 @@ mod tests {
         let configs = Configs::new();
         image.apply(&MetadataRecord::ClientMetricsConfigured { name: "m".into(), configs });
         assert_eq!(image.encode(), before);
+    }
+
+    #[test]
+    fn balancer_has_frozen_records_and_a_format_of_its_own() {
+        let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+        let records = [
+            BalancerRecord::OnByDefault,
+            BalancerRecord::Applying(true),
+            BalancerRecord::Released(None),
+            BalancerRecord::Pinned(vec![log]),
+            BalancerRecord::MoveStarted(log, Reason::Bytes),
+            BalancerRecord::ExclusionSet(BrokerId(2), Some(Exclusion::Emptied)),
+        ]
+        .map(MetadataRecord::from);
+
+        let mut image = MetadataImage::default();
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::BALANCER });
+        assert_eq!(image.encode()[0], 4);
+
+        records.iter().for_each(|record| image.apply(record));
+        image.apply(&MetadataRecord::VoterAllowed { broker: BrokerId(3) });
+        assert_eq!(image.encode()[0], 8);
+        assert_eq!(MetadataImage::decode(&image.encode()).ok(), Some(image));
+
+        let encoded: Vec<u8> = records.iter().flat_map(MetadataRecord::encode).collect();
+        let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(
+            hex,
+            "0118000118010101180300011802010707070707070707070707070707070702\
+             011804070707070707070707070707070707070206011805040102"
+        );
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The inputs of the controller's decisions: the metadata, including decisions in flight, and its
 //! configs.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::leader_selection::{self, ChangeContext, Election, Lost, Target};
@@ -94,33 +96,34 @@ impl<'a> ControllerView<'a> {
     /// Does the same for several brokers at once. If all in-sync replicas of a partition leave, all
     /// of them stay eligible to lead, not only the last one.
     pub fn leave_together(&self, brokers: &[BrokerId], lost: Option<Lost>) -> Vec<MetadataRecord> {
-        let movement = Movement { leaves: brokers, joins: None, lost };
-        let touched = |state: &PartitionState| {
-            let one = |broker: &BrokerId| {
-                let eligible = state.elr.contains(broker) || state.last_known_elr.contains(broker);
-                state.isr.contains(broker)
-                    || state.leader == Some(*broker)
-                    || lost.is_some() && eligible
-            };
-            brokers.iter().any(one)
+        let brokers: BTreeSet<BrokerId> = brokers.iter().copied().collect();
+        let is_touched = |state: &PartitionState| {
+            let eligible = state.elr.iter().chain(&state.last_known_elr).filter(|_| lost.is_some());
+            state.isr.iter().chain(&state.leader).chain(eligible).any(|id| brokers.contains(id))
         };
 
-        let touched = self.image.partitions().filter(|(.., state)| touched(state));
-        let without = |state: &PartitionState| {
-            brokers.iter().fold(Target::of(state), |target, broker| target.without(*broker))
+        let change = |place: PartitionPlace<'_>| {
+            let (.., state) = place;
+            let leaves: Vec<BrokerId> =
+                state.replicas.iter().copied().filter(|id| brokers.contains(id)).collect();
+            let target = leaves.iter().copied().fold(Target::of(state), Target::without);
+
+            self.change(place, target, None, Movement { leaves: &leaves, joins: None, lost })
         };
-        touched.filter_map(|place| self.change(place, without(place.2), None, movement)).collect()
+        self.image.partitions().filter(|(.., state)| is_touched(state)).filter_map(change).collect()
     }
 
     /// Returns whether some partition would have only silent in-sync replicas left without the
     /// `leaving` brokers. If the silent brokers are dead, the records of the leaving ones could no
     /// longer be used.
     pub fn leaves_only_silent(&self, leaving: &[BrokerId], silent: &[BrokerId]) -> bool {
+        let leaving: BTreeSet<&BrokerId> = leaving.iter().collect();
+        let silent: BTreeSet<&BrokerId> = silent.iter().collect();
         let is_left = |state: &PartitionState| {
-            let (goes, stays): (Vec<BrokerId>, Vec<BrokerId>) =
-                state.isr.iter().partition(|id| leaving.contains(id));
-            !goes.is_empty() && !stays.is_empty() && stays.iter().all(|id| silent.contains(id))
+            let stays = || state.isr.iter().filter(|id| !leaving.contains(id));
+            (1..state.isr.len()).contains(&stays().count()) && stays().all(|id| silent.contains(id))
         };
+
         !silent.is_empty() && self.image.partitions().any(|(.., state)| is_left(state))
     }
 

@@ -32,6 +32,7 @@ const SECTIONS: &[&[ConfigDef]] = &[
     node::REQUESTS,
     node::RESOURCES,
     replication::REPLICAS,
+    replication::BALANCER,
     node::ENDPOINTS,
     groups::STREAMS,
     groups::SHARE,

@@ -6,6 +6,8 @@ use super::broker_table::RACK_SELECTOR;
 use super::settings::Settings;
 use super::value_validation::words;
 
+use crate::config::balancer::BalancerConfig;
+
 /// The configs for heartbeats, replication and leader balancing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
@@ -51,6 +53,10 @@ pub struct ClusterConfig {
     pub clock_offset_ms: i64,
     /// `replica.high.watermark.checkpoint.interval.ms`.
     pub keep_marks_ms: i64,
+    /// `quipu.join`: the voters were learned from a member, and were not configured.
+    pub has_joined: bool,
+    /// The configs of the balancer.
+    pub balancer: BalancerConfig,
 }
 
 impl ClusterConfig {
@@ -82,6 +88,8 @@ impl ClusterConfig {
             imbalance_percent: s.number("leader.imbalance.per.broker.percentage"),
             clock_offset_ms: s.number("quipu.clock.max.offset.ms"),
             keep_marks_ms: s.number("replica.high.watermark.checkpoint.interval.ms"),
+            has_joined: s.get("quipu.join").is_some_and(|members| !members.is_empty()),
+            balancer: BalancerConfig::new(s),
         }
     }
 

@@ -5,6 +5,7 @@
 //! error that suggests the nearest match.
 
 pub mod alter;
+pub mod balancer;
 pub mod broker;
 pub mod broker_table;
 pub mod cleaner;

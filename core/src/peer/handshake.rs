@@ -12,9 +12,9 @@ use crate::peer::stream_prefix::FRONT;
 
 /// The newest protocol version that this release writes. It uses an older one with brokers that do
 /// not read this version.
-pub const SPEAKS: u16 = 12;
+pub const SPEAKS: u16 = 13;
 /// The protocol versions that this release reads and can write.
-pub const READS: RangeInclusive<u16> = 2..=12;
+pub const READS: RangeInclusive<u16> = 2..=13;
 /// The first version in which hello messages contain runs.
 const RUNS: u16 = 3;
 /// The first version with a stream for records, and the byte after the runs that marks its
@@ -27,7 +27,7 @@ pub const MAX_HANDSHAKE_BYTES: usize = 4096;
 /// The size of the longest address in bytes: a DNS name and a port.
 const LONGEST_ADDRESS: usize = 262;
 /// The number of characters of a refusal that are sent and shown.
-const LONGEST_REFUSAL: usize = 800;
+pub(super) const LONGEST_REFUSAL: usize = 800;
 
 /// The identity of this broker in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::caller::FormerUser;
+use crate::cluster::balancer::plan::DiskUsage;
 use crate::cluster::broker_registration::RegistrationRequest;
 use crate::cluster::clock_check::ClockVerdict;
 use crate::cluster::compaction_watermarks::CompactedLog;
@@ -214,6 +215,19 @@ pub enum ToController {
     NoRoom(Incarnation, Vec<LogId>),
     /// A share group needs this dead-letter topic, which does not exist. Since version 12.
     DeadLetterTopic(String, TopicShape),
+    /// A part of the report that the balancer has asked for. Since version 13.
+    Usage(UsageReport),
+}
+
+/// The sizes of some logs that a broker leads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsageReport {
+    /// The time in the request.
+    pub asked_at: Instant,
+    /// The bytes of each log.
+    pub sizes: Vec<(LogId, u64)>,
+    /// The broker's disks. Only the last part of a report has them.
+    pub disk: Option<DiskUsage>,
 }
 
 /// Why a broker asks that other replicas lead.
@@ -239,7 +253,7 @@ pub struct TopicShape {
 pub struct Report {
     /// The newest feature level that the broker supports.
     pub supports: FeatureLevel,
-    /// The broker ids in its `quipu.voters`.
+    /// The broker ids in its `quipu.voters`. Empty if it has `quipu.join` instead.
     pub voters: Vec<BrokerId>,
     /// Its wall clock time.
     pub clock: Timestamp,
@@ -259,6 +273,8 @@ pub enum FromController {
     /// The result of comparing the broker's wall clock with those of the other brokers, and what
     /// the clock showed in the report that it is about. Since version 3.
     Clock(Incarnation, ClockVerdict, Timestamp),
+    /// The balancer asks for the sizes of logs and disks, at this time of its clock. Since version 13.
+    ReportUsage(Instant),
 }
 
 /// Record batches in a message. Their bytes follow the header.
@@ -297,6 +313,8 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
+            PeerMessage::ToController(ToController::Usage(_))
+            | PeerMessage::FromController(FromController::ReportUsage(_)) => 13,
             PeerMessage::DeadLetters { .. }
             | PeerMessage::DeadLettersWait { .. }
             | PeerMessage::ShareState { question: ShareStateRequest::WriteArchiving(..), .. }

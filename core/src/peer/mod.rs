@@ -39,6 +39,7 @@ pub mod backoff;
 pub mod frame;
 pub mod handshake;
 pub mod id_probe;
+pub mod join_probe;
 pub mod kafka_clients;
 pub mod message;
 pub mod stream_prefix;

@@ -1,8 +1,6 @@
 //! Leading the quorum: tracks the other nodes, commits what a majority has flushed, and steps down
 //! without a majority.
 
-use std::time::Duration;
-
 use crate::ids::{BrokerId, Offset};
 use crate::log::Log;
 use crate::quorum::Quorum;
@@ -14,10 +12,6 @@ use crate::quorum::role::QuorumRole;
 use crate::quorum::voter_set::Voter;
 use crate::replica::divergence::{OffsetAndEpoch, diverging_epoch};
 use crate::time::Instant;
-
-/// An observer that has not fetched for this long is forgotten (Kafka:
-/// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
-const OBSERVER_SESSION: Duration = Duration::from_secs(300);
 
 impl Quorum {
     /// Returns the progress of the other nodes, if this node leads.
@@ -104,12 +98,10 @@ impl Quorum {
             parked: Some(ParkedFetch { correlation, until: parks }),
         };
 
-        leading.progress.insert(from, progress);
-        let voters = self.voters.ids();
-        let me = self.config.me.id;
-        leading.progress.retain(|id, p| {
-            *id != me && (voters.contains(id) || now.since(p.fetched) <= OBSERVER_SESSION)
-        });
+        if from != self.config.me.id {
+            leading.set_progress(from, progress);
+        }
+        leading.sweep_observers(now, &self.voters);
     }
 
     /// Notes that a follower has flushed everything below `to`. Records that it has not fetched in
@@ -154,16 +146,17 @@ impl Quorum {
         }
 
         let high = leading.high.max(log.high_watermark());
-        for (id, progress) in &mut leading.progress {
-            let Some(parked) = progress.parked else { continue };
+        for to in leading.fetches_to_check(now, log, high) {
+            let Some(progress) = leading.progress.get(&to).copied() else { continue };
+            let Some(ParkedFetch { correlation, until }) = progress.parked else { continue };
             let has_update = log.has_for_replica(progress.end)
                 || progress.sent_high_watermark.is_none_or(|sent| sent < high);
 
-            if has_update || parked.until <= now {
-                progress.parked = None;
-                progress.sent_high_watermark = Some(high);
-                let to = *id;
-                let correlation = parked.correlation;
+            if has_update || until <= now {
+                leading.set_progress(
+                    to,
+                    NodeProgress { parked: None, sent_high_watermark: Some(high), ..progress },
+                );
                 let from = progress.end;
                 out.push(Output::Serve(ServingRecords { to, correlation, epoch, from, high }));
             }

@@ -1,11 +1,19 @@
 //! The state of a leader: how far the other nodes are, and whether it still has a majority.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::ids::{BrokerId, Offset};
+use crate::log::Log;
 use crate::quorum::config::QuorumTimeouts;
 use crate::quorum::voter_set::{Voter, Voters};
 use crate::time::Instant;
+
+/// An observer that has not fetched for this long is forgotten (Kafka:
+/// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
+const OBSERVER_SESSION: Duration = Duration::from_secs(300);
+/// How often such observers are looked for.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a leader.
 #[derive(Debug)]
@@ -19,6 +27,14 @@ pub(super) struct LeaderState {
     pub(super) high: Offset,
     /// When to send `Begin` again to voters that have not fetched yet.
     pub(super) next_begin: Instant,
+    /// When each parked fetch times out.
+    parked: BTreeSet<(Instant, BrokerId)>,
+    /// The nodes that have fetched since the parked fetches were last checked.
+    newly_parked: BTreeSet<BrokerId>,
+    /// The log end offset, the flushed offset and the high watermark at that check.
+    checked_at: (Offset, Offset, Offset),
+    /// When to look for observers that are gone.
+    next_sweep: Instant,
 }
 
 /// The progress of another node.
@@ -91,6 +107,10 @@ impl LeaderState {
             progress: BTreeMap::new(),
             high: Offset(0),
             next_begin: now,
+            parked: BTreeSet::new(),
+            newly_parked: BTreeSet::new(),
+            checked_at: Default::default(),
+            next_sweep: now,
         }
     }
 
@@ -102,7 +122,7 @@ impl LeaderState {
         times: QuorumTimeouts,
         kept: bool,
     ) -> Option<Instant> {
-        let parked = self.progress.values().filter_map(|p| p.parked.map(|parked| parked.until));
+        let parked = self.parked.first().map(|(until, _)| *until).into_iter();
         let begin = self.unheard(voters, me).next().map(|_| self.next_begin);
         parked.chain(begin).filter(|_| kept).chain(self.loses_majority(voters, me, times)).min()
     }
@@ -120,7 +140,48 @@ impl LeaderState {
     pub(super) fn listens(&mut self, id: BrokerId, directory: [u8; 16], now: Instant) {
         let caught_up =
             self.progress.get(&id).filter(|p| p.directory == directory).and_then(|p| p.caught_up);
-        self.progress.insert(id, NodeProgress::apart(directory, now, caught_up));
+        self.set_progress(id, NodeProgress::apart(directory, now, caught_up));
+    }
+
+    /// Replaces the progress of a node, with its parked fetch.
+    pub(super) fn set_progress(&mut self, id: BrokerId, progress: NodeProgress) {
+        if let Some(parked) = self.progress.insert(id, progress).and_then(|before| before.parked) {
+            self.parked.remove(&(parked.until, id));
+        }
+        if let Some(parked) = progress.parked {
+            self.parked.insert((parked.until, id));
+            self.newly_parked.insert(id);
+        }
+    }
+
+    /// Returns the nodes whose parked fetches may have to be answered. Those are all of them only if the
+    /// log has changed, so that a fetch costs the same in a cluster of any size.
+    pub(super) fn fetches_to_check(
+        &mut self,
+        now: Instant,
+        log: &Log,
+        high: Offset,
+    ) -> BTreeSet<BrokerId> {
+        let offsets = (log.end(), log.flushed(), high);
+        let has_changed = std::mem::replace(&mut self.checked_at, offsets) != offsets;
+        let due = self.parked.iter().take_while(|(until, _)| has_changed || *until <= now);
+
+        let mut nodes = std::mem::take(&mut self.newly_parked);
+        nodes.extend(due.map(|(_, id)| *id));
+        nodes
+    }
+
+    /// Forgets the observers that have not fetched for long.
+    pub(super) fn sweep_observers(&mut self, now: Instant, voters: &Voters) {
+        if now < self.next_sweep {
+            return;
+        }
+        self.next_sweep = now + SWEEP_INTERVAL;
+
+        let voters = voters.ids();
+        self.progress
+            .retain(|id, p| voters.contains(id) || now.since(p.fetched) <= OBSERVER_SESSION);
+        self.parked.retain(|(_, id)| self.progress.contains_key(id));
     }
 
     /// Returns when this leader loses its majority, if no node fetches until then. Returns `None`

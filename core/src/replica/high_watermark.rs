@@ -68,6 +68,7 @@ impl Leading {
         let in_sync = others.map(|id| self.progress.get(id).map_or(Offset(0), &has));
         let joining = self.progress.iter().filter(|(id, progress)| {
             !maximal.contains(id)
+                && !progress.is_paced
                 && self.may_join(**id, progress, context)
                 && progress.keeps_up(now, end, context.lag_max)
         });

@@ -193,6 +193,14 @@ impl Leading {
             .is_some_and(|progress| progress.incarnation() == follower.run)
     }
 
+    /// Notes whether a follower is to get its records at a pace, and returns whether it does. One that
+    /// may be in sync never does.
+    pub(crate) fn pace(&mut self, follower: BrokerId, is_wanted: bool) -> bool {
+        let is_paced = is_wanted && !self.isr.maximal().contains(&follower);
+        self.progress.entry(follower).and_modify(|progress| progress.is_paced = is_paced);
+        is_paced
+    }
+
     /// Returns whether there are other replicas.
     pub fn is_shared(&self) -> bool {
         self.replicas.len() > 1 || self.isr.is_of_several()

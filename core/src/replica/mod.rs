@@ -21,6 +21,7 @@
 //! every member of the maximal ISR, and a replica joins the ISR only if its log starts no lower.
 
 pub mod byte_rate;
+pub(crate) mod copy_pace;
 pub mod divergence;
 mod fetch_session;
 pub mod follower;

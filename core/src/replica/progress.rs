@@ -71,6 +71,9 @@ pub struct Progress {
     stored_at: Instant,
     /// The log start that is durable at the follower.
     start: Offset,
+    /// Whether the leader holds its records back ([`crate::replica::copy_pace`]). The high watermark
+    /// must not wait for it then.
+    pub(super) is_paced: bool,
 }
 
 impl Progress {
@@ -91,6 +94,7 @@ impl Progress {
             disk: Pace::new(now, flushed, end, caught_up),
             stored_at: now,
             start: at.start,
+            is_paced: false,
         }
     }
 

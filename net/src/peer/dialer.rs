@@ -45,7 +45,11 @@ pub(super) async fn maintain(shared: Arc<Shared>, link: Arc<Link>) {
         }
         dialer(Channel::Records).run().await;
     };
-    rt::first(unwanted, rt::first(dialer(Channel::Control).run(), records)).await;
+    let both = async {
+        link.until_needed().await;
+        rt::first(dialer(Channel::Control).run(), records).await;
+    };
+    rt::first(unwanted, both).await;
 }
 
 struct Dialer<'a> {

@@ -1,7 +1,7 @@
-//! Finds the ids of voters by their addresses, before a node starts. It answers the same request
-//! of others meanwhile.
+//! Finds the voters before a node starts: their ids by their addresses, or both from a member. It
+//! answers requests for its own id meanwhile.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::join_probe;
 use quipu_core::peer::{handshake, id_probe};
 
 use crate::node::bind_for_peers;
@@ -77,22 +78,45 @@ impl Discovery {
         join_all(addresses.iter().map(|(host, port)| self.ask_one(host, *port))).await
     }
 
-    async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
-        let halves = connect::open(&self.security, host, port, TIMEOUT).await?;
-
-        rt::timeout(TIMEOUT, self.probe(halves)).await.unwrap_or(Err(DiscoveryError::TimedOut))
+    /// Asks a member of a cluster for the voters and their addresses.
+    ///
+    /// # Errors
+    /// Fails if it does not answer, is still looking for the voters itself, or is of an earlier
+    /// release.
+    pub async fn ask_for_voters(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> Result<BTreeMap<BrokerId, String>, DiscoveryError> {
+        match self.probe(host, port, join_probe::request(self.id)).await? {
+            Reception::Refused(why) => join_probe::answered(&why).ok_or(DiscoveryError::NoVoters),
+            Reception::Welcome(_) => Err(DiscoveryError::NoVoters),
+        }
     }
 
-    async fn probe(&self, halves: (ReadSide, WriteSide)) -> Result<BrokerId, DiscoveryError> {
-        let (read, mut write) = halves;
-        write_all(&mut write, id_probe::request(self.id).to_bytes().into()).await?;
-
-        let answer = Stream::new(read).read_handshake().await?;
-        let reception = Reception::read(&answer)
-            .map_err(|why| HandshakeReadError::Invalid(InvalidFrame::Handshake(why)))?;
-        match reception {
+    async fn ask_one(&self, host: &str, port: u16) -> Result<BrokerId, DiscoveryError> {
+        match self.probe(host, port, id_probe::request(self.id)).await? {
             Reception::Refused(why) => id_probe::answered(&why).ok_or(DiscoveryError::Refused(why)),
             Reception::Welcome(welcome) => Ok(welcome.from),
         }
+    }
+
+    async fn probe(
+        &self,
+        host: &str,
+        port: u16,
+        hello: Hello,
+    ) -> Result<Reception, DiscoveryError> {
+        let (read, mut write) = connect::open(&self.security, host, port, TIMEOUT).await?;
+        let exchange = async {
+            write_all(&mut write, hello.to_bytes().into()).await?;
+            let answer = Stream::new(read).read_handshake().await?;
+
+            let reception = Reception::read(&answer);
+            Ok(reception
+                .map_err(|why| HandshakeReadError::Invalid(InvalidFrame::Handshake(why)))?)
+        };
+
+        rt::timeout(TIMEOUT, exchange).await.unwrap_or(Err(DiscoveryError::TimedOut))
     }
 }

@@ -128,6 +128,9 @@ pub(super) enum InboundError {
 /// The reason why the id of the node at an address is not known.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
+    /// The other node does not name the voters.
+    #[error("it names no voters: it is still starting, or runs a release without --join")]
+    NoVoters,
     /// The node has not answered in time.
     #[error("no answer in time")]
     TimedOut,

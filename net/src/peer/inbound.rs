@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame::{KEEP_ALIVE, LARGEST_FRAME};
 use quipu_core::peer::handshake::{Hello, Reception};
+use quipu_core::peer::join_probe;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::peer::stream_prefix::ForeignStream;
 use quipu_core::peer::{frame, id_probe, kafka_clients};
@@ -110,7 +111,7 @@ fn report_closed(shared: &Shared, inbound: &InboundConnection, address: SocketAd
 
 /// Reads the handshake and answers it. If the other side is neither a broker of Quipu nor a Kafka
 /// client, it gets no answer: it would not understand it. Returns `None` if the other side only
-/// checked the port, or asked for the id of this node.
+/// checked the port, or asked for the id of this node or for the voters.
 async fn handshake(
     shared: &Arc<Shared>,
     halves: (ReadSide, WriteSide),
@@ -132,6 +133,13 @@ async fn handshake(
     };
 
     let hello = Hello::read(&bytes);
+    if hello.as_ref().is_ok_and(join_probe::is_request) {
+        let answer = Reception::refused(&join_probe::answer(&shared.table().voters));
+        // The other side asks again if it gets no answer.
+        let _ = write_all(&mut write, Bytes::from(answer.to_bytes())).await;
+        return Ok(None);
+    }
+
     let is_probe = hello.as_ref().is_ok_and(id_probe::is_request);
 
     let admitted =

@@ -2,6 +2,8 @@
 //! and its end.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -23,6 +25,9 @@ pub(super) struct Link {
     records: Outgoing,
     /// Notifies the dialer when the link is no longer wanted.
     pub(super) end: Notify,
+    /// The dialer connects only once this is set, and is notified then.
+    is_needed: AtomicBool,
+    needed: Notify,
 }
 
 /// One of the two connections of a link.
@@ -64,7 +69,32 @@ impl Link {
         let control = Outgoing::new(queue(Channel::Control));
         let records = Outgoing::new(queue(Channel::Records));
 
-        Link { to, address, control, records, end: Notify::new() }
+        Link {
+            to,
+            address,
+            control,
+            records,
+            end: Notify::new(),
+            is_needed: AtomicBool::new(false),
+            needed: Notify::new(),
+        }
+    }
+
+    /// Lets the dialer connect.
+    pub(super) fn need(&self) {
+        if !self.is_needed() {
+            self.is_needed.store(true, Relaxed);
+            self.needed.notify_one();
+        }
+    }
+
+    pub(super) fn is_needed(&self) -> bool {
+        self.is_needed.load(Relaxed)
+    }
+
+    /// Waits for the first call of [`Self::need`]. Only the dialer may call this.
+    pub(super) async fn until_needed(&self) {
+        self.needed.notified().await;
     }
 
     pub(super) fn channel(&self, channel: Channel) -> &Outgoing {

@@ -16,6 +16,10 @@ use crate::peer::queue::Queue;
 use crate::peer::shared::{InboundConnection, InboundEntry, PeerTable, Shared};
 use crate::rt::Notify;
 
+/// Up to so many other brokers, all links connect at once. A link that is up shows at once when the
+/// other broker dies.
+const ALWAYS_LINKED: usize = 16;
+
 /// See [`crate::peer::Peers::set_addresses`].
 pub(super) fn set_addresses(shared: &Arc<Shared>, mut addresses: BTreeMap<BrokerId, String>) {
     let mut table = shared.table();
@@ -35,6 +39,23 @@ pub(super) fn set_addresses(shared: &Arc<Shared>, mut addresses: BTreeMap<Broker
             start_link(shared, &mut table, to, address);
         }
     }
+    need_standing_links(&table);
+}
+
+/// See [`crate::peer::Peers::set_voters`].
+pub(super) fn set_voters(shared: &Shared, voters: BTreeMap<BrokerId, String>) {
+    let mut table = shared.table();
+    table.voters = voters;
+    need_standing_links(&table);
+}
+
+/// Connects the links that must be up without messages. Voters are linked with all brokers: one that
+/// was away may know no address of a new voter, and a voter with an empty disk must learn that its
+/// cluster exists.
+fn need_standing_links(table: &PeerTable) {
+    let links_all = table.links.len() <= ALWAYS_LINKED || table.voters.contains_key(&table.me.id);
+    let standing = table.links.iter().filter(|(to, _)| links_all || table.voters.contains_key(to));
+    standing.for_each(|(_, link)| link.need());
 }
 
 /// See [`crate::peer::Peers::set_cluster`].
@@ -86,6 +107,10 @@ fn start_link(shared: &Arc<Shared>, table: &mut PeerTable, to: BrokerId, address
     };
 
     let link = Arc::new(Link::new(to, address, queue));
+    if old.is_some_and(|old| old.is_needed()) || table.guests.contains(&to) {
+        link.need();
+    }
+
     table.links.insert(to, Arc::clone(&link));
     shared.spawner.spawn(dialer::maintain(Arc::clone(shared), link));
 }

@@ -1,6 +1,7 @@
-//! The links to other brokers. Each broker opens a connection to every other one and sends its
+//! The links to other brokers. Each broker opens a connection to the others and sends its
 //! messages on it. A leader opens a second one for the records of each follower, so that no
-//! heartbeat waits behind them.
+//! heartbeat waits behind them. In a large cluster, two brokers without a vote connect only once they
+//! have something to say.
 //!
 //! Messages may be lost. If a link is down or too slow, the oldest messages are dropped and
 //! counted. A message is delivered only after it was read completely and checked. The messages of
@@ -69,6 +70,7 @@ impl Links {
     /// Starts to listen, and connects to all other brokers.
     pub(crate) fn begin(self) {
         self.shared.spawner.spawn(self.listener.serve());
+        link_changes::set_voters(&self.shared, self.addresses.clone());
         link_changes::set_addresses(&self.shared, self.addresses);
     }
 }
@@ -142,6 +144,11 @@ impl Peers {
         link_changes::set_addresses(&self.shared, addresses);
     }
 
+    /// Sets the voters with their addresses. Brokers that join are told them.
+    pub fn set_voters(&self, voters: BTreeMap<BrokerId, String>) {
+        link_changes::set_voters(&self.shared, voters);
+    }
+
     /// Sets the cluster id, which a new node learns only after its start. All links reconnect,
     /// since some may lead to another cluster. Does nothing if the cluster id is already set to
     /// this one.
@@ -159,7 +166,7 @@ impl Peers {
         self.shared.set_oldest_protocol(oldest);
     }
 
-    /// Returns the status of the link to each other broker.
+    /// Returns the status of each link that was needed so far.
     pub fn links(&self) -> BTreeMap<BrokerId, LinkStatus> {
         self.shared.links()
     }

@@ -46,6 +46,8 @@ pub(super) struct PeerTable {
     /// The brokers without a known address. The link to such a broker uses the address in its
     /// handshake, and lasts as long as its connection.
     pub(super) guests: BTreeSet<BrokerId>,
+    /// The voters with their addresses, this broker included.
+    pub(super) voters: BTreeMap<BrokerId, String>,
     /// The connections on which other brokers send messages.
     pub(super) inbound: BTreeMap<(BrokerId, Channel), InboundEntry>,
 }
@@ -113,6 +115,7 @@ impl Shared {
             oldest_protocol: *handshake::READS.start(),
             links: BTreeMap::new(),
             guests: BTreeSet::new(),
+            voters: BTreeMap::new(),
             inbound: BTreeMap::new(),
         };
 
@@ -164,7 +167,10 @@ impl Shared {
     pub(super) fn send(&self, to: BrokerId, channel: Channel, pieces: Vec<Bytes>, protocol: u16) {
         let now = self.clock.mono();
         let dropped = match self.table().links.get(&to) {
-            Some(link) => link.channel(channel).push(pieces, now, protocol),
+            Some(link) => {
+                link.need();
+                link.channel(channel).push(pieces, now, protocol)
+            }
             None => 1,
         };
 
@@ -185,6 +191,8 @@ impl Shared {
 
     /// Returns the status of each link.
     pub(super) fn links(&self) -> BTreeMap<BrokerId, LinkStatus> {
-        self.table().links.iter().map(|(to, link)| (*to, link.status())).collect()
+        let table = self.table();
+        let needed = table.links.iter().filter(|(_, link)| link.is_needed());
+        needed.map(|(to, link)| (*to, link.status())).collect()
     }
 }

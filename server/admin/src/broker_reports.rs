@@ -19,6 +19,8 @@ use crate::probe::call_at;
 /// The configs that `BrokerReport` is read from.
 const QUORUM_VOTERS: &str = "quipu.quorum.voters";
 const VOTERS: &str = "quipu.voters";
+const EXPECTED_VOTERS: &str = "quipu.expected.voters";
+const MAINTENANCE: &str = "quipu.brokers.in.maintenance";
 const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
 const CLOCK_LIMIT: &str = "quipu.clock.max.offset.ms";
 const DISK_FREE: &str = "quipu.disk.free.bytes";
@@ -31,7 +33,9 @@ const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 14] = [
+const REPORTED_CONFIGS: [&str; 16] = [
+    EXPECTED_VOTERS,
+    MAINTENANCE,
     QUORUM_VOTERS,
     VOTERS,
     CLOCK_AHEAD,
@@ -51,8 +55,11 @@ const REPORTED_CONFIGS: [&str; 14] = [
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerReport {
-    /// The broker ids in its `--voters`, which may include removed voters.
+    /// The broker ids in its `--voters`, with the changes that operators have made since, if its
+    /// version reports those. Empty if it has `--join`.
     pub voters: BTreeSet<i32>,
+    /// The brokers in maintenance, by its metadata.
+    pub in_maintenance: BTreeSet<i32>,
     /// The voters of the metadata quorum, by the broker's metadata. Empty if its version does not
     /// report them.
     pub quorum_voters: BTreeSet<i32>,
@@ -111,7 +118,12 @@ impl BrokerReport {
             Some((topic.to_string(), partition.parse().ok()?))
         };
         BrokerReport {
-            voters: voters(VOTERS),
+            voters: voters(if values.contains_key(EXPECTED_VOTERS) {
+                EXPECTED_VOTERS
+            } else {
+                VOTERS
+            }),
+            in_maintenance: voters(MAINTENANCE),
             quorum_voters: voters(QUORUM_VOTERS),
             clock_ahead_ms: values.get(CLOCK_AHEAD).map(number),
             clock_limit_ms: values.get(CLOCK_LIMIT).and_then(number),

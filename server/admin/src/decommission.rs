@@ -1,170 +1,118 @@
-//! Takes a broker out of its cluster: cordons it, and plans the moves of its replicas. The cordon and
-//! the reassignments are all the state that there is, so the work can be taken up again at any point.
+//! Takes brokers out of their cluster. The controller moves their replicas, and the metadata has all
+//! the state, so the work can be taken up again at any point.
 
-use std::collections::BTreeSet;
-
-use quipu_client::{Target, TopicPartition};
-use quipu_core::config::cordon::CORDONED_LOG_DIRS;
+use quipu_client::Target;
+use quipu_core::cluster::balancer::command::BalancerCommand;
 use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_log_dirs::{
-    DescribeLogDirsRequest, DescribeLogDirsResponse,
+use quipu_core::wire::ErrorCode;
+use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_core::wire::messages::unregister_broker::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
-use crate::acls;
+use crate::balancer;
 use crate::cluster_view::ClusterView;
-use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
+use crate::configs::Mode;
 use crate::connection::Connection;
-use crate::error::{AdminError, Obstacle, accepted};
-use crate::reassignments::placement::Move;
-use crate::reassignments::progress::{Partition, list_all};
-use crate::reassignments::{self, Goal};
+use crate::error::{AdminError, BrokerError};
 
-/// What is left to do until a broker can leave.
+/// A quorum of so many voters survives the loss of one.
+const ENOUGH_VOTERS: usize = 3;
+
+/// What is left to do until some brokers have left.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The moves that have yet to be started.
-    pub moves: Vec<Move>,
-    /// Whether it serves clients.
-    pub is_running: bool,
-    /// Whether it is registered.
-    pub is_registered: bool,
-    /// The number of the other voters, if it has a vote.
-    pub other_voters: Option<usize>,
+    /// The number of their replicas.
+    pub replicas: usize,
+    /// Those of them that have a vote.
+    pub voters: Vec<i32>,
+
+    /// The brokers that get a vote in their place.
+    pub new_voters: Vec<i32>,
+    /// The number of voters in the end.
+    pub voters_left: usize,
 }
 
-/// Returns what is left to do. Fails if a partition would lose a replica or its records.
-pub async fn plan(cluster: &Connection, broker: i32) -> Result<Plan, AdminError> {
-    let refuse = |obstacle| AdminError::Decommission { broker, obstacle };
+/// Returns what is left to do. Fails if a partition would lose a replica or its records, or the
+/// metadata its last voter.
+pub async fn plan(cluster: &Connection, brokers: &[i32]) -> Result<Plan, AdminError> {
+    drain(cluster, brokers, Mode::Validate).await?;
 
     let metadata = cluster.metadata(None).await?;
     let view = ClusterView::describe(cluster, &metadata).await;
     let quorum = view.quorum.as_ref().map_err(|why| AdminError::QuorumUnknown(why.clone()))?;
-    let voters = &quorum.state.current_voters;
-    let is_voter = voters.iter().any(|voter| voter.replica_id == broker);
-    let is_running = is_listed(&metadata, broker) && !view.silent.contains_key(&broker);
+    let all_voters = quorum.state.current_voters.iter().map(|voter| voter.replica_id);
+    let (voters, staying): (Vec<i32>, Vec<i32>) = all_voters.partition(|id| brokers.contains(id));
 
-    if is_voter && voters.len() == 1 {
-        return Err(refuse(Obstacle::OnlyVoter));
-    }
-    if let Some(partition) = without_source(&metadata, broker) {
-        return Err(refuse(Obstacle::LastCopy(partition)));
-    }
-    if is_running && let Some(topic) = hidden_topic(cluster, &metadata, broker).await? {
-        return Err(refuse(Obstacle::HiddenTopic(topic)));
+    let new_voters = successors(&view, brokers, &voters, &staying);
+    let voters_left = staying.len() + new_voters.len();
+    if let Some(broker) = voters.first().filter(|_| voters_left == 0) {
+        return Err(AdminError::LastVoter { broker: *broker });
     }
 
-    let goal = Goal { from: vec![broker], ..Goal::default() };
-    let plan = Plan {
-        moves: reassignments::plan(cluster, &goal).await.map_err(|why| explain(why, broker))?,
-        is_running,
-        is_registered: view.brokers.iter().any(|it| it.id == broker),
-        other_voters: is_voter.then(|| voters.len() - 1),
-    };
-
-    let has_replicas = partitions(&metadata).any(|(_, it)| it.replica_nodes.contains(&broker));
-    if !plan.is_registered && !is_voter && !has_replicas {
-        return Err(refuse(Obstacle::Unknown));
-    }
-    Ok(plan)
+    Ok(Plan { replicas: replicas_on(&metadata, brokers), voters, new_voters, voters_left })
 }
 
-/// Keeps new replicas away from a running broker.
-pub async fn cordon(cluster: &Connection, broker: i32) -> Result<(), AdminError> {
-    let set = vec![(CORDONED_LOG_DIRS.to_owned(), "*".to_owned())];
-    alter(cluster, broker, &ConfigChanges { set, ..ConfigChanges::default() }).await
+/// Cordons the brokers, and has the controller move their replicas.
+pub async fn drain(cluster: &Connection, brokers: &[i32], mode: Mode) -> Result<(), AdminError> {
+    let command = BalancerCommand::Drain(brokers.iter().copied().map(BrokerId).collect());
+    balancer::command(cluster, command, mode).await
 }
 
-/// Returns the reassignments in progress in which a broker has a part, whoever has started them.
-pub async fn under_way(cluster: &Connection, broker: i32) -> Result<Vec<Move>, AdminError> {
-    let all = list_all(cluster).await?.into_iter();
-    let own = all.filter(|(_, state)| state.replicas.contains(&broker));
+/// Unregisters emptied brokers. Those that were unregistered before only stop being drained.
+pub async fn unregister(cluster: &Connection, brokers: &[i32]) -> Result<(), AdminError> {
+    // A broker that is unregistered stops answering, so the requests go through one that stays.
+    let metadata = cluster.metadata(Some(&[])).await?;
+    let staying = metadata.brokers.iter().find(|it| !brokers.contains(&it.node_id));
+    let target = staying.map_or(Target::Controller, |it| Target::Broker(BrokerId(it.node_id)));
 
-    let moves = own.map(|((topic, partition), state)| {
-        let without = |others: &[i32]| {
-            state.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
-        };
-        Move { topic, partition, from: without(&state.adding), to: without(&state.removing) }
-    });
-    Ok(moves.collect())
-}
-
-/// Cancels the moves away from a broker, and lifts its cordon. Returns their partitions.
-pub async fn cancel(cluster: &Connection, broker: i32) -> Result<Vec<Partition>, AdminError> {
-    let moves = under_way(cluster, broker).await?.into_iter();
-    let away: Vec<Partition> =
-        moves.filter(|it| !it.to.contains(&broker)).map(|it| (it.topic, it.partition)).collect();
-    reassignments::call_off(cluster, &away).await?;
-
-    if !is_listed(&cluster.metadata(Some(&[])).await?, broker) {
-        return Err(AdminError::CordonStays { broker, cancelled: away.len() });
+    for broker in brokers {
+        unregister_through(cluster, target.clone(), *broker).await?;
     }
-
-    let delete = vec![CORDONED_LOG_DIRS.to_owned()];
-    alter(cluster, broker, &ConfigChanges { delete, ..ConfigChanges::default() }).await?;
-    Ok(away)
+    Ok(())
 }
 
-async fn alter(
+async fn unregister_through(
     cluster: &Connection,
+    target: Target,
     broker: i32,
-    changes: &ConfigChanges,
 ) -> Result<(), AdminError> {
-    configs::alter(cluster, ResourceKind::Broker, &broker.to_string(), changes, Mode::Apply).await
-}
+    let request = UnregisterBrokerRequest { broker_id: broker };
+    let response: UnregisterBrokerResponse = cluster.send(target, request).await?;
 
-fn is_listed(metadata: &MetadataResponse, broker: i32) -> bool {
-    metadata.brokers.iter().any(|it| it.node_id == broker)
-}
-
-fn partitions(
-    metadata: &MetadataResponse,
-) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
-    metadata.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|it| (topic.name.as_deref().unwrap_or_default(), it))
-    })
-}
-
-/// Returns a partition of the broker that has no leader to copy from.
-fn without_source(metadata: &MetadataResponse, broker: i32) -> Option<TopicPartition> {
-    let mut own = partitions(metadata).filter(|(_, it)| it.replica_nodes.contains(&broker));
-    own.find(|(_, it)| it.leader_id < 0)
-        .map(|(topic, it)| TopicPartition::new(topic, it.partition_index))
-}
-
-/// Returns a topic on the broker's disks that this user may not describe, and so cannot move.
-async fn hidden_topic(
-    cluster: &Connection,
-    metadata: &MetadataResponse,
-    broker: i32,
-) -> Result<Option<String>, AdminError> {
-    if !acls::are_enforced(cluster).await {
-        return Ok(None);
+    if response.error_code != ErrorCode::BROKER_ID_NOT_REGISTERED {
+        return Ok(BrokerError::check(response.error_code, response.error_message.as_deref())?);
     }
 
-    let request = DescribeLogDirsRequest { topics: None };
-    let response: DescribeLogDirsResponse =
-        cluster.send(Target::Broker(BrokerId(broker)), request).await?;
-    accepted(response.error_code, &None)?;
-
-    let visible: BTreeSet<&str> = partitions(metadata).map(|(topic, _)| topic).collect();
-    let mut stored = response.results.into_iter().flat_map(|dir| dir.topics).map(|it| it.name);
-    Ok(stored.find(|topic| !visible.contains(topic.as_str())))
+    if balancer::exclusion(&balancer::status(cluster).await?, broker).is_some() {
+        balancer::command(cluster, BalancerCommand::Include(BrokerId(broker)), Mode::Apply).await?;
+    }
+    Ok(())
 }
 
-/// Replaces the advice about the flags of `reassign`.
-fn explain(error: AdminError, broker: i32) -> AdminError {
-    match error {
-        AdminError::WithCordons { cause, brokers } => {
-            AdminError::WithCordons { cause: Box::new(explain(*cause, broker)), brokers }
-        }
-        AdminError::TooFewBrokers { topic, partition, wanted, .. } => {
-            let partition = TopicPartition::new(topic, partition);
-            AdminError::Decommission {
-                broker,
-                obstacle: Obstacle::TooFewBrokers { partition, wanted },
-            }
-        }
-        other => other,
+fn replicas_on(metadata: &MetadataResponse, brokers: &[i32]) -> usize {
+    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.flat_map(|it| &it.replica_nodes).filter(|id| brokers.contains(id)).count()
+}
+
+/// Returns the running brokers that take over votes, so that three voters remain. Those in racks
+/// without a voter come first. No broker takes the place of a dedicated controller.
+fn successors(view: &ClusterView, leaving: &[i32], voters: &[i32], staying: &[i32]) -> Vec<i32> {
+    let broker = |id: &i32| view.brokers.iter().find(|it| it.id == *id);
+    let vacant = voters.iter().filter_map(broker).count();
+    let wanted = vacant.min(ENOUGH_VOTERS.saturating_sub(staying.len()));
+
+    let mut chosen: Vec<i32> = Vec::new();
+    for _ in 0..wanted {
+        let voting = || staying.iter().chain(&chosen);
+        let running =
+            view.brokers.iter().filter(|it| !it.fenced && !view.silent.contains_key(&it.id));
+        let free =
+            running.filter(|it| !leaving.contains(&it.id) && voting().all(|id| *id != it.id));
+
+        let next =
+            free.min_by_key(|it| voting().filter_map(broker).any(|voter| voter.rack == it.rack));
+        chosen.extend(next.map(|it| it.id));
     }
+    chosen
 }

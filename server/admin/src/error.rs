@@ -1,7 +1,6 @@
 //! The errors of admin operations.
 
 mod missing;
-mod obstacle;
 mod quorum;
 
 use quipu_client::ConnectionFailure;
@@ -11,7 +10,6 @@ use quipu_core::wire::messages::describe_producers::ProducerState;
 use quipu_core::wire::{ApiKey, ErrorCode};
 
 pub use self::missing::Missing;
-pub use self::obstacle::Obstacle;
 pub use self::quorum::QuorumError;
 use crate::text::{counted, list};
 
@@ -264,27 +262,21 @@ pub enum AdminError {
         partition: TopicPartition,
     },
 
-    /// A broker cannot leave its cluster.
-    #[error("broker {broker} cannot be decommissioned: {obstacle}")]
-    Decommission {
+    /// The metadata would have no voter left.
+    #[error(
+        "broker {broker} has the last vote, and no running broker can take it over; add a broker"
+    )]
+    LastVoter {
         /// The id of the broker.
         broker: i32,
-        /// The reason.
-        obstacle: Obstacle,
     },
 
-    /// A decommission was cancelled while its broker is down.
+    /// The cluster does not report the status of a balancer.
     #[error(
-        "cancelled {}, but broker {broker} does not run, so a cordon cannot be lifted; run this \
-         again once it does",
-        counted(*.cancelled, "move")
+        "this cluster has no balancer that this command knows: it is not Quipu, or runs another \
+         release. `quipu cluster reassign` moves replicas in any cluster"
     )]
-    CordonStays {
-        /// The id of the broker.
-        broker: i32,
-        /// The number of reassignments that were cancelled.
-        cancelled: usize,
-    },
+    NoBalancer,
 
     /// A group has neither members nor offsets.
     #[error("group {group} does not exist; `quipu group list` lists all groups")]

@@ -8,7 +8,7 @@ pub mod finding;
 mod partitions;
 mod reported_problems;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::Address;
 use quipu_core::wire::messages::describe_configs::{
@@ -82,6 +82,19 @@ async fn expectations(
     }
 
     Ok(expected)
+}
+
+/// Returns `min.insync.replicas` of the topics whose configs the user may read.
+pub(crate) async fn min_insync(
+    cluster: &Connection,
+    metadata: &MetadataResponse,
+) -> Result<BTreeMap<String, i32>, AdminError> {
+    Ok(expectations(cluster, metadata).await?.min_insync)
+}
+
+/// Returns whether a voter leads the metadata quorum, or keeps up with its leader.
+pub(crate) fn keeps_up(quorum: &QuorumView, voter: &ReplicaState) -> bool {
+    voter.replica_id == quorum.state.leader_id || of_voter(quorum, voter).is_none()
 }
 
 /// Requests the replicas that reassignments are adding, if any replica is out of sync. If the

@@ -7,6 +7,7 @@
 
 pub mod acls;
 pub mod answer;
+pub mod balancer;
 pub mod broker_activity;
 pub mod broker_reports;
 pub mod brokers;
@@ -24,6 +25,7 @@ pub mod groups;
 pub mod hanging_transactions;
 pub mod health;
 pub mod log_sizes;
+pub mod maintenance;
 pub mod moment;
 pub mod offset_reset;
 pub mod offsets;

@@ -4,7 +4,6 @@ mod cordons;
 pub mod outcome;
 pub mod placement;
 pub mod progress;
-mod spread;
 
 use std::collections::BTreeMap;
 

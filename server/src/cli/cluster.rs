@@ -12,9 +12,11 @@ use quipu_core::ids::TopicId;
 use quipu_core::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};
 
+use super::balance::BalanceArgs;
 use super::decommission::DecommissionArgs;
 use super::elect::ElectArgs;
 use super::error::CommandError;
+use super::maintenance::MaintenanceArgs;
 use super::reassign::ReassignArgs;
 use super::remote::{Format, Remote, put};
 use super::table::table;
@@ -40,7 +42,11 @@ pub(crate) enum ClusterCommand {
     Reassign(ReassignArgs),
     /// Put preferred leaders back, or let a replica lead that may lack records
     Elect(ElectArgs),
-    /// Take a broker out of the cluster: move its replicas, remove its vote, and unregister it
+    /// Show what the balancer does and plans, or carry its plan out
+    Balance(BalanceArgs),
+    /// Let others lead a broker's partitions, and say when it is safe to stop
+    Maintenance(MaintenanceArgs),
+    /// Take brokers out of the cluster: move their replicas, remove their votes, and unregister them
     Decommission(DecommissionArgs),
     /// Unregister a broker that is gone for good
     Unregister(UnregisterArgs),
@@ -75,6 +81,8 @@ impl ClusterCommand {
             }
             ClusterCommand::Reassign(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Elect(args) => args.run().await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::Balance(args) => args.run().await.map(|()| ExitCode::SUCCESS),
+            ClusterCommand::Maintenance(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Decommission(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             ClusterCommand::Unregister(args) => unregister(args).await.map(|()| ExitCode::SUCCESS),
         }

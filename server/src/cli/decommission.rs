@@ -1,152 +1,158 @@
-//! `quipu cluster decommission`: cordons a broker, moves its replicas, removes its vote, and
-//! unregisters it.
+//! `quipu cluster decommission`: has the replicas of brokers moved, removes their votes, and
+//! unregisters them.
 
 use clap::Args;
+use quipu_admin::configs::Mode;
 use quipu_admin::connection::Connection;
 use quipu_admin::decommission::{self, Plan};
-use quipu_admin::text::counted;
-use quipu_admin::{brokers, reassignments, voters};
+use quipu_admin::text::{counted, list};
+use quipu_admin::{balancer, voters};
+use quipu_core::cluster::balancer::command::BalancerCommand;
+use quipu_core::cluster::balancer::state::Exclusion;
+use quipu_core::cluster::balancer::status::BalancerStatus;
+use quipu_core::ids::BrokerId;
 use serde_json::json;
 
+use super::balance::expect_exclusion;
+use super::balance::follow::Follower;
 use super::error::CommandError;
-use super::reassign::{follow, progress};
 use super::remote::{Format, Remote, put};
-use super::visibility::note_hidden;
 use super::warning::warn;
-
-/// The most times that replicas are moved. Others may keep assigning some to a broker that is down.
-const ROUNDS: usize = 10;
 
 /// Flags of `quipu cluster decommission`.
 #[derive(Args, Debug)]
 #[command(
-    after_help = "The broker may run or be gone. The command waits until all replicas are copied, \
+    after_help = "A broker may run or be gone. The command waits until all replicas are copied, \
                   and fails if nothing moves for --timeout seconds. If it is interrupted, the \
                   copying goes on; run it again to finish."
 )]
 pub(crate) struct DecommissionArgs {
-    /// The id of the broker
-    #[arg(value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
-    broker: i32,
+    /// The ids of the brokers; name all that leave at once, so that nothing is copied twice
+    #[arg(value_name = "ID", required = true, value_delimiter = ',')]
+    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
+    brokers: Vec<i32>,
+
     /// Only show what would be done
     #[arg(long)]
     dry_run: bool,
-    /// Stop moving its replicas away, and lift its cordon; replicas that have moved do not return
+
+    /// Stop moving their replicas away, and let them get new ones
     #[arg(long, conflicts_with = "dry_run")]
     cancel: bool,
+
     #[command(flatten)]
     remote: Remote,
 }
 
 impl DecommissionArgs {
-    pub(crate) async fn run(self) -> Result<(), CommandError> {
+    pub(crate) async fn run(mut self) -> Result<(), CommandError> {
+        self.brokers.sort_unstable();
+        self.brokers.dedup();
         let cluster = self.remote.reach().await?;
-        let id = self.broker;
         if self.cancel {
             return self.cancel(&cluster).await;
         }
 
-        let plan = decommission::plan(&cluster, id).await?;
-        warn_of_risks(&cluster, &plan).await;
+        let plan = decommission::plan(&cluster, &self.brokers).await?;
+        if !plan.voters.is_empty() && plan.voters_left < 3 {
+            warn(format_args!(
+                "this leaves {}, so nothing can change in the cluster while one is down; `quipu \
+                 cluster add-voter` adds one",
+                counted(plan.voters_left, "voter")
+            ));
+        }
         if self.dry_run {
             self.show(&plan);
             return Ok(());
         }
 
-        if plan.is_running {
-            decommission::cordon(&cluster, id).await?;
-            eprintln!("broker {id} is cordoned");
-        }
-
-        let emptied = self.drain(&cluster).await?;
-        if emptied.other_voters.is_some() {
-            voters::remove(&cluster, id).await?;
-            eprintln!(
-                "broker {id} has no vote any more. Remove it from --voters of the others, and \
-                 restart them one at a time"
-            );
-        }
-        if emptied.is_registered {
-            brokers::remove_registration(&cluster, id).await?;
-        }
+        decommission::drain(&cluster, &self.brokers, Mode::Apply).await?;
+        eprintln!("moving {} away from {}", counted(plan.replicas, "replica"), self.named());
+        self.wait_until_empty(&cluster).await?;
+        self.remove(&cluster).await?;
 
         match self.remote.format {
-            Format::Json => put(json!({"decommissioned": id})),
-            Format::Text => put(format!("broker {id} has left the cluster, and can be stopped")),
+            Format::Json => put(json!({"decommissioned": self.brokers})),
+            Format::Text => put(format!("{} left the cluster, and can be stopped", self.named())),
         }
         Ok(())
     }
 
-    /// Moves replicas until the broker has none, and returns the rest of the plan. Reassignments
-    /// in progress end first: they may be somebody else's.
-    async fn drain(&self, cluster: &Connection) -> Result<Plan, CommandError> {
-        for _ in 0..ROUNDS {
-            let under_way = decommission::under_way(cluster, self.broker).await?;
-            if !under_way.is_empty() {
-                follow::complete(cluster, &under_way).await?;
-                continue;
-            }
+    async fn wait_until_empty(&self, cluster: &Connection) -> Result<(), CommandError> {
+        let mut follower = Follower::new();
 
-            let plan = decommission::plan(cluster, self.broker).await?;
-            if plan.moves.is_empty() {
-                return Ok(plan);
+        loop {
+            let status = balancer::fresh_status(cluster).await?;
+            if self.is_empty(&status)? {
+                return Ok(());
             }
+            follower.show_and_pause(cluster, &status).await?;
+        }
+    }
 
-            eprintln!("moving {}", counted(plan.moves.len(), "replica"));
-            reassignments::start(cluster, &plan.moves).await?;
-            follow::complete(cluster, &plan.moves).await?;
+    /// The controller's count includes the topics that this user may not describe.
+    fn is_empty(&self, status: &BalancerStatus) -> Result<bool, CommandError> {
+        let own = || status.brokers.iter().filter(|it| self.brokers.contains(&it.id.0));
+        if let Some(broker) = own().find(|it| it.exclusion != Some(Exclusion::Draining)) {
+            return Err(CommandError::DecommissionCancelled { broker: broker.id.0 });
         }
 
-        Err(CommandError::NeverEmpty { broker: self.broker })
+        let mut sources = status.moves.iter().flat_map(|it| &it.from);
+        Ok(status.plan_age_ms.is_some()
+            && own().all(|it| it.totals.replicas == 0)
+            && !sources.any(|id| self.brokers.contains(&id.0)))
+    }
+
+    /// New voters come first, so that a command that is interrupted leaves no fewer.
+    async fn remove(&self, cluster: &Connection) -> Result<(), CommandError> {
+        let plan = decommission::plan(cluster, &self.brokers).await?;
+
+        for id in plan.new_voters {
+            voters::add(cluster, id).await?;
+            eprintln!("broker {id} has a vote now");
+        }
+        for id in plan.voters {
+            voters::remove(cluster, id).await?;
+            eprintln!("broker {id} has no vote any more");
+        }
+        Ok(decommission::unregister(cluster, &self.brokers).await?)
     }
 
     async fn cancel(&self, cluster: &Connection) -> Result<(), CommandError> {
-        let id = self.broker;
-        let cancelled = decommission::cancel(cluster, id).await?.len();
+        for id in &self.brokers {
+            expect_exclusion(cluster, *id, Exclusion::Draining).await?;
+        }
+        for id in &self.brokers {
+            balancer::command(cluster, BalancerCommand::Include(BrokerId(*id)), Mode::Apply)
+                .await?;
+        }
 
         match self.remote.format {
-            Format::Json => put(json!({"broker": id, "cancelled": cancelled})),
-            Format::Text => put(format!(
-                "cancelled {}; broker {id} takes new replicas again",
-                counted(cancelled, "move")
-            )),
+            Format::Json => put(json!({"cancelled": self.brokers})),
+            Format::Text => put(format!("cancelled: {} may get replicas again", self.named())),
         }
         Ok(())
     }
 
     fn show(&self, plan: &Plan) {
-        let is_voter = plan.other_voters.is_some();
         if self.remote.format == Format::Json {
-            let partitions = progress::plan_json(&plan.moves);
-            return put(
-                json!({"broker": self.broker, "voter": is_voter, "partitions": partitions}),
-            );
+            return put(json!({
+                "brokers": self.brokers,
+                "replicas": plan.replicas,
+                "voters": plan.voters,
+                "new_voters": plan.new_voters,
+            }));
         }
 
-        if !plan.moves.is_empty() {
-            put(progress::plan(&plan.moves).trim_end());
-        }
-        let vote = if is_voter { "lose its vote and " } else { "" };
-        put(format!(
-            "broker {} would give up {}, and then {vote}be unregistered",
-            self.broker,
-            counted(plan.moves.len(), "replica")
-        ));
+        let replicas = counted(plan.replicas, "replica");
+        put(format!("{} would give up {replicas}, and be unregistered", self.named()));
+        plan.new_voters.iter().for_each(|id| put(format!("broker {id} would get a vote")));
+        plan.voters.iter().for_each(|id| put(format!("broker {id} would lose its vote")));
         put("nothing was changed: this was a dry run");
     }
-}
 
-async fn warn_of_risks(cluster: &Connection, plan: &Plan) {
-    if let Some(left @ ..3) = plan.other_voters {
-        warn(format_args!(
-            "this leaves {}, so nothing can change in the cluster while one is down; `quipu \
-             cluster add-voter` adds one",
-            counted(left, "voter")
-        ));
-    }
-
-    // Only a running broker says which topics it has.
-    if !plan.is_running {
-        note_hidden(cluster, "topics").await;
+    fn named(&self) -> String {
+        let noun = if self.brokers.len() == 1 { "broker" } else { "brokers" };
+        format!("{noun} {}", list(&self.brokers))
     }
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_admin::error::{AdminError, BrokerError, QuorumError};
+use quipu_admin::maintenance::Hindrance;
 use quipu_admin::moment::TimeError;
 use quipu_admin::text::counted;
 use quipu_client::{Failure, TopicPartition};
@@ -218,9 +219,24 @@ pub(crate) enum CommandError {
     )]
     ReassignmentStalled { summary: String, seconds: f64 },
     #[error(
-        "broker {broker} keeps getting new replicas; stop what assigns them, and run this again"
+        "nothing has moved for {seconds} s: {why}. The controller keeps trying; run this again, with a \
+         longer --timeout if need be"
     )]
-    NeverEmpty { broker: i32 },
+    BalancerStalled { why: String, seconds: f64 },
+    #[error("somebody has cancelled the decommission of broker {broker}")]
+    DecommissionCancelled { broker: i32 },
+    #[error("broker {broker} is not {expected}; its state: {state}")]
+    NotSetAside { broker: i32, expected: &'static str, state: String },
+    #[error(
+        "broker {broker} is in maintenance, but not safe to stop: {why}. Run this again later, or end \
+         the maintenance with --end"
+    )]
+    UnsafeToStop { broker: i32, why: Hindrance },
+    #[error(
+        "broker {broker} stays in maintenance: it has {replicas} out of sync. Start it, or let it \
+         catch up, and run this again"
+    )]
+    StillBehind { broker: i32, replicas: String },
     #[error("{path}: {cause}")]
     ReadPositions { path: PathBuf, cause: io::Error },
     #[error("line {line} of {path} {cause}")]

@@ -8,7 +8,7 @@ use quipu_admin::text::counted;
 /// The time before the line is first shown, and between its updates.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Erases the line from the cursor on.
-const ERASE: &str = "\x1b[K";
+pub(crate) const ERASE: &str = "\x1b[K";
 
 /// The line. It is shown only if standard error is a terminal.
 pub(crate) struct ProgressLine {

@@ -1,12 +1,15 @@
 //! `quipu cluster reassign`: moves replicas of partitions, shows the progress, and cancels it.
 
-pub(super) mod follow;
-pub(super) mod progress;
+mod follow;
+mod progress;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgGroup, Args};
+use quipu_admin::balancer;
+use quipu_admin::configs::Mode;
 use quipu_admin::connection::Connection;
+use quipu_core::cluster::balancer::command::BalancerCommand;
 
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment, measure};
@@ -111,6 +114,7 @@ impl ReassignArgs {
 
         if !self.dry_run {
             reassignments::start(&cluster, &moves).await?;
+            self.release(&cluster, &moves).await;
         }
 
         self.print(&moves);
@@ -118,6 +122,22 @@ impl ReassignArgs {
             follow::complete(&cluster, &moves).await?;
         }
         Ok(())
+    }
+
+    /// Hands topics back to the balancer if only their replication factor was chosen. A cluster may
+    /// have no balancer, and then nothing is to be done.
+    async fn release(&self, cluster: &Connection, moves: &[Move]) {
+        if !self.to.is_empty() || !self.from.is_empty() || !self.partition.is_empty() {
+            return;
+        }
+
+        let topics: BTreeSet<&String> = moves.iter().map(|planned| &planned.topic).collect();
+        for topic in topics {
+            let command = BalancerCommand::Release(Some(topic.clone()));
+            if balancer::command(cluster, command, Mode::Apply).await.is_err() {
+                return;
+            }
+        }
     }
 
     async fn show(

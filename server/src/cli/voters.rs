@@ -24,9 +24,7 @@ pub(crate) async fn add(args: VoterArgs) -> Result<(), CommandError> {
 
     match args.remote.format {
         Format::Json => put(json!({"broker": id, "voter": true})),
-        Format::Text => put(format!(
-            "broker {id} votes in the metadata quorum. Add it to --voters of every broker"
-        )),
+        Format::Text => put(format!("broker {id} votes in the metadata quorum")),
     }
     Ok(())
 }
@@ -38,9 +36,7 @@ pub(crate) async fn remove(args: VoterArgs) -> Result<(), CommandError> {
 
     match args.remote.format {
         Format::Json => put(json!({"broker": id, "voter": false})),
-        Format::Text => put(format!(
-            "broker {id} has no vote any more. Remove it from --voters of every broker"
-        )),
+        Format::Text => put(format!("broker {id} has no vote any more")),
     }
     Ok(())
 }

@@ -53,6 +53,16 @@ pub(crate) enum PlanError {
          remove one of the two"
     )]
     UnknownVoters { ids: String },
+    #[error(
+        "quipu.join (--join) and {setting} both say where the voters are: a new broker needs only \
+         --join, and the brokers that form a cluster only the list"
+    )]
+    JoinWithVoters { setting: &'static str },
+    #[error(
+        "quipu.join (--join) needs an id that no broker of the cluster has: set --node-id \
+         (node.id). `quipu cluster info` lists those in use"
+    )]
+    JoinWithoutId,
     #[error("no port is left for other brokers: set --peer-listen")]
     NoPeerPort,
     #[error(

@@ -18,6 +18,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("PEER_LISTEN", "quipu.peer.listen"),
     ("PEER_ADVERTISE", "quipu.peer.advertised"),
     ("VOTERS", "quipu.voters"),
+    ("JOIN", "quipu.join"),
 ];
 
 /// Variables that are not settings: those that the command line reads, those of other commands, and

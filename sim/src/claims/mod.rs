@@ -2,6 +2,7 @@
 //! a run. Each has a file, which begins with the id that a failure prints: `S4`, `H12`.
 
 pub mod applied;
+pub(crate) mod balancing;
 pub(crate) mod connections;
 pub mod history;
 pub(crate) mod load;
@@ -135,6 +136,7 @@ pub fn names() -> BTreeSet<&'static str> {
         .chain(connections::all(0).iter().map(|c| c.name().0))
         .chain(ELSEWHERE)
         .chain(OF_LOAD)
+        .chain(balancing::IDS)
         .collect()
 }
 

@@ -23,8 +23,7 @@ pub(super) fn compare(seeds: &Range<u64>, brokers: Brokers) -> Result<bool, Stri
         if a != b {
             println!("seed {seed} gives two different runs (seed, hash, events):\n  {a}\n  {b}");
             println!(
-                "  again    quipu-sim run --seed {seed} --brokers {} --trace, twice, and compare",
-                brokers.word()
+                "  again    quipu-sim run --seed {seed} --brokers {brokers} --trace, twice, and compare"
             );
             return Ok(false);
         }
@@ -46,7 +45,7 @@ fn spawn(seeds: &Range<u64>, brokers: Brokers) -> Result<Child, String> {
     let program = std::env::current_exe()
         .map_err(|e| format!("cannot find the path of this program: {e}"))?;
     Command::new(program)
-        .args(["hashes", "--brokers", brokers.word()])
+        .args(["hashes", "--brokers", &brokers.to_string()])
         .args(["--seeds", &format!("{}..{}", seeds.start, seeds.end)])
         .stdout(Stdio::piped())
         .spawn()

@@ -29,7 +29,8 @@ pub enum Command {
         /// The seed that the plan is drawn from.
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
-        /// How many brokers the plan has: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plan has: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, as `shrink` writes it.
@@ -50,7 +51,8 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].
@@ -72,7 +74,8 @@ pub enum Command {
         /// The failing seed.
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
-        /// How many brokers the plan has: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plan has: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, instead of a seed.
@@ -87,7 +90,8 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -97,7 +101,8 @@ pub enum Command {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -143,12 +148,20 @@ pub enum Command {
         #[arg(long, value_name = "FILE", conflicts_with = "worlds")]
         record: Option<PathBuf>,
     },
+    /// Print what a large cluster costs at rest and when it loses brokers, and fail if a cost per
+    /// broker grows with the cluster.
+    Scale {
+        /// The worlds to run: 100-brokers, 1000-brokers or 200000-partitions [default: all].
+        #[arg(value_name = "WORLD")]
+        worlds: Vec<String>,
+    },
     /// Run many seeds, and print what happened in them and what never did.
     Coverage {
         /// The seeds: from A up to, but not including, B.
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
-        /// How many brokers the plans have: 1, 3, 5, mixed, or loaded for three under heavy load.
+        /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
+        /// with a balancer, or racks for 20 to 50.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].
@@ -217,6 +230,7 @@ impl Command {
             }
             Command::Regressions => regressions::run_all(),
             Command::Perf { worlds, record } => crate::perf::run(&worlds, record.as_deref()),
+            Command::Scale { worlds } => crate::scale::run(&worlds),
             Command::Coverage { seeds, brokers, jobs } => {
                 let options =
                     sweep::Options { brokers, jobs, twice_every: u64::MAX, keep_going: true };

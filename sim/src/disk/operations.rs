@@ -135,8 +135,11 @@ impl Disk for SimDisk {
         let fails = std::mem::take(&mut world.fail_sync);
         for file in files {
             let mut rng = world.fork();
+            let keeps_power = world.keeps_power;
             let node = world.file(file)?;
-            if fails {
+            if keeps_power {
+                node.unsynced.clear();
+            } else if fails {
                 node.fail_sync(&mut rng);
             } else if !stops || rng.percent(50) {
                 node.sync();
@@ -230,6 +233,10 @@ impl Disk for SimDisk {
 
         let world = self.lock();
         world.up()?;
+        if let (Some(size), None) = (world.reported_size, world.room) {
+            return Ok((size.saturating_sub(world.used()).max(size / 20), size));
+        }
+
         // The used space is counted only if there is a limit.
         let free = world.room.map_or(UNLIMITED, |room| room.saturating_sub(world.used()));
         Ok((if is_full { 0 } else { free }, world.room.unwrap_or(UNLIMITED)))

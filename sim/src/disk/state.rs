@@ -32,7 +32,11 @@ pub(super) struct DiskState {
     pub(super) fail_at: Option<u64>,
     pub(super) fail_sync: bool,
     pub(super) is_unsynced: bool,
+    /// Whether it never loses power, so that files need no durable copy.
+    pub(super) keeps_power: bool,
     pub(super) room: Option<u64>,
+    /// The size that the disk reports while its room is not limited.
+    pub(super) reported_size: Option<u64>,
     pub(super) refuses_opens: bool,
     pub(super) betray_at: Option<(u64, SilentFault)>,
     /// The positions at which the durable data differs from the data written.

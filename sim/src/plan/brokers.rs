@@ -1,9 +1,16 @@
 //! The number of brokers in the plan of a seed.
 
+use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use super::Plan;
 use crate::rng::Rng;
+
+/// The sizes of the clusters that grow, shrink and heal.
+const BALANCED: RangeInclusive<usize> = 6..=50;
+/// The smallest of them that `Racks` draws.
+const FEWEST_IN_RACKS: usize = 20;
 
 /// The number of brokers in plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,6 +26,10 @@ pub enum Brokers {
     Mixed,
     /// Three under heavy load, as in every tenth plan of `Three`.
     Loaded,
+    /// So many, from 6 to 50, in racks and with a balancer.
+    Balanced(usize),
+    /// The same with 20 to 50, depending on the seed.
+    Racks,
 }
 
 impl Brokers {
@@ -27,6 +38,7 @@ impl Brokers {
         match self.count(seed) {
             1 => Plan::draw(seed),
             3 if self == Brokers::Loaded || seed % 10 == 9 => Plan::draw_heavy_load(seed),
+            count if BALANCED.contains(&count) => Plan::draw_balanced(seed, count),
             count => Plan::draw_cluster(seed, count),
         }
     }
@@ -37,10 +49,15 @@ impl Brokers {
             Brokers::Three | Brokers::Loaded => 3,
             Brokers::Five => 5,
             Brokers::Mixed => [1, 3, 3, 5][Rng::new(seed ^ 0x006d_6978_6564).below(4) as usize],
+            Brokers::Balanced(count) => count,
+            Brokers::Racks => {
+                let sizes = BALANCED.end() + 1 - FEWEST_IN_RACKS;
+                FEWEST_IN_RACKS + Rng::new(seed ^ 0x7261_636b).below(sizes as u64) as usize
+            }
         }
     }
 
-    /// Returns the word for it on the command line.
+    /// Returns the word for its kind of plans on the command line. `Display` writes the exact one.
     pub fn word(self) -> &'static str {
         match self {
             Brokers::One => "1",
@@ -48,6 +65,16 @@ impl Brokers {
             Brokers::Five => "5",
             Brokers::Mixed => "mixed",
             Brokers::Loaded => "loaded",
+            Brokers::Balanced(_) | Brokers::Racks => "racks",
+        }
+    }
+}
+
+impl fmt::Display for Brokers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Brokers::Balanced(count) => write!(f, "{count}"),
+            _ => f.write_str(self.word()),
         }
     }
 }
@@ -56,10 +83,19 @@ impl FromStr for Brokers {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Brokers, String> {
-        [Brokers::One, Brokers::Three, Brokers::Five, Brokers::Mixed, Brokers::Loaded]
-            .into_iter()
-            .find(|brokers| brokers.word() == text)
-            .ok_or_else(|| format!("{text} brokers: there are plans for 1, 3, 5, mixed and loaded"))
+        let named = [
+            Brokers::One,
+            Brokers::Three,
+            Brokers::Five,
+            Brokers::Mixed,
+            Brokers::Loaded,
+            Brokers::Racks,
+        ];
+        let mut all = named.into_iter().chain(BALANCED.map(Brokers::Balanced));
+
+        all.find(|brokers| brokers.to_string() == text).ok_or_else(|| {
+            format!("{text} brokers: there are plans for 1, 3, 5, 6 to 50, mixed, loaded and racks")
+        })
     }
 }
 
@@ -76,6 +112,9 @@ mod tests {
             (0..40).map(|seed| count("mixed", seed)).collect();
         assert_eq!(mixed, [1, 3, 5].into());
         assert!("4".parse::<Brokers>().is_err());
+        assert!("51".parse::<Brokers>().is_err());
+        assert_eq!(count("12", 7), 12);
+        assert!((0..20).all(|seed| (20..=50).contains(&count("racks", seed))));
         let same = |plan: Plan| serde_json::to_string(&plan).expect("a plan can be written");
         assert_eq!(same(Brokers::default().plan(3)), same(Plan::draw(3)));
     }

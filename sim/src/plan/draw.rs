@@ -2,6 +2,7 @@
 //! has more of others.
 
 mod administrators;
+mod balancing;
 mod cluster;
 mod compaction;
 mod compaction_races;

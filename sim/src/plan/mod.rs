@@ -12,11 +12,13 @@ pub mod load_bursts;
 pub mod mistake;
 
 use quipu_core::config::Settings;
+use quipu_core::config::balancer::BALANCER;
 use quipu_core::storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
 use crate::workload::Workload;
 use crate::workload::assigned_consumer::{AssignedConsumer, AssignedConsumerPlan};
+use crate::workload::balancer_operator::{BalancerOperator, BalancerOperatorPlan};
 use crate::workload::broker_replacer::{BrokerReplacer, BrokerReplacerPlan};
 use crate::workload::bulk_producer::{BulkProducer, BulkProducerPlan};
 use crate::workload::committed_reader::{CommittedReader, CommittedReaderPlan};
@@ -125,6 +127,9 @@ pub struct ServerPlan {
     /// `connections.max.reauth.ms` of its listener with SASL; 0 for no limit.
     #[serde(default, skip_serializing_if = "is_none")]
     pub reauth_ms: u64,
+    /// The size that its disk reports, or 0 for a vast one. No write fails because of it.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub reported_disk_bytes: u64,
 }
 
 /// Configs that refuse well-behaved clients.
@@ -154,6 +159,7 @@ impl ServerPlan {
             upgraded_at_ms: 0,
             strict_limits: None,
             reauth_ms: 0,
+            reported_disk_bytes: 0,
         }
     }
 }
@@ -224,6 +230,8 @@ pub enum Deeds {
     Secure(SecurityOperatorPlan),
     /// Moves replicas between the disks of brokers.
     Move(ReplicaMoverPlan),
+    /// Drains brokers, maintains them, and changes the voters.
+    Balance(BalancerOperatorPlan),
 }
 
 impl Deeds {
@@ -246,22 +254,37 @@ impl Deeds {
             Deeds::Bulk(plan) => Box::new(BulkProducer::new(plan)),
             Deeds::Secure(plan) => Box::new(SecurityOperator::new(plan)),
             Deeds::Move(plan) => Box::new(ReplicaMover::new(plan)),
+            Deeds::Balance(plan) => Box::new(BalancerOperator::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }
     }
 }
 
-/// Returns the settings with which a broker is started.
+/// Returns the settings with which a broker is started. The balancer is off unless one of its
+/// configs is among them, so that replicas stay where the faults of other plans expect them.
 pub(crate) fn settings(configs: &[(String, String)]) -> Settings {
     let mut settings = Settings::new();
+    if !configures_balancer(configs) {
+        settings.set(BALANCER, "off").expect("a mode of the balancer");
+    }
+
     for (name, value) in configs {
         settings.set(name, value).expect("a config that a plan sets");
     }
     settings
 }
 
+fn configures_balancer(configs: &[(String, String)]) -> bool {
+    configs.iter().any(|(name, _)| name.starts_with(BALANCER))
+}
+
 impl Plan {
+    /// Returns whether its cluster has a balancer. The claims R1 to R8 apply then.
+    pub fn has_balancer(&self) -> bool {
+        self.servers.iter().any(|server| configures_balancer(&server.configs))
+    }
+
     /// Returns the partitions of the topics of the load.
     pub fn partitions(&self) -> Vec<(String, i32)> {
         let topics = self.users.iter().filter_map(|user| match &user.does {

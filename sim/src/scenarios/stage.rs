@@ -235,6 +235,7 @@ impl Process {
             | Effect::Send { .. }
             | Effect::Cluster(_)
             | Effect::Peers(_)
+            | Effect::Voters(_)
             | Effect::Identity { .. }
             | Effect::OldestProtocol(_) => {}
             Effect::StoreCopy { .. } | Effect::Placed { .. } => {

@@ -3,6 +3,7 @@
 
 pub mod admin_queries;
 pub mod assigned_consumer;
+pub mod balancer_operator;
 pub mod broker_replacer;
 pub mod bulk_producer;
 pub mod committed_reader;

@@ -9,7 +9,8 @@ use crate::watch::Watch;
 /// A cluster whose faults are all healed.
 pub(super) struct HealedCluster<'a> {
     pub(super) now: Moment,
-    /// The moment at which the last fault was healed, or the final reader was started.
+    /// The moment at which the last fault was healed, the final reader was started, or the balancer
+    /// last moved a replica.
     pub(super) healed_at: Moment,
     /// The moment at which a broker was last started.
     pub(super) last_start: Moment,

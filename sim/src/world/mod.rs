@@ -1,6 +1,7 @@
 //! A simulated world: machines, clocks, a network and all events, in one thread and in one order.
 
 pub(crate) mod address;
+mod balancing;
 mod broker_restarts;
 pub mod client_process;
 pub mod clock;
@@ -13,12 +14,14 @@ mod faults;
 mod healed_cluster;
 mod health;
 mod lane;
+pub(crate) mod large_world;
 mod lasting_faults;
 mod link_costs;
 pub(crate) mod load_checks;
 pub(crate) mod log_directory;
 pub(crate) mod logins;
 mod lost_tails;
+pub(crate) mod meter;
 pub mod network;
 mod offline_replicas;
 mod operator_mistakes;
@@ -48,6 +51,7 @@ use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
 use crate::workload::topic_plan::TopicPlan;
 use address::{LinkId, Place, Way};
+use balancing::BalancerChecks;
 use client_process::User;
 use clock::Clock;
 use event::{Event, ServerEvent};
@@ -63,8 +67,8 @@ use servers::Servers;
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
-/// The number of events after which a load ends, unless it is a heavy one. A seed thus takes
-/// seconds, not minutes.
+/// The number of events after which a load ends, unless it is a heavy one or the cluster has a
+/// balancer. A seed thus takes seconds, not minutes.
 const PLENTY: u64 = 60_000;
 
 /// The phase of a run.
@@ -101,6 +105,8 @@ pub struct World {
     pub progress: progress::Progress,
     /// The claims about heavy load, while such a load lasts.
     load_checks: Option<LoadChecks>,
+    /// The claims about the balancer, if the cluster has one.
+    balancer: Option<BalancerChecks>,
     quorum_convergence: QuorumConvergence,
     replica_convergence: ReplicaConvergence,
     phase: Phase,
@@ -164,6 +170,7 @@ impl World {
             lost_power: false,
             progress: progress::Progress::default(),
             load_checks: None,
+            balancer: BalancerChecks::of(&plan),
             quorum_convergence: QuorumConvergence::default(),
             replica_convergence: ReplicaConvergence::default(),
             phase: Phase::Load,
@@ -195,6 +202,9 @@ impl World {
             let event = self.queue.pop().expect("somebody always looks again");
             self.events += 1;
             self.happen(event);
+            if let Some(balancer) = &mut self.balancer {
+                balancer.follow(self.queue.now(), &mut self.watch);
+            }
 
             if self.phase == Phase::Load
                 && let Some(checks) = &mut self.load_checks
@@ -205,6 +215,7 @@ impl World {
             if self.events == PLENTY
                 && self.phase == Phase::Load
                 && self.plan.expectations.is_none()
+                && self.balancer.is_none()
             {
                 self.heal();
             }

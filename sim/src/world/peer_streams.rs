@@ -125,6 +125,11 @@ impl PeerStreams {
         self.own.values().filter_map(|stream| stream.link.map(|(link, _)| link))
     }
 
+    /// Returns the number of streams in both directions.
+    pub(super) fn count(&self) -> usize {
+        self.own_links().count() + self.heard.len()
+    }
+
     /// Returns the broker that sends on an accepted stream.
     pub(super) fn sender(&self, link: LinkId) -> Option<usize> {
         self.heard.get(&link).copied()

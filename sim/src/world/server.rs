@@ -29,6 +29,7 @@ use super::clock::Clock;
 use super::disk_speed::DiskSpeed;
 use super::event::{Event, Read, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
+use super::meter::Meter;
 use super::network::{Network, Packet};
 use super::process::Process;
 use super::volumes::Volumes;
@@ -85,6 +86,8 @@ pub struct Server {
     pub(super) costs: Option<Costs>,
     /// The work of its steps, during a heavy load.
     pub(super) work: Option<WorkAccount>,
+    /// The work of its processes so far.
+    pub(super) meter: Meter,
     /// The additional time that its log cleaner takes.
     pub(super) cleaner_delays: CleanerDelays,
     /// The moment until which the process is paused.
@@ -146,9 +149,14 @@ impl Server {
         echoes_per_mille: u64,
     ) -> Server {
         let mut rng = Rng::new(seed);
+        let disk = SimDisk::new(rng.bits());
+        if plan.reported_disk_bytes > 0 {
+            disk.report_size(plan.reported_disk_bytes);
+        }
+
         Server {
             id,
-            disk: SimDisk::new(rng.bits()),
+            disk,
             clock,
             life: 0,
             configs: plan.configs.clone(),
@@ -164,6 +172,7 @@ impl Server {
             disk_speed: DiskSpeed::FAIR,
             costs: None,
             work: None,
+            meter: Meter::default(),
             cleaner_delays: CleanerDelays::default(),
             paused_until: 0,
             stalled_until: 0,
@@ -371,8 +380,10 @@ impl Server {
             let visits = process.broker.replica_visits();
             process.broker.step(now, input, &mut effects);
 
+            let visits = process.broker.replica_visits() - visits;
+            self.meter.steps += 1;
+            self.meter.visits += visits;
             if let Some(work) = &mut self.work {
-                let visits = process.broker.replica_visits() - visits;
                 let verdict = work.charge(around.queue.now(), visits, size, &effects[told..]);
                 around.watch.check(work_per_step::CLAIM, verdict);
             }
@@ -437,7 +448,10 @@ impl Server {
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
-            Effect::ListenerStores(_) | Effect::LogLevels(_) | Effect::OldestProtocol(_) => {}
+            Effect::ListenerStores(_)
+            | Effect::LogLevels(_)
+            | Effect::OldestProtocol(_)
+            | Effect::Voters(_) => {}
             Effect::Send { to, message } => self.say(around, to, &message),
             // Its links carry messages whatever the cluster's id is.
             Effect::Cluster(cluster) => process.greeting.cluster = Some(cluster),

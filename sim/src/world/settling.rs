@@ -73,7 +73,7 @@ impl World {
     }
 
     /// Returns whether the quorum and all replicas have been stable for long enough. Checks claims
-    /// L3 to L5.
+    /// L3 to L5, and R6 to R8.
     fn has_converged(&mut self) -> bool {
         let mut cluster = HealedCluster {
             now: self.queue.now(),
@@ -84,6 +84,13 @@ impl World {
             history: &self.history,
             watch: &mut self.watch,
         };
+
+        if let Some(balancer) = &self.balancer {
+            if !balancer.has_rested(&mut cluster) {
+                return false;
+            }
+            cluster.healed_at = cluster.healed_at.max(balancer.moved_at());
+        }
 
         self.quorum_convergence.check(&mut cluster) && self.replica_convergence.check(&mut cluster)
     }

@@ -7,6 +7,7 @@ use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
@@ -70,6 +71,7 @@ fn add_voter(
 
     let mut voters = image.voters().clone();
     voters.insert(broker, now);
-    let allowed = image.is_removed_voter(broker).then_some(MetadataRecord::VoterAllowed { broker });
+    let is_recorded = image.is_removed_voter(broker) || image.level() >= FeatureLevel::BALANCER;
+    let allowed = is_recorded.then_some(MetadataRecord::VoterAllowed { broker });
     Ok(allowed.into_iter().chain([voter_upkeep::voters_are(metadata, voters)]).collect())
 }

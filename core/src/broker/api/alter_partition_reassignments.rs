@@ -9,9 +9,12 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::repeated_names;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
+use crate::cluster::balancer::operator_moves;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
+use crate::cluster::image::MetadataImage;
 use crate::cluster::reassign::{Reassignment, reassign};
 use crate::cluster::records::MetadataRecord;
+use crate::ids::LogId;
 use crate::time::Instant;
 use crate::wire::ErrorCode;
 use crate::wire::messages::alter_partition_reassignments::{
@@ -70,11 +73,27 @@ pub(crate) fn handle(
         response.responses.push(results);
     }
 
+    let image = metadata.draft();
+    let exclusions = operator_moves::exclusions(image, &records);
+    records.extend(operator_moves::pin(image, accepted(image, &response)));
+    records.extend(exclusions);
+
     decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
 }
 
 pub(crate) fn error_fields(decided: Result<(), ApiError>) -> (ErrorCode, Option<String>) {
     decided.map_or_else(|(code, why)| (code, Some(why)), |()| (ErrorCode::NONE, None))
+}
+
+/// Returns the partitions whose reassignments were accepted.
+fn accepted(image: &MetadataImage, response: &AlterPartitionReassignmentsResponse) -> Vec<LogId> {
+    let topics = response.responses.iter().filter_map(|it| Some((image.topic(&it.name)?.id, it)));
+    let logs = topics.flat_map(|(topic, results)| {
+        let accepted = results.partitions.iter().filter(|it| it.error_code.is_none());
+        accepted.map(move |it| LogId { topic, partition: it.partition_index })
+    });
+
+    logs.collect()
 }
 
 fn reassign_topic<'a>(

@@ -139,7 +139,7 @@ fn described(
                     is_wanted,
                 ));
                 let named = configuration_keys.as_deref().unwrap_or_default();
-                entries.extend(status_configs::named_entries(history, named));
+                entries.extend(status_configs::named_entries(metadata, history, named));
 
                 let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
                 (

@@ -1,7 +1,9 @@
 //! IncrementalAlterConfigs (KIP-339): single configs of a resource are set, deleted or extended.
 
+use crate::broker::controller::balancer;
 use crate::broker::controller::config_changes::{AlterScope, Resource};
 use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::voter_upkeep;
 use crate::broker::controller::{config_changes, decide, replication_factor};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
@@ -10,6 +12,7 @@ use crate::cluster::api_error::ApiError;
 use crate::config::AlterOp;
 use crate::wire::ErrorCode;
 use crate::wire::messages::incremental_alter_configs as incremental;
+use crate::wire::resource_type::BROKER;
 
 /// Handles IncrementalAlterConfigs (KIP-339).
 pub(crate) fn handle(
@@ -19,6 +22,17 @@ pub(crate) fn handle(
     logs: &mut Logs,
     request: incremental::IncrementalAlterConfigsRequest,
 ) {
+    if let Some(command) = balancer::commands::command_in(&request) {
+        return command_balancer(
+            context,
+            metadata,
+            controller,
+            logs,
+            command,
+            request.validate_only,
+        );
+    }
+
     let resources = request.resources.into_iter().map(|r| {
         let asked =
             r.configs.into_iter().map(|c| Ok((c.name, operation(c.config_operation)?, c.value)));
@@ -61,6 +75,34 @@ pub(crate) fn handle(
     );
 
     replication_factor::extend_after_cordon(metadata, controller, logs, context.step, &records);
+}
+
+fn command_balancer(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    command: &str,
+    validate_only: bool,
+) {
+    let now = context.step.now.mono;
+    let decided = balancer::commands::decide(metadata, controller, context.client, now, command);
+    let (mut records, error_code, error_message) = voter_upkeep::split_result(decided);
+    if validate_only {
+        records.clear();
+    }
+
+    let result = incremental::AlterConfigsResourceResponse {
+        error_code,
+        error_message,
+        resource_type: BROKER,
+        resource_name: String::new(),
+    };
+    let response = incremental::IncrementalAlterConfigsResponse {
+        responses: vec![result],
+        ..Default::default()
+    };
+    decide::decide_and_answer(context, metadata, controller, logs, records, response.into());
 }
 
 fn operation(code: i8) -> Result<AlterOp, ApiError> {

@@ -1,7 +1,7 @@
 //! RemoveRaftVoter (KIP-853): an operator removes a broker's vote.
 //!
 //! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the
-//! lists for a while.
+//! lists.
 
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level, voter_upkeep};

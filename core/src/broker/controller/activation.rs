@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::controller::balancer::state::Balancer;
 use crate::broker::controller::decide;
 use crate::broker::controller::log_reports::LogComparisons;
 use crate::broker::controller::pending_fences::FenceRequests;
@@ -35,6 +36,7 @@ pub(crate) fn become_active(
     step: &mut StepContext,
 ) {
     assert!(!metadata.is_alone(), "a standalone broker decides without an active controller");
+    metadata.complete_draft();
 
     let session = metadata.config().cluster.session_ms;
     let mut liveness = Liveness::new(metadata.me(), metadata.draft(), session, step.now.mono)
@@ -45,9 +47,11 @@ pub(crate) fn become_active(
         liveness.silent_since(before, at);
     }
 
+    let config = common_config(metadata);
     controller.active = Some(Active {
         liveness,
-        config: common_config(metadata),
+        balancer: Balancer::new(metadata.image(), &config.cluster.balancer, step.now.mono),
+        config,
         reports: BTreeMap::new(),
         clocks: Clocks::default(),
         returning: BTreeMap::new(),

@@ -82,7 +82,7 @@ pub(crate) fn hand_over(
 
 /// Returns an in-sync replica that can do better. One with a wrong clock comes last: it can at
 /// least take writes.
-fn successor(
+pub(super) fn successor(
     metadata: &Metadata,
     controller: &ActiveController,
     state: &PartitionState,
@@ -91,6 +91,7 @@ fn successor(
 ) -> Option<BrokerId> {
     let is_fit = |id: &BrokerId| {
         metadata.draft().is_active(*id)
+            && !metadata.draft().is_in_maintenance(*id)
             && !late.contains(id)
             && !controller.has_disk_trouble(*id, now)
     };

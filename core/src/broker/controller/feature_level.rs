@@ -6,6 +6,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
+use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::BrokerId;
@@ -42,7 +43,12 @@ pub(crate) fn raise_feature_level(
     let now = metadata.draft().level();
     if level > now && blocked_by.is_none() {
         step.info(format!("every broker supports feature level {level}: it is raised from {now}"));
-        decide(metadata, logs, step, vec![MetadataRecord::FeatureLevelRaised { level }]);
+        let is_new = metadata.draft().brokers().is_empty() && level >= FeatureLevel::BALANCER;
+        let needs_default = is_new && metadata.config().cluster.balancer.mode.is_none();
+
+        let mut records = vec![MetadataRecord::FeatureLevelRaised { level }];
+        records.extend(needs_default.then(|| BalancerRecord::OnByDefault.into()));
+        decide(metadata, logs, step, records);
     }
 }
 

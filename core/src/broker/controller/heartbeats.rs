@@ -2,8 +2,8 @@
 
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{
-    clock_checks, decide, feature_level, fence_requests, replication_factor, security_changes,
-    voter_upkeep,
+    balancer, clock_checks, decide, feature_level, fence_requests, replication_factor,
+    security_changes, voter_upkeep,
 };
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -66,6 +66,7 @@ pub(crate) fn heartbeat(
                 from,
             );
 
+            balancer::reports::ask_if_due(&parts.metadata, &mut parts.controller, step, from);
             voter_upkeep::resign_without_vote(parts, step);
             Some(once_own_fence_is_committed(&parts.metadata, from, standing))
         }

@@ -31,7 +31,8 @@ pub(crate) fn look_at_leaders(
         let percent = view.config.cluster.imbalance_percent;
         // A leaderless partition is never one whose leader is replaced.
         let fit = |broker| {
-            !controller.has_wrong_clock(metadata, broker)
+            !view.image.is_in_maintenance(broker)
+                && !controller.has_wrong_clock(metadata, broker)
                 && !controller.has_disk_trouble(broker, step.now.mono)
         };
         records.extend(rebalance(&view, Some(percent), at_once, fit));

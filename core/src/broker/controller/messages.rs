@@ -3,7 +3,8 @@
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::failing_leaders::hand_over;
 use crate::broker::controller::{
-    compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations, topic_creation,
+    balancer, compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations,
+    topic_creation,
 };
 use crate::broker::coordinators;
 use crate::broker::metadata::state::Metadata;
@@ -72,6 +73,9 @@ pub(crate) fn handle(
         ToController::Compacted(run, reports) => compaction_watermarks::compactions_reported(
             metadata, controller, logs, step, from, run, reports,
         ),
+        ToController::Usage(report) => {
+            balancer::reports::usage_reported(metadata, controller, step.now.mono, from, report)
+        }
         ToController::Damaged(run, damaged) => {
             isr_changes::replace_damaged(metadata, controller, logs, step, from, run, damaged)
         }

@@ -1,6 +1,7 @@
 //! The active controller: it decides the changes of the metadata, and appends them to its log.
 
 pub(super) mod activation;
+pub(super) mod balancer;
 pub(super) mod clock_checks;
 pub(super) mod compaction_watermarks;
 pub(super) mod config_changes;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::controller::balancer::state::Balancer;
 use crate::broker::controller::log_reports::LogComparisons;
 use crate::broker::controller::pending_fences::FenceRequests;
 use crate::cluster::broker_registration;
@@ -51,6 +52,7 @@ pub(super) struct Active {
     pub(super) relieved: Relieved,
     /// How far the replicas have compacted their logs.
     pub(super) compactions: CompactionReports,
+    pub(super) balancer: Balancer,
 }
 
 impl ActiveController {
@@ -68,6 +70,7 @@ impl ActiveController {
     pub(crate) fn forget_topic(&mut self, topic: TopicId) {
         if let Some(active) = &mut self.active {
             active.compactions.forget(topic);
+            active.balancer.forget_topic(topic);
         }
     }
 }

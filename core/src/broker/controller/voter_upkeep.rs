@@ -2,9 +2,9 @@
 //! removes it (KIP-853).
 //!
 //! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the
-//! lists for a while.
+//! lists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
@@ -19,6 +19,7 @@ use crate::cluster::api_error::ApiError;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
+use crate::peer::message::Report;
 use crate::quorum::Quorum;
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
@@ -105,16 +106,20 @@ pub(crate) fn compare_voter_lists(
         return;
     };
 
-    let words = |ids: &mut dyn Iterator<Item = &BrokerId>| {
-        ids.map(ToString::to_string).collect::<Vec<String>>().join(",")
+    let theirs = metadata.draft().expected_voters(report.voters.iter().copied());
+    let Some(ours) = metadata.expected_voters().filter(|_| !report.voters.is_empty()) else {
+        return;
     };
 
-    if !report.voters.iter().eq(metadata.config().voters.keys()) {
+    let words = |ids: &BTreeSet<BrokerId>| {
+        ids.iter().map(ToString::to_string).collect::<Vec<String>>().join(",")
+    };
+    if theirs != ours {
         step.warn(Subject::broker(broker).line(format!(
             "quipu.voters (--voters) is {} at broker {broker}, but {} at broker {}: give all \
              brokers the same list. Until then, no other broker gets a vote",
-            words(&mut report.voters.iter()),
-            words(&mut metadata.config().voters.keys()),
+            words(&theirs),
+            words(&ours),
             metadata.me()
         )));
     }
@@ -169,15 +174,22 @@ fn may_vote(
     may.then_some(directory)
 }
 
-/// Returns whether every broker names this one in `quipu.voters`, and no operator has removed
-/// its vote. Brokers of an earlier release do not report their lists.
+/// Returns whether an operator has added this voter, or every broker names it in `quipu.voters` and no
+/// operator has removed its vote. Brokers that have joined, and those of an earlier release, report no
+/// list.
 fn is_to_vote(metadata: &Metadata, controller: &ActiveController, broker: BrokerId) -> bool {
-    let names = |voters: &[BrokerId]| voters.contains(&broker);
-    let reports = controller.active.iter().flat_map(|active| active.reports.iter());
-    let mut live = reports.filter(|(id, _)| metadata.image().is_active(**id));
-    metadata.config().voters.contains_key(&broker)
-        && !metadata.draft().is_removed_voter(broker)
-        && live.all(|(_, (_, report))| names(&report.voters))
+    let Some(active) = &controller.active else { return false };
+    let names = |report: &Report| report.voters.contains(&broker);
+    let is_listed = match metadata.config().cluster.has_joined {
+        true => active.reports.get(&broker).is_some_and(|(_, report)| names(report)),
+        false => metadata.config().voters.contains_key(&broker),
+    };
+    let mut live = active.reports.iter().filter(|(id, _)| metadata.image().is_active(**id));
+
+    metadata.draft().is_added_voter(broker)
+        || is_listed
+            && !metadata.draft().is_removed_voter(broker)
+            && live.all(|(_, (_, report))| report.voters.is_empty() || names(report))
 }
 
 /// Returns whether the voters may change now: no other change may be pending. Only a leader

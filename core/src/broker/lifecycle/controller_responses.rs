@@ -1,6 +1,7 @@
 //! The active controller's responses to this broker's heartbeats and ISR proposals.
 
 use crate::broker::lifecycle::{clock_check, self_fencing, shutdown};
+use crate::broker::partitions::usage_reports;
 use crate::broker::parts::Parts;
 use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
@@ -41,5 +42,8 @@ pub(crate) fn handle(parts: &mut Parts, step: &mut StepContext, message: FromCon
             clock_check::take_verdict(&mut parts.lifecycle, step, verdict, clock)
         }
         FromController::Clock(..) => {}
+        FromController::ReportUsage(asked_at) => {
+            usage_reports::usage_asked(&mut parts.logs, step, asked_at)
+        }
     }
 }

@@ -133,7 +133,8 @@ fn with_report(parts: &Parts, beat: Heartbeat, clock: Timestamp) -> ToController
         return ToController::Heartbeat(beat);
     }
 
-    let voters = metadata.config().voters.keys().copied().collect();
+    let config = metadata.config();
+    let voters = config.voters.keys().copied().filter(|_| !config.cluster.has_joined).collect();
     let mark = lifecycle.marks.newest();
     ToController::Report(beat, Report { supports: metadata.supports(), voters, clock, mark })
 }

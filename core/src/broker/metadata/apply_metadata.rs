@@ -1,6 +1,7 @@
 //! The effects of committed records on this broker: logs are created and removed, configs and rules
 //! are applied.
 
+use crate::broker::controller::balancer;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::{shard_loading, transactions};
 use crate::broker::lifecycle::phase::Phase;
@@ -171,6 +172,7 @@ fn apply_early(
 /// Applies a committed record on this broker.
 fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
     apply_early(&mut parts.metadata, &mut parts.metadata_log, &mut parts.lifecycle, step, record);
+    balancer::reports::observe(&parts.metadata, &mut parts.controller, step.now.mono, record);
     if !parts.logs.is_ready() {
         return start_once_unfenced(parts, step);
     }
@@ -194,7 +196,7 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         | MetadataRecord::LeaseGranted { .. }
         | MetadataRecord::GroupConfigured { .. }
         | MetadataRecord::ClientMetricsConfigured { .. } => {}
-        MetadataRecord::CompactionWatermarkRaised { .. } => {}
+        MetadataRecord::CompactionWatermarkRaised { .. } | MetadataRecord::Balancer(_) => {}
         MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
             begin_topic(parts, step, *id, name, r.len())
         }
@@ -221,15 +223,16 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
             step,
         ),
         MetadataRecord::ProducerIdsAllocated { next } => producer_ids_allocated(parts, step, *next),
-        MetadataRecord::BrokerRegistered { .. }
-        | MetadataRecord::BrokerFenced { .. }
-        | MetadataRecord::BrokerUnfenced { .. }
-        | MetadataRecord::BrokerStopping { .. }
-        | MetadataRecord::BrokerUnregistered { .. } => active_brokers::brokers_changed(
+        MetadataRecord::BrokerRegistered { broker, .. }
+        | MetadataRecord::BrokerFenced { broker, .. }
+        | MetadataRecord::BrokerUnfenced { broker, .. }
+        | MetadataRecord::BrokerStopping { broker, .. }
+        | MetadataRecord::BrokerUnregistered { broker, .. } => active_brokers::broker_changed(
             &mut parts.metadata,
             &mut parts.logs,
             &mut parts.waiting,
             step,
+            *broker,
         ),
     }
 }

@@ -37,28 +37,56 @@ impl Metadata {
 
     /// Notes that a committed record may have changed the address of a broker.
     pub(crate) fn learn_endpoints(&mut self, record: &MetadataRecord) {
-        self.addresses_stale |= matches!(
-            record,
-            MetadataRecord::BrokerRegistered { .. } | MetadataRecord::BrokerUnregistered { .. }
-        );
+        self.addresses_stale |= match record {
+            MetadataRecord::BrokerRegistered { broker, .. } => {
+                self.peer_address_of(*broker).as_ref() != self.peer_addresses.get(broker)
+            }
+            MetadataRecord::BrokerUnregistered { .. } | MetadataRecord::VoterRemoved { .. } => true,
+            _ => false,
+        };
     }
 
-    /// Publishes the addresses of the other brokers if they have changed. The addresses of voters
-    /// come from the configs, all others from the registrations.
+    /// Publishes the addresses of the other brokers and of the voters, if they have changed.
     #[inline]
     pub(crate) fn publish_peer_addresses(&mut self, step: &mut StepContext) {
-        if !std::mem::take(&mut self.addresses_stale) {
-            return;
+        if std::mem::take(&mut self.addresses_stale) {
+            self.publish_changed_addresses(step);
         }
+    }
 
-        let registered = self.image().brokers().iter();
-        let at = registered.filter_map(|(id, r)| Some((*id, r.peer.as_ref()?)));
-        let at = at.map(|(id, peer)| (id, format!("{}:{}", peer.host, peer.port)));
-        let mut all: BTreeMap<BrokerId, String> = at.chain(self.config.voters.clone()).collect();
+    fn publish_changed_addresses(&mut self, step: &mut StepContext) {
+        let with_address = |id: &BrokerId| Some((*id, self.peer_address_of(*id)?));
+        let voters: BTreeMap<BrokerId, String> =
+            self.draft().voters().keys().filter_map(with_address).collect();
+
+        let known = self.image().brokers().keys().chain(self.config.voters.keys());
+        let mut all: BTreeMap<BrokerId, String> = known.filter_map(with_address).collect();
+        all.extend(voters.clone());
         all.remove(&self.me);
+
         if self.peer_addresses != all {
             self.peer_addresses.clone_from(&all);
             step.emit(Effect::Peers(all));
+        }
+        if self.voter_addresses != voters && !voters.is_empty() {
+            self.voter_addresses.clone_from(&voters);
+            step.emit(Effect::Voters(voters));
+        }
+    }
+
+    /// Returns where a broker is reached. `quipu.voters` takes precedence over the registration,
+    /// unless the vote was removed or the list is only what a member has said. A voter's registration
+    /// counts before it is committed, since a commit may need that voter.
+    fn peer_address_of(&self, id: BrokerId) -> Option<String> {
+        let image =
+            if self.draft().voters().contains_key(&id) { self.draft() } else { self.image() };
+        let peer = image.brokers().get(&id).and_then(|registration| registration.peer.as_ref());
+        let registered = peer.map(|peer| format!("{}:{}", peer.host, peer.port));
+        let listed = self.config.voters.get(&id).filter(|_| !image.is_removed_voter(id)).cloned();
+
+        match self.config.cluster.has_joined || image.is_added_voter(id) {
+            true => registered.or(listed),
+            false => listed.or(registered),
         }
     }
 

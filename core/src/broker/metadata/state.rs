@@ -57,6 +57,8 @@ pub(crate) struct Metadata {
     /// The addresses of the other brokers, as they were last passed to the peer links.
     pub(super) peer_addresses: BTreeMap<BrokerId, String>,
 
+    /// The same for the voters.
+    pub(super) voter_addresses: BTreeMap<BrokerId, String>,
     /// True if the rules for connections must be published again at the end of the step.
     pub(super) rules_stale: bool,
     /// True if the addresses of the other brokers may have changed since they were last published.
@@ -82,7 +84,7 @@ impl Metadata {
             supports: FeatureLevel::NEWEST,
             endpoints,
             log_levels: LogLevels::default(),
-            images: Controller::default(),
+            images: Controller::of(me),
             replaced_image: None,
             topic_configs: BTreeMap::new(),
             default_topic_config: Arc::new(config.topic_defaults().clone()),
@@ -91,6 +93,7 @@ impl Metadata {
             acl_lease: None,
             left_out: BTreeSet::new(),
             peer_addresses,
+            voter_addresses: config.voters.clone(),
             rules_stale: false,
             addresses_stale: false,
             voters_stale: false,
@@ -216,6 +219,7 @@ impl Metadata {
     pub(crate) fn append(&mut self, records: Vec<MetadataRecord>, end: Offset, epoch: LeaderEpoch) {
         self.voters_stale |=
             records.iter().any(|record| matches!(record, MetadataRecord::QuorumFormed { .. }));
+        self.addresses_stale |= self.voters_stale;
         self.images.decided(records, end, epoch);
     }
 
@@ -232,7 +236,12 @@ impl Metadata {
 
     /// Forgets all metadata, because its log is set aside.
     pub(crate) fn clear(&mut self) {
-        self.images = Controller::default();
+        self.images = Controller::of(self.me);
+    }
+
+    /// Prepares the draft for decisions about partitions.
+    pub(crate) fn complete_draft(&mut self) {
+        self.images.complete_draft();
     }
 
     /// Takes the image that a snapshot has replaced, to apply the differences.
@@ -286,10 +295,17 @@ impl Metadata {
         self.config.is_alone()
     }
 
-    /// Returns whether the configs name another voter. Without one, no other node can have metadata
-    /// that this broker lacks.
+    /// Returns whether the configs or the metadata name another voter. Without one, no other node can
+    /// have metadata that this broker lacks.
     pub(crate) fn has_other_voters(&self) -> bool {
-        self.config.voters.keys().any(|voter| *voter != self.me)
+        let voters = self.draft().voters().keys().filter(|id| self.draft().is_added_voter(**id));
+        self.config.voters.keys().chain(voters).any(|voter| *voter != self.me)
+    }
+
+    /// Returns the brokers that are to vote. `None` if this broker has joined, and so has no list.
+    pub(crate) fn expected_voters(&self) -> Option<BTreeSet<BrokerId>> {
+        let listed = self.config.voters.keys().copied();
+        (!self.config.cluster.has_joined).then(|| self.draft().expected_voters(listed))
     }
 
     /// Returns the `min.insync.replicas` that applies to a partition.

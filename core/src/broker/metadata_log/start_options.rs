@@ -15,8 +15,8 @@ use crate::broker::step_context::StepContext;
 use crate::ids::BrokerId;
 use crate::quorum::Voters;
 
-/// Checks that the configured list of voters contains every committed voter. Otherwise the
-/// broker would run apart from its cluster.
+/// Checks that the configured list contains every committed voter that no operator has added.
+/// Otherwise the broker would run apart from its cluster.
 ///
 /// # Errors
 /// Returns the reason, with the voters and the correct list.
@@ -31,10 +31,13 @@ pub(crate) fn check_voter_list(
 
     let has_others =
         image.voters().keys().chain(image.brokers().keys()).any(|id| *id != metadata.me());
-    let named = |id: &&BrokerId| metadata.config().voters.contains_key(*id);
+    let config = metadata.config();
+    let named = |id: &&BrokerId| {
+        let needs_no_entry = config.cluster.has_joined || image.is_added_voter(**id);
+        config.voters.contains_key(*id) || needs_no_entry && !metadata.is_alone()
+    };
 
-    if metadata_log.options.recover_quorum && !metadata.config().voters.contains_key(&metadata.me())
-    {
+    if metadata_log.options.recover_quorum && !named(&&metadata.me()) {
         return Err(StartRefusal::RecoversWithoutVote { me: metadata.me() });
     }
 

@@ -155,8 +155,7 @@ impl Logs {
 
     /// Returns the partitions of a topic that are on this broker.
     pub(crate) fn logs_of(&self, topic: TopicId) -> Vec<LogId> {
-        let all = LogId { topic, partition: 0 }..=LogId { topic, partition: i32::MAX };
-        self.partitions.range(all).map(|(log, _)| *log).collect()
+        self.partitions.range(LogId::all_of(topic)).map(|(log, _)| *log).collect()
     }
 
     pub(crate) fn keep(&mut self, partition: Replica) {

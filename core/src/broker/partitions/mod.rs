@@ -52,4 +52,5 @@ pub(super) mod task_schedule;
 pub(super) mod truncate_retry;
 pub(super) mod truncation_reports;
 pub(super) mod unreadable_tails;
+pub(crate) mod usage_reports;
 pub(super) mod write_completions;

@@ -32,6 +32,13 @@ use crate::wire::ErrorCode;
 /// The epoch of a partition in which this broker has not taken a role yet.
 pub(crate) const NO_ROLE: LeaderEpoch = LeaderEpoch(-1);
 
+/// What becomes of the writes that wait for a commit when a leader epoch ends.
+#[derive(Clone, Copy)]
+enum Waiting {
+    Fails,
+    Stays,
+}
+
 /// Brings a partition in line with the metadata: creates or removes it, and takes this broker's
 /// role in it.
 pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: LogId) {
@@ -44,7 +51,7 @@ pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: L
             )));
             // The other replicas have what was appended here, or may have it, so no client is
             // told that it is missing.
-            give_up_role(parts, step, log);
+            give_up_role(parts, step, log, Waiting::Fails);
             remove_log(parts, step, log, "the partition is not assigned to this broker any more");
         }
 
@@ -137,12 +144,20 @@ pub(crate) fn take_role(
 
         return throttled_replicas::throttled_isr_changed(replication, log);
     }
-    (partition.epoch, partition.heard) = (state.leader_epoch, Default::default());
     let is_offline = partition.offline.is_some();
+
+    // The end of a reassignment begins an epoch. If no other broker has led in between, the log
+    // stays as it is, and producers need not send their records again.
+    let goes_on = state.leader == Some(metadata.me())
+        && state.leader_epoch.0 == partition.epoch.0 + 1
+        && !is_offline
+        && StateTopic::named(&partition.topic).is_none();
+    let waiting = if goes_on { Waiting::Stays } else { Waiting::Fails };
+    (partition.epoch, partition.heard) = (state.leader_epoch, Default::default());
 
     // A leader whose log went offline resigns too. It would go on committing with the ISR of
     // its old epoch.
-    give_up_role(parts, step, log);
+    give_up_role(parts, step, log, waiting);
     if is_offline {
         return;
     }
@@ -167,7 +182,7 @@ pub(crate) fn take_role(
 }
 
 /// Gives up this broker's role in a partition. Clients that wait must look up the new leader.
-fn give_up_role(parts: &mut Parts, step: &mut StepContext, log: LogId) {
+fn give_up_role(parts: &mut Parts, step: &mut StepContext, log: LogId, waiting: Waiting) {
     let Parts { metadata, logs, loads, replication, coordinators, shares, .. } = parts;
 
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
@@ -183,7 +198,10 @@ fn give_up_role(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     shares.log_changed(log);
     logs.failing.leadership_ended(log);
     let shard_of = StateTopic::named(&partition.topic);
-    let (waiting, parked) = who_waits(partition, step.now.mono, &mut logs.gaps);
+    let (waiting, parked) = match waiting {
+        Waiting::Fails => who_waits(partition, step.now.mono, &mut logs.gaps),
+        Waiting::Stays => (Vec::new(), partition.parked.iter().copied().collect()),
+    };
 
     for part in waiting {
         let why = "the partition has a new leader epoch; the record may or may not be in its log";
@@ -343,7 +361,7 @@ fn may_copy_again(
         LogDirState::Replaced => return recreate_replaced(parts, step, log, state, may_go),
     }
 
-    give_up_role(parts, step, log);
+    give_up_role(parts, step, log, Waiting::Fails);
     let Some(topic) = close_log(parts, step, log, "its log here is damaged") else {
         return false;
     };

@@ -16,6 +16,8 @@ pub(crate) struct PeriodicTasks {
     pub(super) marks_moved: bool,
     /// The last log that a task over all logs has handled, while the task is not finished.
     pub(crate) cursors: BTreeMap<PeriodicTask, LogId>,
+    /// The time in the balancer's request, while its report is under way.
+    pub(super) usage_asked_at: Option<Instant>,
 }
 
 /// A periodic task.
@@ -38,6 +40,8 @@ pub(crate) enum PeriodicTask {
     /// When the active controller should learn how far logs are compacted, and copies of outdated
     /// logs may be finished.
     CompactionReports,
+    /// When the balancer has asked for the sizes of the logs. It does not repeat by itself.
+    UsageReport,
 }
 
 impl PeriodicTasks {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::broker::authorization::refusals::refusal;
+use crate::broker::controller::balancer;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
@@ -52,7 +53,12 @@ pub(crate) fn is_for_controller(
     // If no leader of the quorum is known, this broker answers DescribeQuorum itself, and says
     // so.
     let has_leader = metadata_log.quorum().is_some_and(Quorum::has_leader);
-    let answered_here = matches!(api, Api::DescribeQuorum(_)) && !has_leader;
+    let answered_here = match api {
+        Api::DescribeQuorum(_) => !has_leader,
+        // The controller may be of a release that has no balancer.
+        Api::DescribeConfigs(_) => metadata.image().level() < FeatureLevel::BALANCER,
+        _ => false,
+    };
     !controller.decides_here(metadata) && is_controllers(api) && !answered_here
 }
 
@@ -296,6 +302,10 @@ pub(crate) fn forward_undecided(parts: &mut Parts, step: &mut StepContext, part:
 
 /// Returns whether only the active controller can decide or answer a request.
 pub(crate) fn is_controllers(api: &Api) -> bool {
+    if let Api::DescribeConfigs(request) = api {
+        return balancer::status::is_asked(request);
+    }
+
     matches!(
         api,
         Api::CreateTopics(_)

@@ -54,6 +54,8 @@ pub(crate) fn dispatch(
             replication::follower::leader_answers(parts, step, from, answer)
         }
         PeerMessage::ReplicaFlushed(flushed) => {
+            let ends = flushed.logs.iter().map(|on_disk| (on_disk.log, on_disk.flushed));
+            parts.replication.paces.flushed(step.now.mono, from, ends);
             leader_updates::follower_flushed(&mut parts.logs, step, from, &flushed)
         }
         PeerMessage::Forward { id, frame } => {

@@ -10,6 +10,7 @@ use crate::broker::partitions::{damaged_logs, disk_errors, unreadable_tails};
 use crate::broker::parts::Parts;
 use crate::broker::peers::to_controller;
 use crate::broker::replication::disk_reads::{EXPECTED_BYTES, LONGEST, PlannedRead, Reading};
+use crate::broker::replication::paced_copies::AddedReplica;
 use crate::broker::replication::state::Replication;
 use crate::broker::replication::throttled_replicas;
 use crate::broker::step_context::StepContext;
@@ -55,6 +56,9 @@ pub(crate) fn follower_fetches(
             step.send(from, PeerMessage::ReplicaAnswer(answer));
         }
         Received::Parked => {
+            let ends = fetch.partitions.iter().map(|(log, position)| (*log, position.flushed));
+            replication.paces.flushed(now, from, ends);
+
             for (log, position) in &fetch.partitions {
                 if let Some(Partition { role: Role::Leads(leading), log: data, .. }) =
                     logs.partitions.get_mut(log)
@@ -152,7 +156,7 @@ fn serve_follower(
 ) {
     let now = step.now.mono;
     let partitions = &mut logs.partitions;
-    let Replication { serving, throttle, unread, watched, .. } = replication;
+    let Replication { serving, throttle, paces, unread, watched, .. } = replication;
     let max_bytes = serving.max_bytes(to);
     let mut reads = Vec::new();
 
@@ -179,9 +183,25 @@ fn serve_follower(
                     && throttled_replicas::is_throttled_at(metadata, to, log);
                 let is_throttled = !in_sync && throttled_replicas::throttles_leader(metadata, log);
                 let rests = unread.get(&log).copied().filter(|until| *until > now);
+                let end = room.sent_below.unwrap_or(at.tip.end);
+                let added = if in_sync {
+                    None
+                } else {
+                    AddedReplica::of(metadata, &partition.log, to, end)
+                };
+                let is_paced = leading.pace(to, added.is_some_and(|it| paces.applies(now, it)));
+                let added = added.filter(|_| is_paced);
+
                 let found = throttle.within_leaders(now, is_throttled, room.bytes, |most| {
-                    let most = most.filter(|_| !waits);
-                    found(partition, at, news, &mut read, ReadLimits { most, rests, is_throttled })
+                    paces.within_pace(now, added, most.filter(|_| !waits), |most| {
+                        found(
+                            partition,
+                            at,
+                            news,
+                            &mut read,
+                            ReadLimits { most, rests, is_throttled },
+                        )
+                    })
                 });
 
                 let reserved = (found.quota == Share::Taken).then_some(found.bytes);
@@ -242,6 +262,7 @@ fn send_answer(
     answer: ReplicaAnswer<Carried>,
 ) {
     replication.serving.sent(step.now.mono, to, &answer);
+    replication.paces.sent(to, &answer);
     step.send(to, PeerMessage::ReplicaAnswer(answer));
 }
 

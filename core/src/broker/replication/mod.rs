@@ -8,6 +8,7 @@ pub(super) mod isr_log_lines;
 pub(super) mod leader;
 pub(super) mod leader_updates;
 pub(super) mod old_records;
+mod paced_copies;
 pub(super) mod preferred_read_replica;
 pub(super) mod state;
 pub(super) mod throttle;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use crate::broker::replication::disk_reads::Reading;
+use crate::broker::replication::paced_copies::PacedCopies;
 use crate::broker::replication::throttle::Throttle;
 use crate::config::ClusterConfig;
 use crate::ids::{BrokerId, LogId};
@@ -24,6 +25,7 @@ pub(crate) struct Replication {
     /// The parked fetches of followers.
     pub(crate) serving: Serving,
     pub(crate) throttle: Throttle,
+    pub(crate) paces: PacedCopies,
     /// The partitions led here that are also checked on a timer, since lagging followers send
     /// nothing.
     pub(crate) watched: BTreeSet<LogId>,
@@ -54,6 +56,7 @@ impl Replication {
             asking: BTreeMap::new(),
             serving: Serving::new(config.fetch_wait),
             throttle: Throttle::new(config),
+            paces: PacedCopies::default(),
             watched: BTreeSet::new(),
             proposals: Vec::new(),
             next: 0,

@@ -258,6 +258,7 @@ impl Rig {
             | Effect::ListenerStores(_)
             | Effect::LogLevels(_)
             | Effect::Identity { .. }
+            | Effect::Voters(_)
             | Effect::OldestProtocol(_) => {}
             Effect::Stopped => {
                 assert!(!self.stopped, "it says twice that it has stopped");

@@ -182,6 +182,9 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
         "Where other brokers reach one that is not among the voters; the address that it listens \
          at.",
     ),
+    unset("quipu.join", List)
+        .at_start()
+        .doc("Peer addresses of members of the cluster to join, in place of quipu.voters."),
     unset("quipu.voters", List)
         .at_start()
         .doc("The brokers that elect the controller, as id@host:port; this one alone."),

@@ -106,3 +106,26 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
          age.",
     ),
 ];
+
+/// The balancer in the active controller.
+pub(super) const BALANCER: &[ConfigDef] = &[
+    unset("quipu.balancer", String).valid(Valid::OneOf(&["off", "advise", "on"])).doc(
+        "Whether the controller moves replicas by itself; on in a new cluster, advise in an \
+         upgraded one.",
+    ),
+    def("quipu.balancer.interval.ms", Int, "15000").at_least(100).doc(
+        "How often the balancer plans, and how long it waits after a broker has come or gone.",
+    ),
+    def("quipu.balancer.heal.after.ms", Long, "900000")
+        .at_least(1000)
+        .doc("How long a broker may be gone before its replicas are made again on others."),
+    def("quipu.balancer.disk.percent", Int, "80")
+        .valid(Valid::Between(10, 100))
+        .doc("The balancer moves replicas away from a disk that is fuller than this."),
+    def("quipu.balancer.tolerance.bytes", Long, "8388608")
+        .at_least(0)
+        .doc("Brokers whose logs differ by fewer bytes count as even."),
+    def("quipu.balancer.moves.per.broker", Int, "10")
+        .valid(Valid::Between(1, 1000))
+        .doc("The most replicas that the balancer has copied from or to one broker at once."),
+];

@@ -3,18 +3,21 @@
 
 use super::{every_kind, joined, rest};
 use crate::caller::FormerUser;
+use crate::cluster::balancer::plan::DiskUsage;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
 use crate::peer::message::{Carried, RequestId, TopicShape};
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
+use crate::peer::message::{FromController, UsageReport};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
 };
 use crate::share::coordinator::{ShareStateRequest, Verdict};
 use crate::share::snapshot::{Progress, Reason, Snapshot, Span};
+use crate::time::Instant;
 
 const BYTES: [(&str, &str); 12] = [
     ("vote", "000000200000001c0000ac020a000001060707070707070707070707070707070708d00f"),
@@ -223,4 +226,27 @@ fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
 
     let claimed = Verdict::ClaimedArchiving(snapshot(Some(Reason::Rejected)).into());
     assert_eq!(hex(&postcard::to_stdvec(&claimed).unwrap()), "050204060102040608010100");
+}
+
+#[test]
+fn usage_reports_have_the_bytes_of_version_13() {
+    let report = UsageReport {
+        asked_at: Instant(5),
+        sizes: vec![(LogId { topic: TopicId([7; 16]), partition: 1 }, 3)],
+        disk: Some(DiskUsage { used_bytes: 4, total_bytes: 9 }),
+    };
+
+    for (message, pinned) in [
+        (
+            PeerMessage::FromController(FromController::ReportUsage(Instant(5))),
+            "000000080000000400020405",
+        ),
+        (
+            PeerMessage::ToController(ToController::Usage(report)),
+            "0000001e0000001a00010e0501070707070707070707070707070707070203010409",
+        ),
+    ] {
+        let bytes: String = joined(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!((bytes.as_str(), message.protocol()), (pinned, 13));
+    }
 }

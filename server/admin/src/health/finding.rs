@@ -52,7 +52,7 @@ pub(super) fn note(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>)
     Finding { bad: false, ..bad(kind, nodes, text) }
 }
 
-pub(super) fn partitions(
+pub(crate) fn partitions(
     metadata: &MetadataResponse,
 ) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
     let of = |t: &MetadataResponseTopic| t.name.is_some();

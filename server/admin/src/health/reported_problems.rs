@@ -11,6 +11,7 @@ use crate::text::{list, named};
 /// Finds the problems in the settings that brokers report.
 pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
+    findings.extend(of_maintenance(view));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
@@ -62,6 +63,19 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
     }
 
     findings
+}
+
+fn of_maintenance(view: &ClusterView) -> impl Iterator<Item = Finding> {
+    let brokers: BTreeSet<i32> =
+        view.reports.values().flat_map(|it| &it.in_maintenance).copied().collect();
+
+    brokers.into_iter().map(|id| {
+        let text = format!(
+            "broker {id} is in maintenance: others lead its partitions, and its replicas are not \
+             made again. `quipu cluster maintenance {id} --end` ends that"
+        );
+        note("in_maintenance", vec![id], text)
+    })
 }
 
 fn of_clock(id: i32, settings: &BrokerReport) -> Option<Finding> {

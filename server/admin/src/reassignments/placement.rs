@@ -1,11 +1,14 @@
 //! Chooses the brokers for the replicas of each partition: as requested, evenly, and with as few
 //! moves as possible.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_core::cluster::balancer::plan::{Assignment, PlannedBroker, Standing, Tolerances};
+use quipu_core::cluster::balancer::planner::Planner;
+use quipu_core::cluster::balancer::state::Reason;
+use quipu_core::ids::{BrokerId, LogId, TopicId};
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
-use super::spread::{Assignment, rack_count, spread};
 use crate::error::AdminError;
 
 /// The requested placement.
@@ -152,35 +155,59 @@ impl Brokers {
         come.into_iter().for_each(|id| *self.load.entry(id).or_default() += 1);
     }
 
-    /// Evens out the new replicas of these partitions. All others count, and stay.
+    /// Evens out the new replicas of these partitions, as the balancer would. All others count, and
+    /// stay.
     fn spread(&self, metadata: &MetadataResponse, moves: &mut [Move]) {
         let mut movable: BTreeMap<(&str, i32), &mut Vec<i32>> =
             moves.iter_mut().map(|m| ((m.topic.as_str(), m.partition), &mut m.to)).collect();
+        let mut results = BTreeMap::new();
+        let mut planner = self.planner();
 
-        let mut assignments = Vec::new();
-        let mut results = Vec::new();
-        for (place, topic) in metadata.topics.iter().enumerate() {
+        // Older versions of Kafka have no ids for topics.
+        for (place, topic) in (0u128..).zip(&metadata.topics) {
             let name = topic.name.as_deref().unwrap_or_default();
             for partition in &topic.partitions {
-                let result = movable.remove(&(name, partition.partition_index));
-                let replicas = result.as_deref().unwrap_or(&partition.replica_nodes).clone();
+                let log = LogId {
+                    topic: TopicId(place.to_be_bytes()),
+                    partition: partition.partition_index,
+                };
+                let result = movable.remove(&(name, log.partition));
+                let replicas = result.as_deref().unwrap_or(&partition.replica_nodes);
 
-                assignments.push(Assignment {
-                    topic: place,
-                    replicas,
-                    is_movable: result.is_some(),
+                planner.add(&Assignment {
+                    log,
+                    replicas: replicas.iter().copied().map(BrokerId).collect(),
+                    bytes: 0,
+                    moves_for: result.is_some().then_some(Reason::Leaders),
                 });
-                results.push(result);
+                results.extend(result.map(|result| (log, result)));
             }
         }
 
-        spread(&mut assignments, &self.open, &self.racks);
-        for (assignment, result) in assignments.into_iter().zip(results) {
-            if let Some(result) = result {
-                *result = assignment.replicas;
+        for planned in planner.finish().moves {
+            if let Some(result) = results.remove(&planned.log) {
+                *result = planned.to.iter().map(|id| id.0).collect();
             }
         }
     }
+
+    fn planner(&self) -> Planner {
+        let ids: BTreeSet<i32> = self.load.keys().chain(&self.open).copied().collect();
+        let planned = |id: i32| PlannedBroker {
+            id: BrokerId(id),
+            rack: self.racks.get(&id).cloned(),
+            standing: if self.open.contains(&id) { Standing::Open } else { Standing::Closed },
+            disk: None,
+        };
+
+        let tolerances = Tolerances { disk_percent: 100, bytes: 0, is_exact: true };
+        Planner::new(ids.into_iter().map(planned).collect(), tolerances)
+    }
+}
+
+/// Returns the number of racks of these replicas. A broker without a rack is a rack of its own.
+fn rack_count(replicas: &[i32], racks: &BTreeMap<i32, String>) -> usize {
+    replicas.iter().map(|id| racks.get(id).ok_or(id)).collect::<BTreeSet<_>>().len()
 }
 
 #[cfg(test)]

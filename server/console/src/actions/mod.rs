@@ -2,6 +2,7 @@
 //! token, the read-only mode and the confirmation before it calls that function.
 
 mod acls;
+mod balancer;
 mod brokers;
 mod groups;
 mod offset_plan;

@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::actions::outcome::Submitted;
 use crate::actions::{
-    acls, brokers, groups, produce, quotas, record_deletion, topics, transactions, users,
+    acls, balancer, brokers, groups, produce, quotas, record_deletion, topics, transactions, users,
 };
 use crate::error::ConsoleError;
 use crate::view::form::Form;
@@ -33,6 +33,7 @@ macro_rules! actions {
 const ACTIONS: &[Action] = actions! {
     "elect-leaders" in "replicas": brokers::elect_form => brokers::elect,
     "control-broker" in "replicas": brokers::control_form => brokers::control,
+    "apply-balance" in "balancer": balancer::apply_form => balancer::apply,
     "create-topic" in "topics": topics::create_form => topics::create,
     "set-config" in "topics": topics::config_form => topics::set_config,
     "add-partitions" in "topics": topics::partitions_form => topics::add_partitions,

@@ -183,6 +183,7 @@ impl Cluster {
     /// Returns the metadata from pages. `None` if that fails, or if a change makes it urgent.
     async fn unhurried_metadata(&self) -> Option<MetadataResponse> {
         tokio::select! {
+            biased;
             paged = self.client.paged_metadata() => paged.ok(),
             () = self.catalog.expiry() => None,
         }

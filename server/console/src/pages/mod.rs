@@ -1,5 +1,6 @@
 //! The pages. They only read.
 
+mod balancer;
 pub(crate) mod downloads;
 mod group;
 mod groups;

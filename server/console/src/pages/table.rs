@@ -4,7 +4,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::error::ConsoleError;
 use crate::pages::{
-    group, groups, overview, record, records, replicas, security, topic, topics, transactions,
+    balancer, group, groups, overview, record, records, replicas, security, topic, topics,
+    transactions,
 };
 use crate::view::page::Page;
 use crate::visit::Visit;
@@ -33,6 +34,7 @@ macro_rules! pages {
 const PAGES: &[PageRoute] = pages! {
     overview in "overview": "Overview",
     replicas in "replicas": "Replicas",
+    balancer in "balancer": "Balancer",
     topics in "topics": "Topics",
     topic in "topics": "Topic",
     records in "topics": "Records",

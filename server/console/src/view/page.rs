@@ -13,9 +13,10 @@ use crate::view::text::shown;
 use crate::view::zone::Zone;
 
 /// The tabs of the navigation: route and name.
-const TABS: [(&str, &str); 6] = [
+const TABS: [(&str, &str); 7] = [
     ("overview", "Overview"),
     ("replicas", "Replicas"),
+    ("balancer", "Balancer"),
     ("topics", "Topics"),
     ("groups", "Groups"),
     ("transactions", "Transactions"),

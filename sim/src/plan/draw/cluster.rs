@@ -37,7 +37,7 @@ const PATIENT_MS: i64 = 120_000;
 
 /// How long faults may keep a cluster from forming after its last broker has started, in
 /// milliseconds.
-const FORMATION_MS: u64 = 3_000;
+pub(super) const FORMATION_MS: u64 = 3_000;
 
 impl Plan {
     /// Draws the plan of a seed for several brokers.
@@ -96,7 +96,7 @@ impl Plan {
 
 /// Lets the busiest producer ask for acks=all, and retry for longer than outages last. Only such a
 /// producer is promised anything by a cluster, so a plan without one would prove little.
-fn make_one_producer_patient(users: &mut [UserPlan]) {
+pub(super) fn make_one_producer_patient(users: &mut [UserPlan]) {
     let producers = users.iter_mut().filter_map(|user| match &mut user.does {
         Deeds::Produce(plan) => Some(plan),
         _ => None,
@@ -109,7 +109,7 @@ fn make_one_producer_patient(users: &mut [UserPlan]) {
     }
 }
 
-fn draw_weather(rng: &mut Rng) -> Weather {
+pub(super) fn draw_weather(rng: &mut Rng) -> Weather {
     let far = if rng.percent(20) { 60_000 } else { 2_000 };
     Weather {
         least_us: 20 + rng.below(200),
@@ -145,7 +145,7 @@ fn draw_moves(seed: u64, count: usize, users: &mut [UserPlan]) {
 /// random numbers, so the rest of the plan is the same with and without it. For topics without a
 /// value of their own, each broker's configs have one. It may differ between brokers, as during a
 /// rolling restart that changes it.
-fn draw_in_sync(seed: u64, users: &mut [UserPlan], servers: &mut [ServerPlan]) {
+pub(super) fn draw_in_sync(seed: u64, users: &mut [UserPlan], servers: &mut [ServerPlan]) {
     let mut rng = Rng::new(seed ^ 0x0069_6e73_796e_6373);
     for user in users {
         let Deeds::Operate(plan) = &mut user.does else { continue };
@@ -175,7 +175,7 @@ fn draw_in_sync(seed: u64, users: &mut [UserPlan], servers: &mut [ServerPlan]) {
 /// Draws brokers that share their configs, except for their identity. If their wall clocks are far
 /// apart, nothing expires early: data that one leader has just written would look old to the next
 /// one, which would rightly delete it.
-fn draw_servers(
+pub(super) fn draw_servers(
     rng: &mut Rng,
     course: &Course,
     forgets: (u64, u64),
@@ -244,7 +244,7 @@ fn draw_frail(rng: &mut Rng, count: usize, voters: &[usize]) -> Vec<usize> {
     frail
 }
 
-fn draw_faults(
+pub(super) fn draw_faults(
     rng: &mut Rng,
     course: &Course,
     (count, users): (usize, usize),

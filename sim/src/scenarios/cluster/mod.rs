@@ -259,7 +259,7 @@ impl Cluster {
             | Effect::OldestProtocol(_)
             | Effect::Note(_) => {}
             // The configs say where the brokers are.
-            Effect::Peers(_) => {}
+            Effect::Peers(_) | Effect::Voters(_) => {}
             Effect::StoreCopy { .. } | Effect::Placed { .. } => {
                 unreachable!("there is one directory")
             }

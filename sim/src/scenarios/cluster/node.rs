@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use crate::disk::SimDisk;
+use crate::plan::settings;
 use crate::scene::Scene;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Client;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::cluster::features::FeatureLevel;
-use quipu_core::config::{BrokerConfig, Settings};
+use quipu_core::config::BrokerConfig;
 use quipu_core::ids::WriteSequence;
 use quipu_core::storage::compaction::cleaner::Cleaner;
 use quipu_core::storage::ops::{Recovered, StoreOp};
@@ -124,15 +125,11 @@ impl Node {
         options: StartOptions,
         (store, found): (Store<SimDisk>, Recovered),
     ) {
-        let mut settings = Settings::new();
-        for (name, value) in configs {
-            settings.set(name, value).expect("a config");
-        }
         self.lives += 1;
         self.face += 1;
         // Any seed would do. With this one, no two runs draw the same random numbers.
         let seed = 1000 * (self.at as u64 + 1) + self.lives;
-        let broker = Broker::new(BrokerConfig::new(settings), seed, found);
+        let broker = Broker::new(BrokerConfig::new(settings(configs)), seed, found);
         let broker = broker.supporting(self.supports).started_with(options);
         self.process = Some(Process {
             broker,

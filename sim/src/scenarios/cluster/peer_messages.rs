@@ -42,6 +42,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::HandOver(..) => "hand-over",
             ToController::NoRoom(..) => "no-room",
             ToController::Compacted(..) => "compacted",
+            ToController::Usage(..) => "usage",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
         PeerMessage::ReplicaFetch(_) => "replica-fetch",
@@ -67,6 +68,7 @@ fn kind_of_answer(message: &FromController) -> &'static str {
         FromController::Standing(..) => "standing",
         FromController::NotChanged(..) => "not-changed",
         FromController::Clock(..) => "clock",
+        FromController::ReportUsage(..) => "report-usage",
     }
 }
 

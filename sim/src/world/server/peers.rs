@@ -28,9 +28,17 @@ impl Server {
         }
         let pieces = frame::encode(message).expect("what a broker says has a frame");
         let frame = Bytes::from(pieces.concat()).slice(frame::PREFIX_BYTES..);
+        self.meter.messages += 1;
+        self.meter.bytes += frame.len() as u64;
+
         let name = process.next_conn();
         let mut road = Road { queue: around.queue, network: around.network, from: self.id, to };
         process.streams.say(&mut road, message.channel(), frame, name);
+    }
+
+    /// Returns the number of its streams to and from other brokers.
+    pub(in crate::world) fn connections(&self) -> usize {
+        self.process.as_ref().map_or(0, |process| process.streams.count())
     }
 
     /// Dials another broker after the pause.

@@ -14,7 +14,9 @@ use crate::world::process::Process;
 impl Server {
     /// Returns the id for a data directory that is created now.
     fn directory(&self) -> [u8; 16] {
-        let mut id = [self.id as u8 + 1; 16];
+        let [low, high] = (self.id as u16 + 1).to_le_bytes();
+        let mut id = [low; 16];
+        id[13] ^= high;
         // Every directory has a different id, however often the disk is emptied.
         id[15] = id[15].wrapping_add(self.wipes << 4);
         id[14] = id[14].wrapping_add(self.wipes >> 4);

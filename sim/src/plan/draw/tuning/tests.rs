@@ -123,7 +123,8 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
 ];
 
 fn plans() -> impl Iterator<Item = Plan> {
-    (0..2_000).map(|seed| Brokers::Mixed.plan(seed))
+    let balanced = (0..100).map(|seed| Brokers::Balanced(6).plan(seed));
+    (0..2_000).map(|seed| Brokers::Mixed.plan(seed)).chain(balanced)
 }
 
 fn all_configs(server: &ServerPlan) -> Vec<(String, String)> {

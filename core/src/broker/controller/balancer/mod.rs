@@ -1,0 +1,16 @@
+//! The balancer in the active controller.
+//!
+//! ```text
+//! reports of disks and sizes ─► a round: scan the partitions, plan ─► a queue ─► reassignments
+//! ```
+//!
+//! A step does a bounded part of that. A new controller has only the metadata, and plans again.
+
+pub(crate) mod commands;
+mod moves;
+pub(crate) mod reports;
+mod rounds;
+mod standings;
+pub(crate) mod state;
+pub(crate) mod status;
+pub(crate) mod tick;

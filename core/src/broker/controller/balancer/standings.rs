@@ -1,0 +1,92 @@
+//! Which brokers may get replicas, and which must give theirs up.
+
+use crate::broker::controller::balancer::state::Balancer;
+use crate::broker::controller::state::ActiveController;
+use crate::cluster::balancer::plan::Standing;
+use crate::cluster::balancer::state::{Exclusion, Reason};
+use crate::cluster::image::MetadataImage;
+use crate::config::balancer::BalancerConfig;
+use crate::ids::BrokerId;
+use crate::time::Instant;
+
+/// The state of all brokers at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Standings<'a> {
+    pub(super) image: &'a MetadataImage,
+    pub(super) config: &'a BalancerConfig,
+    pub(super) balancer: &'a Balancer,
+    pub(super) controller: &'a ActiveController,
+    pub(super) now: Instant,
+}
+
+impl<'a> Standings<'a> {
+    /// Returns `None` unless this broker is the active controller.
+    pub(super) fn new(
+        image: &'a MetadataImage,
+        controller: &'a ActiveController,
+        now: Instant,
+    ) -> Option<Standings<'a>> {
+        let active = controller.active.as_ref()?;
+        let config = &active.config.cluster.balancer;
+
+        Some(Standings { image, config, balancer: &active.balancer, controller, now })
+    }
+
+    /// Returns the brokers that may have replicas. A broker that is drained need not be registered.
+    pub(super) fn brokers(self) -> impl Iterator<Item = BrokerId> + 'a {
+        let registered = self.image.brokers();
+        let with_replicas = registered.iter().filter(|(_, it)| !it.is_controller_only());
+        let excluded = self.image.balancer().exclusions().keys();
+
+        let others = excluded.filter(|id| !registered.contains_key(id));
+        with_replicas.map(|(id, _)| id).chain(others).copied()
+    }
+
+    /// Returns the standing of a broker, and a few words for operators.
+    pub(super) fn describe(self, broker: BrokerId) -> (Standing, &'static str) {
+        match self.image.balancer().exclusion(broker) {
+            Some(Exclusion::Draining) => (Standing::Leaving(Reason::Drain), "decommissioning"),
+            Some(Exclusion::Maintenance) => (Standing::Closed, "in maintenance"),
+            _ if !self.image.brokers().contains_key(&broker) => {
+                (Standing::Leaving(Reason::Heal), "unregistered")
+            }
+            _ if self.is_gone(broker) && self.are_most_present() => {
+                (Standing::Leaving(Reason::Heal), "gone")
+            }
+            _ if self.is_gone(broker) => (Standing::Closed, "gone, with too many others to heal"),
+            _ if !self.image.is_active(broker) => (Standing::Closed, "away"),
+            Some(Exclusion::Emptied) => (Standing::Closed, "emptied by an operator"),
+            None if self.image.is_cordoned(broker) => (Standing::Closed, "cordoned"),
+            None if self.controller.has_disk_trouble(broker, self.now) => {
+                (Standing::Closed, "its disk is full or failing")
+            }
+            None => (Standing::Open, "active"),
+        }
+    }
+
+    pub(super) fn of(self, broker: BrokerId) -> Standing {
+        self.describe(broker).0
+    }
+
+    /// Returns a broker that is away, and that should get its share when it is back.
+    pub(super) fn expected_back(self) -> Option<BrokerId> {
+        self.balancer.absent_since.keys().copied().find(|broker| {
+            let is_broker =
+                self.image.brokers().get(broker).is_some_and(|it| !it.is_controller_only());
+            let is_excluded = self.image.balancer().exclusion(*broker).is_some();
+
+            is_broker && !is_excluded && !self.is_gone(*broker)
+        })
+    }
+
+    fn is_gone(self, broker: BrokerId) -> bool {
+        !self.image.is_active(broker)
+            && self.balancer.is_away_for(broker, self.config.heal_after_ms, self.now)
+    }
+
+    /// Without most brokers, the network is the likelier cause, and the rest could not hold all
+    /// replicas.
+    fn are_most_present(self) -> bool {
+        2 * self.balancer.absent_since.len() < self.image.brokers().len()
+    }
+}

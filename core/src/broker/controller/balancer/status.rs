@@ -1,0 +1,202 @@
+//! The active controller's answer to a request for the balancer's status
+//! ([`crate::cluster::balancer::status`]).
+
+use crate::broker::controller::balancer::commands;
+use crate::broker::controller::balancer::standings::Standings;
+use crate::broker::controller::balancer::state::Wait;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::request_context::RequestContext;
+use crate::cluster::balancer::plan::{Obstacle, PlannedMove, Standing};
+use crate::cluster::balancer::state::Reason;
+use crate::cluster::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus, STATUS};
+use crate::config::balancer::BalancerMode;
+use crate::ids::{BrokerId, LogId};
+use crate::security::acl::Operation;
+use crate::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResourceResult, DescribeConfigsResponse,
+    DescribeConfigsResult,
+};
+use crate::wire::resource_type::BROKER;
+
+/// The most moves that are listed.
+const LISTED_MOVES: usize = 2_000;
+/// A request makes the balancer plan again if its plan is older than this, in milliseconds, and a
+/// tenth of a millisecond for each partition.
+const FRESH_MS: i64 = 500;
+
+/// Returns whether a request asks for the status, and for nothing else.
+pub(crate) fn is_asked(request: &DescribeConfigsRequest) -> bool {
+    let [resource] = &request.resources[..] else { return false };
+
+    resource.resource_type == BROKER
+        && resource.resource_name.is_empty()
+        && resource.configuration_keys.as_deref().is_some_and(|keys| keys == [STATUS])
+}
+
+/// Answers such a request.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    controller: &mut ActiveController,
+) {
+    let now = context.step.now.mono;
+    let mut result = DescribeConfigsResult { resource_type: BROKER, ..Default::default() };
+    let entry = |value| DescribeConfigsResourceResult {
+        name: STATUS.into(),
+        value: Some(value),
+        read_only: true,
+        documentation: None,
+        ..Default::default()
+    };
+
+    match commands::standings_for(metadata, controller, context.client, Operation::Describe, now) {
+        Ok(standings) => {
+            result.configs = status(standings).encode().into_iter().map(entry).collect()
+        }
+        Err((code, why)) => (result.error_code, result.error_message) = (code, Some(why)),
+    }
+
+    if let Some(active) = controller.active.as_mut().filter(|_| result.error_code.is_none())
+        && active.balancer.round.is_none()
+        && let Some(plan) = &active.balancer.plan
+    {
+        let stale_at = plan.begun_at.after_ms(FRESH_MS + active.balancer.sizes.len() as i64 / 10);
+        active.balancer.plan_by(stale_at.max(now));
+    }
+
+    let response = DescribeConfigsResponse { throttle_time_ms: 0, results: vec![result] };
+    context.reply(metadata, response.into());
+}
+
+fn status(standings: Standings<'_>) -> BalancerStatus {
+    let Standings { image, config, balancer, now, .. } = standings;
+    let mode = image.balancer().mode(config);
+    let plan = balancer.plan.as_ref();
+
+    // A balancer that is off plans without sizes, and only for its drains.
+    let shown = plan.filter(|plan| mode != BalancerMode::Off || plan.reason == Some(Reason::Drain));
+    let mut remaining = shown.map(|plan| plan.queued).unwrap_or_default();
+    balancer.running.values().for_each(|running| remaining.add(running.copied_bytes()));
+
+    let running = balancer.running.values().map(|it| move_status(standings, it, true));
+    let queued =
+        shown.iter().flat_map(|plan| &plan.queue).map(|it| move_status(standings, it, false));
+    let stuck = plan.iter().flat_map(|plan| &plan.stuck);
+    let obstacles =
+        stuck.filter_map(|(id, log, it)| Some((*id, explain(standings, *id, *log, *it)?)));
+
+    BalancerStatus {
+        mode,
+        is_applying: image.balancer().is_applying(),
+        plan_age_ms: plan.map(|plan| now.since(plan.begun_at).as_millis() as u64),
+        waits_for: shown.and_then(|plan| plan.wait).map(|wait| describe(standings, wait)),
+        brokers: standings.brokers().map(|id| broker_status(standings, id)).collect(),
+        moves: running.chain(queued).take(LISTED_MOVES).flatten().collect(),
+        remaining,
+        completed: balancer.completed,
+        elapsed_ms: now.since(balancer.idle_at).as_millis() as u64,
+        pinned: image.balancer().pinned().len(),
+        obstacles: obstacles.chain(held_up_moves(standings)).collect(),
+    }
+}
+
+fn broker_status(standings: Standings<'_>, id: BrokerId) -> BrokerStatus {
+    let Standings { image, balancer, .. } = standings;
+    let totals = balancer.plan.as_ref().and_then(|plan| plan.totals.get(&id));
+
+    BrokerStatus {
+        id,
+        rack: image.brokers().get(&id).and_then(|broker| broker.rack.clone()),
+        totals: totals.copied().unwrap_or_default(),
+        disk: balancer.usage.get(&id).and_then(|usage| usage.disk),
+        exclusion: image.balancer().exclusion(id),
+        state: standings.describe(id).1.into(),
+    }
+}
+
+fn move_status(
+    standings: Standings<'_>,
+    planned: &PlannedMove,
+    is_running: bool,
+) -> Option<MoveStatus> {
+    Some(MoveStatus {
+        topic: standings.image.topic_by_id(planned.log.topic)?.name.clone(),
+        partition: planned.log.partition,
+        from: planned.from.clone(),
+        to: planned.to.clone(),
+        bytes: planned.copied_bytes(),
+        reason: planned.reason,
+        is_running,
+    })
+}
+
+fn describe(standings: Standings<'_>, wait: Wait) -> String {
+    let config = standings.config;
+
+    match wait {
+        Wait::Absent(broker) => format!(
+            "broker {broker}, which is away; after {} s it counts as gone \
+             (quipu.balancer.heal.after.ms)",
+            config.heal_after_ms / 1000
+        ),
+        Wait::Settling => format!(
+            "{} s without a change of brokers or assignments (quipu.balancer.interval.ms)",
+            config.interval_ms as f64 / 1000.0
+        ),
+        Wait::Reassignments => "the reassignments in progress".into(),
+        Wait::Report(broker) => format!("a new report of the disk of broker {broker}"),
+        Wait::BytesPause => format!(
+            "{} s more, since sizes swing with retention",
+            standings.balancer.bytes_due.since(standings.now).as_secs()
+        ),
+    }
+}
+
+/// Says why a broker that leaves keeps a replica.
+fn explain(
+    standings: Standings<'_>,
+    broker: BrokerId,
+    log: LogId,
+    obstacle: Obstacle,
+) -> Option<String> {
+    let image = standings.image;
+    let name = &image.topic_by_id(log.topic)?.name;
+    let state = image.partition(log).filter(|state| state.replicas.contains(&broker))?;
+
+    let why = match obstacle {
+        Obstacle::TooFewBrokers => "every active broker has a replica of it: add a broker".into(),
+        Obstacle::NoRoom => "no disk has room for it: add a broker, or free some space".into(),
+        Obstacle::Immovable if state.leader.is_none() => {
+            "it has no leader to copy from: `quipu cluster health` says what to do".into()
+        }
+        Obstacle::Immovable if state.is_reassigning() => {
+            "another reassignment of it is in progress: `quipu cluster reassign --list`".into()
+        }
+        Obstacle::Immovable if image.balancer().pinned().contains(&log) => format!(
+            "an operator has chosen its replicas: run `quipu cluster balance --release {name}`"
+        ),
+        Obstacle::Immovable => return None,
+    };
+    Some(format!("{name}-{} stays on broker {broker}, since {why}", log.partition))
+}
+
+/// Names a move away from a leaving broker that waits for a replica on one that is away. All
+/// replicas that stay must be in sync before one is removed.
+fn held_up_moves(standings: Standings<'_>) -> Option<(BrokerId, String)> {
+    let image = standings.image;
+
+    standings.balancer.running.values().find_map(|running| {
+        let is_leaving = |id: &BrokerId| matches!(standings.of(*id), Standing::Leaving(_));
+        let source = running.sources().find(is_leaving)?;
+        let away = running.to.iter().find(|id| !image.is_active(**id))?;
+        let name = &image.topic_by_id(running.log.topic)?.name;
+
+        let why = format!(
+            "{name}-{} stays on broker {source} until its replica on broker {away} is in sync: \
+             start that broker, or decommission it too",
+            running.log.partition
+        );
+        Some((source, why))
+    })
+}

@@ -1,0 +1,65 @@
+//! This broker's reports to the balancer: the sizes of the logs that it leads, and how full its disks
+//! are.
+
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::task_schedule::PeriodicTask;
+use crate::broker::peers::to_controller;
+use crate::broker::step_context::StepContext;
+use crate::cluster::balancer::plan::DiskUsage;
+use crate::ids::LogId;
+use crate::peer::message::{ToController, UsageReport};
+use crate::replica::Role;
+use crate::storage::ops::StoreOp;
+use crate::time::Instant;
+
+/// Begins a report, unless one is under way.
+pub(crate) fn usage_asked(logs: &mut Logs, step: &mut StepContext, asked_at: Instant) {
+    if !logs.is_ready() || logs.tasks.usage_asked_at.is_some() {
+        return;
+    }
+    logs.tasks.usage_asked_at = Some(asked_at);
+    logs.tasks.again(step.now.mono, PeriodicTask::UsageReport);
+
+    // Only a round measures the free space, and other programs may fill an idle disk.
+    if !logs.stall.is_stalled() {
+        for (dir, _) in logs.dirs.online() {
+            let lane = logs.lanes.layout.first_of(dir);
+            logs.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
+        }
+    }
+}
+
+fn disk_usage(logs: &Logs) -> DiskUsage {
+    let mut usage = DiskUsage { used_bytes: 0, total_bytes: 0 };
+    for (_, dir) in logs.dirs.online() {
+        usage.used_bytes = usage.used_bytes.saturating_add(dir.total.saturating_sub(dir.free));
+        usage.total_bytes = usage.total_bytes.saturating_add(dir.total);
+    }
+    usage
+}
+
+/// Sends the part of a report that is about these logs.
+pub(crate) fn report(
+    metadata_log: &MetadataLog,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    slice: &[LogId],
+    is_last: bool,
+) {
+    let Some(asked_at) = logs.tasks.usage_asked_at else { return };
+    let size = |log: &LogId| {
+        let led = logs.partitions.get(log).filter(|it| matches!(it.role, Role::Leads(_)))?;
+        Some((*log, led.log.segments().bytes()))
+    };
+
+    let sizes = slice.iter().filter_map(size).collect();
+    let disk = is_last.then(|| disk_usage(logs));
+    to_controller::send(
+        metadata_log,
+        step,
+        ToController::Usage(UsageReport { asked_at, sizes, disk }),
+    );
+
+    logs.tasks.usage_asked_at.take_if(|_| is_last);
+}

@@ -1,0 +1,189 @@
+//! The balancer of a Quipu cluster: its status, its progress, and commands to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use quipu_client::Target;
+use quipu_core::cluster::balancer::command::{BalancerCommand, COMMAND};
+use quipu_core::cluster::balancer::state::Exclusion;
+use quipu_core::cluster::balancer::status::{BalancerStatus, MoveStatus, STATUS};
+use quipu_core::config::balancer::BalancerMode;
+use quipu_core::ids::BrokerId;
+use quipu_core::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use quipu_core::wire::resource_type::BROKER;
+
+use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
+use crate::connection::Connection;
+use crate::error::{AdminError, BrokerError, Missing};
+use crate::reassignments::progress::{Reassignment, measure};
+use crate::text::{counted, size};
+
+/// The pause between two requests for the status.
+pub const PAUSE: Duration = Duration::from_millis(250);
+
+/// How far the balancer is with its present work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The moves that are complete.
+    pub completed_moves: usize,
+    /// All moves.
+    pub moves: usize,
+    /// The bytes that are copied, also for moves in progress.
+    pub copied_bytes: u64,
+    /// All bytes to copy.
+    pub bytes: u64,
+}
+
+/// Requests the status of the balancer.
+pub async fn status(cluster: &Connection) -> Result<BalancerStatus, AdminError> {
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER,
+        resource_name: String::new(),
+        configuration_keys: Some(vec![STATUS.into()]),
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut response: DescribeConfigsResponse = cluster.send(Target::Controller, request).await?;
+
+    let result = response.results.pop().ok_or(AdminError::Incomplete(Missing::Configs))?;
+    BrokerError::check(result.error_code, result.error_message.as_deref())?;
+
+    let values = result.configs.iter().filter(|config| config.name == STATUS);
+    BalancerStatus::decode(values.filter_map(|config| config.value.as_deref()))
+        .ok_or(AdminError::NoBalancer)
+}
+
+/// Returns the status once its plan is from after this call, or is running. If planning takes longer
+/// than the timeout, returns the older one.
+pub async fn fresh_status(cluster: &Connection) -> Result<BalancerStatus, AdminError> {
+    let begun = Instant::now();
+
+    loop {
+        let waited = begun.elapsed();
+        let status = status(cluster).await?;
+        let is_fresh = status.plan_age_ms.is_some_and(|age| u128::from(age) <= waited.as_millis());
+
+        let is_idle = status.mode == BalancerMode::Off;
+        if is_fresh || is_idle || is_moving(&status) || waited > cluster.timeout {
+            return Ok(status);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Returns whether any move is in progress.
+pub fn is_moving(status: &BalancerStatus) -> bool {
+    status.moves.first().is_some_and(|first| first.is_running)
+}
+
+/// Returns why a broker is set aside, if it is.
+pub fn exclusion(status: &BalancerStatus, broker: i32) -> Option<Exclusion> {
+    status.brokers.iter().find(|it| it.id.0 == broker)?.exclusion
+}
+
+/// Sends a command. Any other Kafka would store it as a config, so the status is requested first.
+pub async fn command(
+    cluster: &Connection,
+    command: BalancerCommand,
+    mode: Mode,
+) -> Result<(), AdminError> {
+    status(cluster).await?;
+
+    let set = vec![(COMMAND.to_owned(), command.to_string())];
+    let changes = ConfigChanges { set, ..ConfigChanges::default() };
+    configs::alter(cluster, ResourceKind::Broker, "", &changes, mode).await
+}
+
+/// Returns the state of the balancer in one sentence.
+pub fn verdict(status: &BalancerStatus) -> String {
+    let planned = format!(
+        "{} with {} to copy",
+        counted(status.remaining.moves, "move"),
+        size(status.remaining.bytes as i64)
+    );
+    let runs = status.mode == BalancerMode::On || status.is_applying;
+
+    match &status.waits_for {
+        _ if is_moving(status) => format!("moving: {planned} in progress or planned"),
+        _ if status.mode == BalancerMode::Off => "off: set quipu.balancer to advise or on".into(),
+        _ if status.plan_age_ms.is_none() => "planning".into(),
+        _ if !runs && status.remaining.moves > 0 => {
+            format!("advice: {planned}; `quipu cluster balance --apply` carries that out")
+        }
+        Some(wait) if status.remaining.moves > 0 => {
+            format!("waiting for {wait}; planned: {planned}")
+        }
+        Some(wait) => format!("no moves so far; waiting for {wait}"),
+        None if status.remaining.moves > 0 => format!("starting: {planned}"),
+        None if status.obstacles.is_empty() => "balanced: no move would help".into(),
+        None => "stalled: some replicas cannot move".into(),
+    }
+}
+
+/// Returns the numbers of brokers.
+pub fn numbers(brokers: &[BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|id| id.0).collect()
+}
+
+impl Progress {
+    /// Asks the brokers of the moves in progress how much they have copied.
+    pub async fn measure(cluster: &Connection, status: &BalancerStatus) -> Progress {
+        let running = status.moves.iter().filter(|it| it.is_running);
+        let reassignment = |it: &MoveStatus| {
+            let adding = it.to.iter().filter(|id| !it.from.contains(id)).map(|id| id.0).collect();
+            ((it.topic.clone(), it.partition), Reassignment { adding, ..Reassignment::default() })
+        };
+        let mut ongoing: BTreeMap<_, _> = running.map(reassignment).collect();
+
+        let topics: BTreeSet<String> = ongoing.keys().map(|(topic, _)| topic.clone()).collect();
+        if !topics.is_empty()
+            && let Ok(metadata) = cluster.metadata(Some(&Vec::from_iter(topics))).await
+        {
+            measure(cluster, &metadata, &mut ongoing).await;
+        }
+
+        let partly: i64 = ongoing.values().filter_map(|it| Some(it.copied?.0)).sum();
+        let copied_bytes = status.completed.bytes.saturating_add(partly.max(0) as u64);
+        Progress {
+            completed_moves: status.completed.moves,
+            moves: status.completed.moves + status.remaining.moves,
+            copied_bytes,
+            bytes: status.completed.bytes.saturating_add(status.remaining.bytes).max(copied_bytes),
+        }
+    }
+
+    /// Returns the part that is done, from 0 to 1.
+    pub fn fraction(self) -> f64 {
+        match (self.bytes, self.moves) {
+            (0, 0) => 1.0,
+            (0, moves) => self.completed_moves as f64 / moves as f64,
+            (bytes, _) => self.copied_bytes as f64 / bytes as f64,
+        }
+    }
+
+    /// Returns the time left at the speed so far, once there is one.
+    pub fn time_left(self, status: &BalancerStatus) -> Option<Duration> {
+        let fraction = self.fraction();
+        let seconds = status.elapsed_ms as f64 / 1000.0 * (1.0 - fraction) / fraction;
+        Duration::try_from_secs_f64(seconds).ok()
+    }
+
+    /// Describes it, such as `3 of 12 moves, 1 GiB of 4 GiB, about 3 min left`.
+    pub fn describe(self, status: &BalancerStatus) -> String {
+        let left = match self.time_left(status).map(|left| left.as_secs() + 1) {
+            None => String::new(),
+            Some(seconds @ ..120) => format!(", about {seconds} s left"),
+            Some(seconds @ ..7_200) => format!(", about {} min left", seconds / 60),
+            Some(seconds) => format!(", about {} h left", seconds / 3_600),
+        };
+
+        format!(
+            "{} of {}, {} of {}{left}",
+            self.completed_moves,
+            counted(self.moves, "move"),
+            size(self.copied_bytes as i64),
+            size(self.bytes as i64)
+        )
+    }
+}

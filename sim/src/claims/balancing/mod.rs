@@ -1,0 +1,26 @@
+//! The claims about the balancer, R1 to R8. They follow the committed metadata, in which each of its
+//! decisions is a record.
+
+pub(crate) mod decisions;
+pub(crate) mod outcome;
+#[cfg(test)]
+mod tests;
+
+use super::load::Named;
+
+pub(crate) const KEEPS_REPLICAS: Named =
+    ("R1", "the balancer's moves keep replication factors and racks");
+pub(crate) const OPERATORS_FIRST: Named =
+    ("R2", "the balancer leaves an operator's partitions and excluded brokers alone");
+pub(crate) const HEALS_LATE: Named =
+    ("R3", "replicas are made again only after their broker has been gone for long");
+pub(crate) const RESTARTS_MOVE_NOTHING: Named = ("R4", "a rolling restart moves nothing");
+pub(crate) const FEW_AT_ONCE: Named =
+    ("R5", "the balancer copies only a few replicas to a broker at once");
+pub(crate) const MOVES_CEASE: Named = ("R6", "after all faults are healed, moves cease");
+pub(crate) const ENDS_EVEN: Named =
+    ("R7", "in the end, brokers have their shares, racks are repaired and disks relieved");
+pub(crate) const DRAINS_END: Named = ("R8", "every possible drain ends");
+
+/// The ids of these claims.
+pub(super) const IDS: [&str; 8] = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8"];
