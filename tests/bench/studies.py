@@ -3,6 +3,7 @@ import concurrent.futures, contextlib, os, socket, statistics, sys, time, urllib
 
 import console
 import machine
+import moves
 from brokers import ROOT, Quipu, free_port
 from failed_logins import FailedLogins
 from loads import GB, Loads, partitions_of, sh
@@ -118,6 +119,9 @@ class Studies:
 
     def console(self):
         return console.measure(self.args, self.work, self.broker())
+
+    def moves(self):
+        return moves.measure(self.args, self.work)
 
     @contextlib.contextmanager
     def secured(self, protocol, *settings):
@@ -239,4 +243,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "moves", "security", "logins", "quotas"]

@@ -82,7 +82,7 @@ class Logins(ConsoleTest):
         admin.confirm("Reset offsets", "theirs")
         self.allow(admin, "alice", "Describe", "Topic", described)
 
-        for route in "overview", "groups", "transactions", "security", "replicas", "topics":
+        for route in "overview", "groups", "transactions", "security", "replicas", "topics", "balancer":
             admin.open(route)
             self.assertEqual(alice.open(route), 200)
             if route in ("replicas", "topics"):

@@ -67,13 +67,18 @@ impl ManualCluster {
         ids.iter().map(one).collect::<Vec<_>>().join(",")
     }
 
+    /// Returns the address at which other brokers reach one.
+    pub fn peer_address(&self, id: i32) -> String {
+        self.members[place(id)].peers.to_string()
+    }
+
     /// Returns the default data directory of a broker.
     pub fn home(&self, id: i32) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
 
     /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if they
-    /// name no directory, and `--peer-listen` if there are `--voters`.
+    /// name no directory, and `--peer-listen` with `--voters` or `--join`.
     pub fn start(&mut self, id: i32, flags: &[&str]) {
         self.start_in(id, flags, &[]);
     }
@@ -90,7 +95,7 @@ impl ManualCluster {
             words.extend(["--data-dir".into(), self.home(id).to_string_lossy().into_owned()]);
         }
         // A single broker has no peers.
-        if flags.contains(&"--voters") {
+        if flags.contains(&"--voters") || flags.contains(&"--join") {
             words.extend(["--peer-listen".into(), member.peers.to_string()]);
         }
         words.extend(self.configs.iter().flat_map(|config| ["--set".to_string(), config.clone()]));

@@ -54,6 +54,22 @@ fn peers_exchange_messages_with_unchanged_records() {
 }
 
 #[test]
+fn link_in_a_large_cluster_connects_at_its_first_message() {
+    let broker = Broker::start(1, "A");
+    let ports: Vec<TcpListener> = (0..20).map(|_| mute()).collect();
+    let addresses = ports.iter().map(|port| port.local_addr().unwrap());
+    broker.know(&Vec::from_iter((2..).map(BrokerId).zip(addresses)));
+
+    broker.send(BrokerId(2), numbered(1));
+    ports[0].accept().unwrap();
+
+    for port in &ports[1..] {
+        port.set_nonblocking(true).unwrap();
+        assert!(port.accept().is_err(), "a link without messages has connected");
+    }
+}
+
+#[test]
 fn peer_messages_arrive_in_order() {
     let a = Broker::start_with(1, |limits| limits.queue_messages = 10_000);
     let b = Broker::start(2, "A");

@@ -31,12 +31,13 @@ fn check_left_with(cluster: &mut ManualCluster, ids: &[i32]) {
     assert!(view.partitions.values().all(|at| at.replicas.len() == 3), "{view:?}");
     cluster.elected_by(ids, ids);
 
-    let voters = cluster.voters(ids);
-    for id in ids {
-        cluster.stop(*id);
-        cluster.start(*id, &["--voters", &voters]);
-        cluster.in_sync(ids);
-    }
+    cluster.healthy(ids);
+
+    // The list of voters needs no change.
+    let voters = cluster.voters(&FOUR);
+    cluster.stop(ids[0]);
+    cluster.start(ids[0], &["--voters", &voters]);
+    cluster.in_sync(ids);
     cluster.healthy(ids);
 
     for partition in 0..PARTITIONS {
@@ -54,7 +55,7 @@ fn active_controller_leaves_through_its_own_address() {
     let id = leaving[0].to_string();
 
     let planned = decommission(&cluster, others[0], &[&id, "--dry-run"]);
-    assert!(planned.text.contains("replicas, and then lose its vote"), "{planned:?}");
+    assert!(planned.text.contains("would lose its vote"), "{planned:?}");
 
     let told = decommission(&cluster, leaving[0], &[&id]);
     assert!(told.code == 0 && told.text.contains("can be stopped"), "{told:?}");
@@ -62,7 +63,7 @@ fn active_controller_leaves_through_its_own_address() {
     check_left_with(&mut cluster, &others);
 
     let again = decommission(&cluster, others[0], &[&id]);
-    assert!(again.code == 1 && again.text.contains("has left already"), "{again:?}");
+    assert!(again.code == 1 && again.text.contains("has no broker"), "{again:?}");
     let too_many = decommission(&cluster, others[0], &[&others[1].to_string()]);
     assert!(too_many.code == 1 && too_many.text.contains("-0 has 3 replicas"), "{too_many:?}");
 }
@@ -101,7 +102,7 @@ fn drain_that_stalls_is_cancelled_or_continued() {
     cluster.stop(2);
     stall(&cluster);
 
-    assert!(decommission(&cluster, 1, &["4", "--cancel"]).text.contains("cancelled 1 move;"));
+    assert!(decommission(&cluster, 1, &["4", "--cancel"]).text.contains("may get replicas again"));
     let onto = ["cluster", "reassign", "-t", "orders", "--to", "1,3,4", "--dry-run"];
     until("the cordon is lifted", PATIENCE, || cluster.quipu(&[1], &onto).code == 0);
     stall(&cluster);

@@ -1,7 +1,9 @@
 //! The command line with real brokers: the daily work of operators, and what the commands report
 //! when something is wrong.
 
+mod balancing;
 mod decommissioning;
+mod growing;
 mod health;
 mod moving;
 mod retiring;
