@@ -31,3 +31,8 @@ fn claims_hold_with_one_broker() {
 fn claims_hold_with_three_brokers() {
     check(Brokers::Three, &[2, 6, 7]);
 }
+
+#[test]
+fn claims_hold_with_a_balancer() {
+    check(Brokers::Balanced(6), &[1]);
+}

@@ -29,6 +29,12 @@ struct Search {
 const SEARCHES: [Search; 9] = [
     search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors::check()),
     search(
+        "racks",
+        "seeds of 20 to 50 brokers that join, are drained and lose a rack",
+        15,
+        |time| seeds::search(Taker::Sweep("racks"), time),
+    ),
+    search(
         "chaos",
         "three brokers with real clients, one fault of each kind per round",
         10,
@@ -39,12 +45,6 @@ const SEARCHES: [Search; 9] = [
     search("madsim", "seeds of whole nodes on madsim", 10, |time| {
         seeds::search(Taker::Madsim, time)
     }),
-    search(
-        "racks",
-        "seeds of 20 to 50 brokers that join, are drained and lose a rack",
-        15,
-        |time| seeds::search(Taker::Sweep("racks"), time),
-    ),
     search("sim5", "seeds of five brokers", 15, |time| seeds::search(Taker::Sweep("5"), time)),
     search("sim3", "seeds of three brokers", 20, |time| seeds::search(Taker::Sweep("3"), time)),
     search("sim", "seeds of one broker", 20, |time| seeds::search(Taker::Sweep("1"), time)),

@@ -128,7 +128,7 @@ impl Taker {
     fn first_batch(self) -> Batch {
         let (seeds, seconds) = match self {
             Taker::Chaos => (1, 45),
-            Taker::Sweep("racks") => (2, 20),
+            Taker::Sweep("racks") => (2, 30),
             Taker::Madsim | Taker::Sweep(_) => (10, 10),
         };
         Batch { seeds, planned: Duration::from_secs(seconds) }

@@ -204,6 +204,15 @@ pub(crate) const STEPS: &[Step] = &[
         .counts(200),
     step(Phase::Named, "sim5", "five simulated brokers, 120 seeds", Work::Simulation(sim5))
         .counts(70),
+    step(Phase::Named, "racks", "20 to 50 simulated brokers, 20 seeds", Work::Simulation(racks))
+        .counts(15),
+    step(
+        Phase::Named,
+        "scale",
+        "1,000 simulated brokers, and 200,000 partitions",
+        Work::Simulation(scale),
+    )
+    .counts(3),
     step(Phase::Named, "mutants", "three planted bugs are detected", Work::Simulation(mutants))
         .counts(PLANTED_BUGS),
     step(Phase::Named, "madsim", "whole nodes on madsim, 100 seeds", Work::Command(madsim))
@@ -338,6 +347,14 @@ fn sim3() -> Command {
 
 fn sim5() -> Command {
     simulators::sweep(&drawn(SWEPT_SEEDS[2]), "5")
+}
+
+fn racks() -> Command {
+    simulators::sweep(&drawn(20), "racks")
+}
+
+fn scale() -> Command {
+    simulators::simulator(&["scale"])
 }
 
 fn attacks() -> Command {
