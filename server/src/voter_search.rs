@@ -2,8 +2,6 @@
 //! `quipu.join` for them. They are kept in the data directory, so that only the first start of a node
 //! depends on that.
 
-use tokio::time::timeout;
-
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -14,6 +12,7 @@ use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
 use quipu_net::peer::DiscoveryError;
 use quipu_net::peer::discovery::Discovery;
+use tokio::time::timeout;
 use tracing::warn;
 
 use crate::disk::sync_directory;
@@ -41,10 +40,10 @@ pub(crate) struct VoterSearch {
     pub(crate) joins_at: Option<String>,
 }
 
-/// A node would join under the id of a voter that is somewhere else.
+/// A node would join under the id of a broker that is somewhere else.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "broker {id} of that cluster is a voter at {address}: give this broker another --node-id. If it \
+    "broker {id} of that cluster is at {address}: give this broker another --node-id. If it \
      replaces that one, decommission that one first, or give this one its address"
 )]
 pub(crate) struct IdInUse {

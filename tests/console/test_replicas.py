@@ -43,7 +43,7 @@ class Replicas(ConsoleTest):
         expect(self.row).to_contain_text("HW 8")
 
         visitor.open("overview")
-        visitor.sees(f"quipu cluster reassign --from {first}")
+        visitor.sees(f"quipu cluster decommission {first}")
         visitor.open("replicas")
         visitor.submit(f"Restart broker {first}")
         expect(self.replica(first)).to_have_text(re.compile(r"In sync\s+8"))

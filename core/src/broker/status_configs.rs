@@ -7,6 +7,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::offline_dirs;
+use crate::cluster::balancer::state::Exclusion;
 use crate::config::{ConfigEntry, Kind, Source};
 use crate::group::HISTORY;
 use crate::ids::BrokerId;
@@ -80,6 +81,10 @@ const EXPECTED_DOC: &str = "Ids in quipu.voters, with the voters that were added
 const MAINTENANCE: &str = "quipu.brokers.in.maintenance";
 const MAINTENANCE_DOC: &str = "Ids of the brokers in maintenance. Not a setting.";
 
+/// The brokers whose decommission is not complete.
+const DRAINING: &str = "quipu.brokers.decommissioning";
+const DRAINING_DOC: &str = "Ids of the brokers that are being decommissioned. Not a setting.";
+
 const HISTORY_DOC: &str =
     "Recent elections, ISR changes and rebalances, one a line. Not a setting.";
 
@@ -106,12 +111,15 @@ pub(crate) fn named_entries(
         let ids = list(metadata.expected_voters().into_iter().flatten());
         entries.push(entry(EXPECTED, Kind::List, ids, EXPECTED_DOC));
     }
-    if is_named(MAINTENANCE) {
-        let image = metadata.image();
-        let excluded = image.balancer().exclusions().keys().copied();
-        let ids = list(excluded.filter(|id| image.is_in_maintenance(*id)));
-        entries.push(entry(MAINTENANCE, Kind::List, ids, MAINTENANCE_DOC));
+    for (name, exclusion, doc) in [
+        (MAINTENANCE, Exclusion::Maintenance, MAINTENANCE_DOC),
+        (DRAINING, Exclusion::Draining, DRAINING_DOC),
+    ] {
+        let excluded = metadata.image().balancer().exclusions().iter();
+        let ids = excluded.filter(|(_, it)| **it == exclusion).map(|(id, _)| *id);
+        entries.extend(is_named(name).then(|| entry(name, Kind::List, list(ids), doc)));
     }
+
     if is_named(TRAFFIC) {
         entries.push(entry(TRAFFIC, Kind::String, String::new(), TRAFFIC_DOC));
     }

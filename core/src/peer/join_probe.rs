@@ -22,7 +22,8 @@ pub fn is_request(hello: &Hello) -> bool {
     hello.to == ANY_MEMBER
 }
 
-/// Returns the refusal that names the voters. If not all fit, the others are in the metadata.
+/// Returns the refusal that names the voters, and any broker that has the id of the one that asks.
+/// If not all fit, the others are in the metadata.
 pub fn answer(voters: &BTreeMap<BrokerId, String>) -> String {
     let mut answer = PREFIX.to_owned();
     for voter in voters.iter().map(|(id, address)| format!(" {id}@{address}")) {

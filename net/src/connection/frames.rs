@@ -41,8 +41,8 @@ pub(crate) enum FrameError {
     #[error("this looks like TLS, but this listener is plaintext")]
     Tls,
     #[error(
-        "another Quipu broker connected to a port for clients: correct its quipu.voters, which \
-         must name the address in quipu.peer.listen"
+        "another Quipu broker connected to a port for clients: correct its quipu.voters or \
+         quipu.join, which must name the address in quipu.peer.listen"
     )]
     Peer,
 }

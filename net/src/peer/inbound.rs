@@ -133,8 +133,9 @@ async fn handshake(
     };
 
     let hello = Hello::read(&bytes);
-    if hello.as_ref().is_ok_and(join_probe::is_request) {
-        let answer = Reception::refused(&join_probe::answer(&shared.table().voters));
+    if let Some(hello) = hello.as_ref().ok().filter(|hello| join_probe::is_request(hello)) {
+        let answer =
+            Reception::refused(&join_probe::answer(&shared.table().members_for(hello.from)));
         // The other side asks again if it gets no answer.
         let _ = write_all(&mut write, Bytes::from(answer.to_bytes())).await;
         return Ok(None);

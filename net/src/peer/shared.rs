@@ -91,6 +91,17 @@ impl Drop for InboundConnection {
 }
 
 impl PeerTable {
+    /// Returns the addresses that a broker gets when it joins: those of the voters, and that of a
+    /// connected broker that already has its id.
+    pub(super) fn members_for(&self, id: BrokerId) -> BTreeMap<BrokerId, String> {
+        let is_connected = self.inbound.contains_key(&(id, Channel::Control));
+        let namesake = self.links.get(&id).filter(|_| is_connected);
+
+        let mut members = self.voters.clone();
+        members.extend(namesake.map(|link| (id, link.address.clone())));
+        members
+    }
+
     /// Ends the link to a broker without a known address.
     pub(super) fn forget_guest(&mut self, id: BrokerId) {
         if self.guests.remove(&id)

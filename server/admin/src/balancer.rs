@@ -114,7 +114,7 @@ pub fn verdict(status: &BalancerStatus) -> String {
         Some(wait) if status.remaining.moves > 0 => {
             format!("waiting for {wait}; planned: {planned}")
         }
-        Some(wait) => format!("no moves so far; waiting for {wait}"),
+        Some(wait) => format!("no move is planned; waiting for {wait}"),
         None if status.remaining.moves > 0 => format!("starting: {planned}"),
         None if status.obstacles.is_empty() => "balanced: no move would help".into(),
         None => "stalled: some replicas cannot move".into(),
@@ -162,9 +162,9 @@ impl Progress {
         }
     }
 
-    /// Returns the time left at the speed so far, once there is one.
+    /// Returns the time left at the speed so far, once there is one, unless something is in the way.
     pub fn time_left(self, status: &BalancerStatus) -> Option<Duration> {
-        let fraction = self.fraction();
+        let fraction = status.obstacles.is_empty().then(|| self.fraction())?;
         let seconds = status.elapsed_ms as f64 / 1000.0 * (1.0 - fraction) / fraction;
         Duration::try_from_secs_f64(seconds).ok()
     }

@@ -21,6 +21,7 @@ const QUORUM_VOTERS: &str = "quipu.quorum.voters";
 const VOTERS: &str = "quipu.voters";
 const EXPECTED_VOTERS: &str = "quipu.expected.voters";
 const MAINTENANCE: &str = "quipu.brokers.in.maintenance";
+const DECOMMISSIONING: &str = "quipu.brokers.decommissioning";
 const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
 const CLOCK_LIMIT: &str = "quipu.clock.max.offset.ms";
 const DISK_FREE: &str = "quipu.disk.free.bytes";
@@ -33,7 +34,8 @@ const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 16] = [
+const REPORTED_CONFIGS: [&str; 17] = [
+    DECOMMISSIONING,
     EXPECTED_VOTERS,
     MAINTENANCE,
     QUORUM_VOTERS,
@@ -60,6 +62,8 @@ pub struct BrokerReport {
     pub voters: BTreeSet<i32>,
     /// The brokers in maintenance, by its metadata.
     pub in_maintenance: BTreeSet<i32>,
+    /// The same for those that are being decommissioned.
+    pub decommissioning: BTreeSet<i32>,
     /// The voters of the metadata quorum, by the broker's metadata. Empty if its version does not
     /// report them.
     pub quorum_voters: BTreeSet<i32>,
@@ -124,6 +128,7 @@ impl BrokerReport {
                 VOTERS
             }),
             in_maintenance: voters(MAINTENANCE),
+            decommissioning: voters(DECOMMISSIONING),
             quorum_voters: voters(QUORUM_VOTERS),
             clock_ahead_ms: values.get(CLOCK_AHEAD).map(number),
             clock_limit_ms: values.get(CLOCK_LIMIT).and_then(number),

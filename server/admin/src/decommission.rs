@@ -1,6 +1,8 @@
 //! Takes brokers out of their cluster. The controller moves their replicas, and the metadata has all
 //! the state, so the work can be taken up again at any point.
 
+use std::time::Instant;
+
 use quipu_client::Target;
 use quipu_core::cluster::balancer::command::BalancerCommand;
 use quipu_core::ids::BrokerId;
@@ -61,22 +63,31 @@ pub async fn drain(cluster: &Connection, brokers: &[i32], mode: Mode) -> Result<
 
 /// Unregisters emptied brokers. Those that were unregistered before only stop being drained.
 pub async fn unregister(cluster: &Connection, brokers: &[i32]) -> Result<(), AdminError> {
-    // A broker that is unregistered stops answering, so the requests go through one that stays.
-    let metadata = cluster.metadata(Some(&[])).await?;
-    let staying = metadata.brokers.iter().find(|it| !brokers.contains(&it.node_id));
-    let target = staying.map_or(Target::Controller, |it| Target::Broker(BrokerId(it.node_id)));
+    let until = Instant::now() + cluster.timeout;
 
     for broker in brokers {
-        unregister_through(cluster, target.clone(), *broker).await?;
+        loop {
+            match unregister_one(cluster, brokers, *broker).await {
+                Err(AdminError::BrokerDown(_)) if Instant::now() < until => {
+                    tokio::time::sleep(balancer::PAUSE).await
+                }
+                done => break done?,
+            }
+        }
     }
     Ok(())
 }
 
-async fn unregister_through(
+async fn unregister_one(
     cluster: &Connection,
-    target: Target,
+    leaving: &[i32],
     broker: i32,
 ) -> Result<(), AdminError> {
+    // A broker that is unregistered stops answering, so the request goes through one that stays.
+    let metadata = cluster.metadata(Some(&[])).await?;
+    let staying = metadata.brokers.iter().find(|it| !leaving.contains(&it.node_id));
+    let target = staying.map_or(Target::Controller, |it| Target::Broker(BrokerId(it.node_id)));
+
     let request = UnregisterBrokerRequest { broker_id: broker };
     let response: UnregisterBrokerResponse = cluster.send(target, request).await?;
 

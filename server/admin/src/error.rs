@@ -273,8 +273,8 @@ pub enum AdminError {
 
     /// The cluster does not report the status of a balancer.
     #[error(
-        "this cluster has no balancer that this command knows: it is not Quipu, or runs another \
-         release. `quipu cluster reassign` moves replicas in any cluster"
+        "this cluster has no balancer that this command knows: it is not Quipu, or not all of \
+         its brokers are upgraded yet. `quipu cluster reassign` moves replicas in any cluster"
     )]
     NoBalancer,
 

@@ -161,7 +161,7 @@ impl Health {
         findings.extend(
             metadata.topics.iter().flat_map(|t| partitions::of_topic(view, t, expected, &dead)),
         );
-        findings.extend(partitions::unled(metadata));
+        findings.extend(partitions::unled(view, metadata));
         findings.extend(denials::of_denials(view, expected));
 
         let problems = findings.iter().filter(|f| f.bad).count();

@@ -1,8 +1,10 @@
 //! Says whether a broker can be stopped without any client noticing.
 
 use quipu_client::TopicPartition;
+use quipu_core::cluster::balancer::state::Exclusion;
 use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
+use crate::balancer;
 use crate::cluster_view::ClusterView;
 use crate::connection::Connection;
 use crate::error::AdminError;
@@ -21,7 +23,7 @@ pub enum Hindrance {
     /// Too few other replicas of a partition are in sync.
     #[error(
         "{partition} needs {needed} in-sync replicas to take writes, and has {others} without it. \
-         `quipu cluster health` says which are missing"
+         `quipu cluster health` says which are missing or in maintenance"
     )]
     TooFewInSync {
         /// The partition.
@@ -35,7 +37,10 @@ pub enum Hindrance {
     #[error("it still leads {0}")]
     Leads(TopicPartition),
     /// The other voters that run are no majority.
-    #[error("the metadata quorum needs {needed} voters, and only {others} others keep up")]
+    #[error(
+        "the metadata quorum needs {needed} voters, and only {others} others keep up and are not in \
+         maintenance"
+    )]
     Quorum {
         /// A majority of the voters.
         needed: usize,
@@ -44,14 +49,18 @@ pub enum Hindrance {
     },
 }
 
-/// Returns the first reason why a broker must not be stopped, if there is one.
+/// Returns the first reason why a broker must not be stopped, if there is one. Other brokers in
+/// maintenance count as stopped, since their operators were told that they may be.
 pub async fn hindrance(cluster: &Connection, broker: i32) -> Result<Option<Hindrance>, AdminError> {
+    let status = balancer::status(cluster).await?;
+    let stays =
+        |id: i32| id != broker && balancer::exclusion(&status, id) != Some(Exclusion::Maintenance);
     let metadata = cluster.metadata(None).await?;
     let min_insync = health::min_insync(cluster, &metadata).await?;
 
     let of_partition = |(topic, state): (&str, &MetadataResponsePartition)| {
         let partition = TopicPartition::new(topic, state.partition_index);
-        let others = state.isr_nodes.iter().filter(|id| **id != broker).count();
+        let others = state.isr_nodes.iter().filter(|id| stays(**id)).count();
         let configured = min_insync.get(topic).map_or(1, |needed| *needed as usize);
         let needed = configured.min(state.replica_nodes.len());
 
@@ -71,7 +80,7 @@ pub async fn hindrance(cluster: &Connection, broker: i32) -> Result<Option<Hindr
     let voters = &quorum.state.current_voters;
     let needed = voters.len() / 2 + 1;
     let is_up = |id: i32| !view.silent.contains_key(&id);
-    let others = voters.iter().filter(|it| it.replica_id != broker && is_up(it.replica_id));
+    let others = voters.iter().filter(|it| stays(it.replica_id) && is_up(it.replica_id));
     let others = others.filter(|it| health::keeps_up(quorum, it)).count();
 
     let is_voter = voters.iter().any(|voter| voter.replica_id == broker);

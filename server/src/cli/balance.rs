@@ -14,6 +14,7 @@ use quipu_core::ids::BrokerId;
 
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
+use super::warning::without_effect;
 use follow::Follower;
 
 /// The moves that are listed without --dry-run.
@@ -69,6 +70,10 @@ impl BalanceArgs {
         }
 
         let status = balancer::fresh_status(&cluster).await?;
+        if self.stop && status.mode == BalancerMode::On {
+            without_effect("--stop", "quipu.balancer is on; set it to advise");
+        }
+
         let progress = balancer::Progress::measure(&cluster, &status).await;
         let listed = if self.dry_run { usize::MAX } else { FIRST_MOVES };
 

@@ -17,7 +17,7 @@ use super::balance::expect_exclusion;
 use super::balance::follow::Follower;
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
-use super::warning::warn;
+use super::warning::{tell, warn};
 
 /// Flags of `quipu cluster decommission`.
 #[derive(Args, Debug)]
@@ -67,7 +67,11 @@ impl DecommissionArgs {
         }
 
         decommission::drain(&cluster, &self.brokers, Mode::Apply).await?;
-        eprintln!("moving {} away from {}", counted(plan.replicas, "replica"), self.named());
+        tell(format_args!(
+            "moving {} away from {}",
+            counted(plan.replicas, "replica"),
+            self.named()
+        ));
         self.wait_until_empty(&cluster).await?;
         self.remove(&cluster).await?;
 
@@ -109,11 +113,11 @@ impl DecommissionArgs {
 
         for id in plan.new_voters {
             voters::add(cluster, id).await?;
-            eprintln!("broker {id} has a vote now");
+            tell(format_args!("broker {id} has a vote now"));
         }
         for id in plan.voters {
             voters::remove(cluster, id).await?;
-            eprintln!("broker {id} has no vote any more");
+            tell(format_args!("broker {id} has no vote any more"));
         }
         Ok(decommission::unregister(cluster, &self.brokers).await?)
     }

@@ -70,8 +70,6 @@ async fn begin(cluster: &Connection, broker: i32) -> Result<(), CommandError> {
             return Err(CommandError::UnsafeToStop { broker, why });
         }
 
-        // This also makes the controller look for partitions that it can hand over by now.
-        balancer::status(cluster).await?;
         tokio::time::sleep(balancer::PAUSE).await;
     }
     Ok(())

@@ -10,6 +10,7 @@ use quipu_admin::balancer;
 use quipu_admin::configs::Mode;
 use quipu_admin::connection::Connection;
 use quipu_core::cluster::balancer::command::BalancerCommand;
+use quipu_core::config::balancer::BalancerMode;
 
 use quipu_admin::reassignments::placement::Move;
 use quipu_admin::reassignments::progress::{Partition, Reassignment, measure};
@@ -20,6 +21,7 @@ use serde_json::{Value, json};
 use super::error::CommandError;
 use super::remote::{Format, Remote, put};
 use super::visibility::note_hidden;
+use super::warning::tell;
 
 /// Flags of `quipu cluster reassign`.
 #[derive(Args, Debug)]
@@ -114,7 +116,11 @@ impl ReassignArgs {
 
         if !self.dry_run {
             reassignments::start(&cluster, &moves).await?;
-            self.release(&cluster, &moves).await;
+            if self.to.is_empty() && self.from.is_empty() && self.partition.is_empty() {
+                release(&cluster, &moves).await;
+            } else if !moves.is_empty() {
+                note_pinned(&cluster).await;
+            }
         }
 
         self.print(&moves);
@@ -122,22 +128,6 @@ impl ReassignArgs {
             follow::complete(&cluster, &moves).await?;
         }
         Ok(())
-    }
-
-    /// Hands topics back to the balancer if only their replication factor was chosen. A cluster may
-    /// have no balancer, and then nothing is to be done.
-    async fn release(&self, cluster: &Connection, moves: &[Move]) {
-        if !self.to.is_empty() || !self.from.is_empty() || !self.partition.is_empty() {
-            return;
-        }
-
-        let topics: BTreeSet<&String> = moves.iter().map(|planned| &planned.topic).collect();
-        for topic in topics {
-            let command = BalancerCommand::Release(Some(topic.clone()));
-            if balancer::command(cluster, command, Mode::Apply).await.is_err() {
-                return;
-            }
-        }
     }
 
     async fn show(
@@ -160,6 +150,10 @@ impl ReassignArgs {
         filter: &PartitionFilter,
     ) -> Result<(), CommandError> {
         let names = reassignments::cancel(cluster, filter).await?;
+        if !names.is_empty() {
+            note_pinned(cluster).await;
+        }
+
         match self.remote.format {
             Format::Json => {
                 let one = |(topic, partition): &Partition| {
@@ -194,5 +188,27 @@ impl ReassignArgs {
         } else if !self.wait {
             put("replicas are being copied; `quipu cluster reassign --list` shows how far that is");
         }
+    }
+}
+
+/// Hands topics back to the balancer, since only their replication factor was chosen. A cluster may
+/// have no balancer, and then nothing is to be done.
+async fn release(cluster: &Connection, moves: &[Move]) {
+    let topics: BTreeSet<&String> = moves.iter().map(|planned| &planned.topic).collect();
+
+    for topic in topics {
+        let command = BalancerCommand::Release(Some(topic.clone()));
+        if balancer::command(cluster, command, Mode::Apply).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn note_pinned(cluster: &Connection) {
+    if balancer::status(cluster).await.is_ok_and(|status| status.mode == BalancerMode::On) {
+        tell(
+            "note: the balancer neither moves nor heals these partitions any more; `quipu cluster \
+             balance --release` hands them back",
+        );
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn listed(settings: &Settings, name: &str) -> Result<Vec<Endpoint>, P
     parsed(name, settings.get(name).unwrap_or_default())
 }
 
-fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, PlanError> {
+pub(super) fn parsed(name: &str, value: &str) -> Result<Vec<Endpoint>, PlanError> {
     let invalid = |cause| PlanError::InvalidAddress { setting: name.into(), cause };
     words(value).map(|word| Endpoint::parse(word).map_err(invalid)).collect()
 }

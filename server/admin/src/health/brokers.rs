@@ -108,9 +108,12 @@ fn describe_broker(
     id: i32,
     known: Option<&BrokerView>,
 ) -> (&'static str, String) {
+    let is_quipu = view.reports.values().any(|report| !report.quorum_voters.is_empty());
+    let command = if is_quipu { "decommission" } else { "reassign --from" };
     let for_good = format!(
-        "If it is gone for good, `quipu cluster reassign --from {id}` gives its replicas to others"
+        "If it is gone for good, `quipu cluster {command} {id}` gives its replicas to others"
     );
+
     let Some(broker) = known else {
         let text = format!(
             "broker {id} is missing: it is down, or not in the cluster any more. Start it. \

@@ -165,8 +165,8 @@ fn without_leader(
 }
 
 /// Finds partitions whose preferred leader is in sync but does not lead. Returns a note for each
-/// such broker, since it carries too little load.
-pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
+/// such broker, since it carries too little load, unless it is in maintenance.
+pub(super) fn unled(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
     let mut waiting: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
     for (topic, p) in partitions(metadata).filter(|(_, p)| p.leader_id >= 0) {
         let preferred = p.replica_nodes.first().filter(|id| p.isr_nodes.contains(id));
@@ -174,6 +174,8 @@ pub(super) fn unled(metadata: &MetadataResponse) -> Vec<Finding> {
             waiting.entry(*id).or_default().push((topic.to_string(), p.partition_index));
         }
     }
+
+    waiting.retain(|id, _| view.reports.values().all(|it| !it.in_maintenance.contains(id)));
 
     let finding = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
         partitions.sort();

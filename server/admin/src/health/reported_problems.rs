@@ -12,6 +12,7 @@ use crate::text::{list, named};
 pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
     findings.extend(of_maintenance(view));
+    findings.extend(of_decommissions(view));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
@@ -76,6 +77,19 @@ fn of_maintenance(view: &ClusterView) -> impl Iterator<Item = Finding> {
         );
         note("in_maintenance", vec![id], text)
     })
+}
+
+fn of_decommissions(view: &ClusterView) -> impl Iterator<Item = Finding> {
+    let brokers: BTreeSet<i32> =
+        view.reports.values().flat_map(|it| &it.decommissioning).copied().collect();
+
+    brokers.into_iter().map(|id| {
+let text = format!(
+            "broker {id} is being decommissioned. `quipu cluster decommission {id}` completes that, \
+             and --cancel ends it"
+);
+note("decommissioning", vec![id], text)
+})
 }
 
 fn of_clock(id: i32, settings: &BrokerReport) -> Option<Finding> {

@@ -10,6 +10,7 @@ use quipu_core::cluster::balancer::status::BalancerStatus;
 
 use crate::cli::error::CommandError;
 use crate::cli::progress_line::ERASE;
+use crate::cli::warning::{tell, warn};
 
 /// The time between two lines, without a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
@@ -19,14 +20,21 @@ const LINE_WIDTH: usize = 79;
 
 /// Follows the balancer, and notices when it stalls.
 pub(crate) struct Follower {
-    last: Option<Progress>,
+    /// The number of moves that are left, and the fewest bytes that they have had to copy.
+    left: Option<(usize, u64)>,
     advanced_at: Instant,
     line_due: Instant,
+    has_warned: bool,
 }
 
 impl Follower {
     pub(crate) fn new() -> Follower {
-        Follower { last: None, advanced_at: Instant::now(), line_due: Instant::now() }
+        Follower {
+            left: None,
+            advanced_at: Instant::now(),
+            line_due: Instant::now(),
+            has_warned: false,
+        }
     }
 
     /// Shows a status, and waits until the next one is due. Fails if nothing has moved for the
@@ -37,16 +45,25 @@ impl Follower {
         status: &BalancerStatus,
     ) -> Result<(), CommandError> {
         let progress = Progress::measure(cluster, status).await;
-        if self.last.replace(progress) != Some(progress) {
+        // Producers add bytes to logs that are copied already, so only a new low is progress.
+        let moves = status.remaining.moves;
+        let bytes = progress.bytes - progress.copied_bytes;
+        if self.left.is_none_or(|(before, fewest)| moves != before || bytes < fewest) {
+            self.left = Some((moves, bytes));
             self.advanced_at = Instant::now();
         }
 
+        let obstacle = status.obstacles.first().map(|(_, why)| why.clone());
         if self.advanced_at.elapsed() > cluster.timeout {
-            let obstacle = status.obstacles.first().map(|(_, why)| why.clone());
             return Err(CommandError::BalancerStalled {
                 why: obstacle.unwrap_or_else(|| balancer::verdict(status)),
                 seconds: cluster.timeout.as_secs_f64(),
             });
+        }
+
+        if let Some(why) = obstacle.filter(|_| !self.has_warned) {
+            self.has_warned = true;
+            warn(why);
         }
 
         self.show(&match balancer::is_moving(status) {
@@ -61,7 +78,7 @@ impl Follower {
         if stderr().is_terminal() {
             eprint!("{ERASE}{line:.LINE_WIDTH$}\r");
         } else if Instant::now() >= self.line_due {
-            eprintln!("{line}");
+            tell(line);
             self.line_due = Instant::now() + LINE_INTERVAL;
         }
     }

@@ -16,7 +16,7 @@ pub(super) fn text(status: &BalancerStatus, progress: Progress, listed: usize) -
         out += &format!("progress  {}\n", bar(progress, status));
     }
 
-    let head = ["BROKER", "RACK", "REPLICAS", "LEADERS", "SIZE", "DISK", "STATE"];
+    let head = ["BROKER", "RACK", "REPLICAS", "PREFERRED", "SIZE", "DISK", "STATE"];
     if status.plan_age_ms.is_some() {
         out += "\n";
         out += &table(&head, &status.brokers.iter().map(broker_row).collect::<Vec<_>>());

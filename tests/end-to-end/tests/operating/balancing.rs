@@ -2,6 +2,7 @@
 
 use quipu_end_to_end::kafka::{Record, read, send_all, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, Told};
+use quipu_end_to_end::process::quipu;
 use quipu_end_to_end::view::View;
 use rdkafka::Offset;
 use serde_json::Value;
@@ -21,7 +22,7 @@ pub(crate) fn balance(cluster: &ManualCluster, ids: &[i32], flags: &[&str]) -> V
 
 /// Starts three voters with one record in each partition of `orders`. Then a fourth broker joins.
 fn grown(config: &str) -> ManualCluster {
-    let mut cluster = ManualCluster::new(4, &["quipu.balancer.interval.ms=600", config]);
+    let mut cluster = ManualCluster::new(5, &["quipu.balancer.interval.ms=600", config]);
     let voters = cluster.voters(&THREE);
     THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
     cluster.in_sync(&THREE);
@@ -87,13 +88,16 @@ fn broker_in_maintenance_leads_nothing_and_keeps_its_replicas() {
 
     assert!(done(&cluster, &["cluster", "maintenance", "4"]).contains("safe to stop"));
     assert!(cluster.in_sync(&FOUR).partitions.values().all(|at| at.leader != 4));
-    cluster.stop(4);
-
     done(&cluster, &["topic", "alter", "orders", "-c", "min.insync.replicas=2"]);
     let Told { code, text } =
         cluster.quipu(&[1], &["cluster", "maintenance", "3", "--timeout", "3"]);
     assert!(code == 1 && text.contains("needs 2 in-sync replicas"), "{text}");
     done(&cluster, &["cluster", "maintenance", "3", "--end"]);
+
+    cluster.stop(4);
+    until("broker 4 could have been healed", PATIENCE, || {
+        balance(&cluster, &THREE, &["--wait"])["waits_for"].is_null()
+    });
     assert_eq!(replicas_on(&cluster.view(1).expect("broker 1 answers"), 4), 9);
 
     join(&mut cluster);
@@ -115,4 +119,22 @@ fn emptied_broker_stays_empty_until_it_is_included() {
     balance(&cluster, &FOUR, &["--include", "4"]);
     balance(&cluster, &FOUR, &["--wait"]);
     assert_eq!(replicas_on(&cluster.in_sync(&FOUR), 4), 9);
+}
+
+#[test]
+fn id_of_a_running_broker_is_refused() {
+    let cluster = grown("quipu.balancer=off");
+
+    for id in ["3", "4"] {
+        let output = quipu()
+            .args(["serve", "--node-id", id, "--listen", "127.0.0.1:0", "--peer-listen"])
+            .args([cluster.peer_address(5), "--join".into(), cluster.peer_address(2)])
+            .arg("--data-dir")
+            .arg(cluster.home(5))
+            .output()
+            .expect("the broker starts");
+
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && text.contains("another --node-id"), "{text}");
+    }
 }

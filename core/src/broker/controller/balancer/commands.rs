@@ -125,6 +125,11 @@ fn drain(
                  records. Start its brokers; `quipu cluster health` says which."
             )));
         }
+        if others == 0 {
+            let why =
+                format!("No other broker can take {name}-{partition}. Add one, or lift a cordon.");
+            return Err(invalid(why));
+        }
         if free < leaving {
             return Err(invalid(format!(
                 "{name}-{partition} has {} replicas, and no other broker can take that of broker \

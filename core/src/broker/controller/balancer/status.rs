@@ -97,7 +97,7 @@ fn status(standings: Standings<'_>) -> BalancerStatus {
         completed: balancer.completed,
         elapsed_ms: now.since(balancer.idle_at).as_millis() as u64,
         pinned: image.balancer().pinned().len(),
-        obstacles: obstacles.chain(held_up_moves(standings)).collect(),
+        obstacles: held_up_moves(standings).into_iter().chain(obstacles).collect(),
     }
 }
 
@@ -170,7 +170,9 @@ fn explain(
         Obstacle::Immovable if state.leader.is_none() => {
             "it has no leader to copy from: `quipu cluster health` says what to do".into()
         }
-        Obstacle::Immovable if state.is_reassigning() => {
+        Obstacle::Immovable
+            if state.is_reassigning() && !image.balancer().moves().contains_key(&log) =>
+        {
             "another reassignment of it is in progress: `quipu cluster reassign --list`".into()
         }
         Obstacle::Immovable if image.balancer().pinned().contains(&log) => format!(
