@@ -20,7 +20,7 @@ SEARCHED_MB = 200
 
 REQUESTS_FOR_A_PAGE = 12
 # Pairs of runs with and without a console. Single runs differ by more than the console does.
-PAIRS = 4
+PAIRS = 6
 # A console that has just been opened loads all its lists. The second period is as long as it keeps that of all topics.
 PERIODS = {"first 5 s": 5, "next 21 s": 21}
 # The pages that are open during a run, and how often a browser asks for each, in seconds.

@@ -124,6 +124,14 @@ pub enum PeerMessage {
         /// The partition.
         log: LogId,
     },
+    /// Where the leader of the metadata quorum is, for a broker that has fetched from another voter.
+    /// Its metadata may be older than that leader's registration. Since version 13.
+    LeaderAddress {
+        /// The leader.
+        leader: BrokerId,
+        /// Its address for other brokers.
+        address: String,
+    },
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -313,7 +321,8 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
-            PeerMessage::ToController(ToController::Usage(_))
+            PeerMessage::LeaderAddress { .. }
+            | PeerMessage::ToController(ToController::Usage(_))
             | PeerMessage::FromController(FromController::ReportUsage(_)) => 13,
             PeerMessage::DeadLetters { .. }
             | PeerMessage::DeadLettersWait { .. }
@@ -379,6 +388,7 @@ impl PeerMessage {
             | PeerMessage::ReplicaFlushed(_)
             | PeerMessage::Forward { .. }
             | PeerMessage::Forwarded { .. }
+            | PeerMessage::LeaderAddress { .. }
             | PeerMessage::OlderCopy { .. }
             | PeerMessage::ForwardFor { .. }
             | PeerMessage::ForwardForRenamed { .. }
@@ -425,6 +435,7 @@ impl PeerMessage {
             | PeerMessage::ReplicaFlushed(_)
             | PeerMessage::Forward { .. }
             | PeerMessage::Forwarded { .. }
+            | PeerMessage::LeaderAddress { .. }
             | PeerMessage::OlderCopy { .. }
             | PeerMessage::ForwardFor { .. }
             | PeerMessage::ForwardForRenamed { .. }

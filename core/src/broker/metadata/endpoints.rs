@@ -46,6 +46,14 @@ impl Metadata {
         };
     }
 
+    /// Takes the address of the quorum's leader from a voter. It counts until the metadata has one.
+    pub(crate) fn note_leader_address(&mut self, leader: BrokerId, address: String) {
+        if !self.peer_addresses.contains_key(&leader) {
+            self.leader_address = Some((leader, address));
+            self.addresses_stale = true;
+        }
+    }
+
     /// Publishes the addresses of the other brokers and of the voters, if they have changed.
     #[inline]
     pub(crate) fn publish_peer_addresses(&mut self, step: &mut StepContext) {
@@ -62,6 +70,8 @@ impl Metadata {
         let known = self.image().brokers().keys().chain(self.config.voters.keys());
         let mut all: BTreeMap<BrokerId, String> = known.filter_map(with_address).collect();
         all.extend(voters.clone());
+        self.leader_address.take_if(|(leader, _)| all.contains_key(leader));
+        all.extend(self.leader_address.clone());
         all.remove(&self.me);
 
         if self.peer_addresses != all {
@@ -77,7 +87,7 @@ impl Metadata {
     /// Returns where a broker is reached. `quipu.voters` takes precedence over the registration,
     /// unless the vote was removed or the list is only what a member has said. A voter's registration
     /// counts before it is committed, since a commit may need that voter.
-    fn peer_address_of(&self, id: BrokerId) -> Option<String> {
+    pub(crate) fn peer_address_of(&self, id: BrokerId) -> Option<String> {
         let image =
             if self.draft().voters().contains_key(&id) { self.draft() } else { self.image() };
         let peer = image.brokers().get(&id).and_then(|registration| registration.peer.as_ref());

@@ -59,6 +59,8 @@ pub(crate) struct Metadata {
 
     /// The same for the voters.
     pub(super) voter_addresses: BTreeMap<BrokerId, String>,
+    /// The leader of the quorum with its address, while this broker has not read its registration.
+    pub(super) leader_address: Option<(BrokerId, String)>,
     /// True if the rules for connections must be published again at the end of the step.
     pub(super) rules_stale: bool,
     /// True if the addresses of the other brokers may have changed since they were last published.
@@ -94,6 +96,7 @@ impl Metadata {
             left_out: BTreeSet::new(),
             peer_addresses,
             voter_addresses: config.voters.clone(),
+            leader_address: None,
             rules_stale: false,
             addresses_stale: false,
             voters_stale: false,

@@ -16,6 +16,7 @@ use crate::broker::waiting::leader_doubts;
 use crate::broker::{controller, replication};
 use crate::ids::BrokerId;
 use crate::peer::message::{Origin, PeerMessage};
+use crate::quorum::messages::{Body, QuorumRequest};
 
 /// Routes a message from another broker, or from this one to itself.
 pub(crate) fn dispatch(
@@ -26,9 +27,15 @@ pub(crate) fn dispatch(
 ) {
     match message {
         PeerMessage::Quorum(message) => {
+            if matches!(message.body, Body::Question(QuorumRequest::Fetch(_))) {
+                tell_leader_address(parts, step, from);
+            }
             drive_quorum(parts, step, |quorum, now, log, out| {
                 quorum.receive(now, from, message, log, out)
             });
+        }
+        PeerMessage::LeaderAddress { leader, address } => {
+            parts.metadata.note_leader_address(leader, address)
         }
         PeerMessage::ToController(message) => {
             controller::messages::handle(parts, step, from, message)
@@ -94,6 +101,19 @@ pub(crate) fn dispatch(
         PeerMessage::Response { run, number, frame } => {
             broker_responses::broker_responded(parts, step, run, number, frame)
         }
+    }
+}
+
+/// Tells a broker that looks for the leader where it is, if no list of voters needs to have it.
+fn tell_leader_address(parts: &Parts, step: &mut StepContext, to: BrokerId) {
+    let metadata = &parts.metadata;
+    let leader = parts.metadata_log.quorum().and_then(|quorum| quorum.leader());
+
+    if let Some(leader) =
+        leader.filter(|id| *id != metadata.me() && metadata.draft().is_added_voter(*id))
+        && let Some(address) = metadata.peer_address_of(leader)
+    {
+        step.send(to, PeerMessage::LeaderAddress { leader, address });
     }
 }
 

@@ -6,6 +6,7 @@ use crate::caller::FormerUser;
 use crate::cluster::balancer::plan::DiskUsage;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::log_comparison::{Condition, LogReport};
+use crate::ids::BrokerId;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::peer::frame::decode;
 use crate::peer::message::{Carried, RequestId, TopicShape};
@@ -229,7 +230,7 @@ fn share_state_and_dead_letters_have_the_bytes_of_versions_3_and_12() {
 }
 
 #[test]
-fn usage_reports_have_the_bytes_of_version_13() {
+fn usage_reports_and_addresses_have_the_bytes_of_version_13() {
     let report = UsageReport {
         asked_at: Instant(5),
         sizes: vec![(LogId { topic: TopicId([7; 16]), partition: 1 }, 3)],
@@ -240,6 +241,10 @@ fn usage_reports_have_the_bytes_of_version_13() {
         (
             PeerMessage::FromController(FromController::ReportUsage(Instant(5))),
             "000000080000000400020405",
+        ),
+        (
+            PeerMessage::LeaderAddress { leader: BrokerId(4), address: "h:1".into() },
+            "0000000b0000000700100803683a31",
         ),
         (
             PeerMessage::ToController(ToController::Usage(report)),

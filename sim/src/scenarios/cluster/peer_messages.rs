@@ -57,6 +57,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         PeerMessage::DeadLettersWait { .. } => "dead-letters-wait",
         PeerMessage::Forwarded { .. } => "forwarded",
         PeerMessage::OlderCopy { .. } => "older-copy",
+        PeerMessage::LeaderAddress { .. } => "leader-address",
         PeerMessage::Request { .. } => "request",
         PeerMessage::Response { .. } => "response",
     }
@@ -123,6 +124,7 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::ShareState { .. }
         | PeerMessage::DeadLetters { .. }
         | PeerMessage::DeadLettersWait { .. }
+        | PeerMessage::LeaderAddress { .. }
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }
         | PeerMessage::Response { .. }
