@@ -23,13 +23,13 @@ class Balancer(ConsoleTest):
 
         release = fixtures.Quipu("cluster", "balance", "--release", "-b", self.cluster.bootstrap)
         self.assertEqual(release.process.wait(fixtures.PATIENCE_S), 0, release.log())
-        visitor.sees("advice: 4 moves")
+        visitor.sees("Advice: 4 moves")
         expect(visitor.row("uneven", "planned")).to_have_count(4)
 
         visitor.open("balancer")
         visitor.follow("Apply")
         visitor.submit("Apply")
-        visitor.sees("balanced: no move would help")
+        visitor.sees("Balanced: no move would help")
 
         partitions = self.cluster.metadata("uneven").topics["uneven"].partitions.values()
         self.assertEqual(sorted(it.replicas for it in partitions), [[1], [1], [2], [2], [3], [3]])

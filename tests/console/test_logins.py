@@ -82,12 +82,14 @@ class Logins(ConsoleTest):
         admin.confirm("Reset offsets", "theirs")
         self.allow(admin, "alice", "Describe", "Topic", described)
 
-        for route in "overview", "groups", "transactions", "security", "replicas", "topics", "balancer":
+        for route in "overview", "groups", "transactions", "security", "replicas", "topics":
             admin.open(route)
             self.assertEqual(alice.open(route), 200)
             if route in ("replicas", "topics"):
                 alice.sees(described)
             self.assertNotRegex(alice.page.content(), "hidden-0|=hidden|theirs")
+
+        self.assertEqual(alice.open("balancer"), 403)
 
         alice.open("replicas")
         expect(alice.card("Timeline")).to_contain_text("DescribeConfigs on the cluster")
