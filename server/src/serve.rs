@@ -131,7 +131,9 @@ async fn find_voters(
     tokio::select! {
         biased;
         _ = signals.next() => Ok(None),
-        voters = search.run(&discovery) => voters.map(Some).map_err(|why| ServeError::Refused { reason: why.to_string() }),
+        voters = search.run(&discovery) => {
+            voters.map(Some).map_err(|why| ServeError::Refused { reason: why.to_string() })
+        }
         never = discovery.answer() => match never {},
     }
 }

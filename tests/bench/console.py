@@ -9,6 +9,7 @@ import subprocess
 import threading
 import time
 
+import cloud
 from brokers import free_port
 from loads import Loads
 
@@ -17,6 +18,9 @@ PARTITIONS = 5
 GROUPS = 5_000
 TOPICS_AT_ONCE = 200
 SEARCHED_MB = 200
+
+# The disk is a steady one: the p99 of a real disk varies by far more than a console could change it.
+SYNC_MS = 2
 
 REQUESTS_FOR_A_PAGE = 12
 # Pairs of runs with and without a console. Single runs differ by more than the console does.
@@ -152,6 +156,9 @@ def producer_beside_console(loads):
 
 
 def measure(args, work, broker):
+    cloud.build_delays(work)
+    broker.environment = cloud.slow_disk(work, SYNC_MS, cloud.DISK_MB_S)
+
     with broker:
         loads = Loads(args, work, broker)
         fill(loads)

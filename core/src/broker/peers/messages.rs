@@ -16,7 +16,7 @@ use crate::broker::waiting::leader_doubts;
 use crate::broker::{controller, replication};
 use crate::ids::BrokerId;
 use crate::peer::message::{Origin, PeerMessage};
-use crate::quorum::messages::{Body, QuorumRequest};
+use crate::quorum::messages::{Body, Message, QuorumRequest};
 
 /// Routes a message from another broker, or from this one to itself.
 pub(crate) fn dispatch(
@@ -26,14 +26,7 @@ pub(crate) fn dispatch(
     message: PeerMessage,
 ) {
     match message {
-        PeerMessage::Quorum(message) => {
-            if matches!(message.body, Body::Question(QuorumRequest::Fetch(_))) {
-                tell_leader_address(parts, step, from);
-            }
-            drive_quorum(parts, step, |quorum, now, log, out| {
-                quorum.receive(now, from, message, log, out)
-            });
-        }
+        PeerMessage::Quorum(message) => receive_quorum(parts, step, from, message),
         PeerMessage::LeaderAddress { leader, address } => {
             parts.metadata.note_leader_address(leader, address)
         }
@@ -102,6 +95,14 @@ pub(crate) fn dispatch(
             broker_responses::broker_responded(parts, step, run, number, frame)
         }
     }
+}
+
+fn receive_quorum(parts: &mut Parts, step: &mut StepContext, from: BrokerId, message: Message) {
+    if matches!(message.body, Body::Question(QuorumRequest::Fetch(_))) {
+        tell_leader_address(parts, step, from);
+    }
+
+    drive_quorum(parts, step, |quorum, now, log, out| quorum.receive(now, from, message, log, out));
 }
 
 /// Tells a broker that looks for the leader where it is, if no list of voters needs to have it.
