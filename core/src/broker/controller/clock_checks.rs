@@ -69,6 +69,7 @@ fn leaders_to_move(
             .find(|id| {
                 !controller.has_wrong_clock(metadata, **id)
                     && !controller.has_disk_trouble(**id, now)
+                    && !view.image.is_in_maintenance(**id)
             })
             .copied()
     };

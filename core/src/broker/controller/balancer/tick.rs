@@ -12,7 +12,9 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::balancer::state::{BalancerRecord, BalancerState, Reason};
 use crate::cluster::balancer::status::Amount;
 use crate::cluster::features::FeatureLevel;
+use crate::cluster::records::MetadataRecord;
 use crate::config::balancer::{BalancerConfig, BalancerMode};
+use crate::ids::Offset;
 use crate::time::Instant;
 
 /// The time between two looks at the moves in progress, in milliseconds.
@@ -149,6 +151,14 @@ fn start_moves(
     step: &mut StepContext,
 ) {
     let now = step.now.mono;
+
+    // Absences are measured by committed records, so one whose end is not committed looks too long.
+    let is_return =
+        |record: &MetadataRecord| matches!(record, MetadataRecord::BrokerUnfenced { .. });
+    if metadata.records_beyond(Offset(0)).any(is_return) {
+        return;
+    }
+
     let Some(active) = &mut controller.active else { return };
     let config = active.config.cluster.balancer;
     let runs = active.balancer.runs_plan(metadata.draft().balancer(), &config);
