@@ -8,11 +8,11 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The most partitions in one request.
-pub const PARTITIONS_AT_ONCE: usize = 200;
+pub const PARTITIONS_AT_ONCE: usize = 100;
 /// The most topics in one request.
-pub const TOPICS_AT_ONCE: usize = 50;
+pub const TOPICS_AT_ONCE: usize = 25;
 /// The most groups in one request.
-pub const GROUPS_AT_ONCE: usize = 25;
+pub const GROUPS_AT_ONCE: usize = 12;
 
 const PAUSE: Duration = Duration::from_millis(10);
 

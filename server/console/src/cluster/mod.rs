@@ -13,3 +13,4 @@ pub(crate) mod sampler;
 pub(crate) mod samples;
 pub(crate) mod series;
 pub(crate) mod state;
+pub(crate) mod topic_configs;

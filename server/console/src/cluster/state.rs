@@ -19,6 +19,7 @@ use crate::cluster::catalog::Catalog;
 use crate::cluster::client::Client;
 use crate::cluster::groups::{GroupList, Readers};
 use crate::cluster::samples::Samples;
+use crate::cluster::topic_configs::TopicConfigs;
 use crate::error::ConsoleError;
 
 /// How long a broker may take before health reports that it does not answer.
@@ -30,6 +31,7 @@ const LARGE_CATALOG: usize = 1_000;
 pub(crate) struct Cluster {
     pub(crate) client: Client,
     pub(crate) samples: RefCell<Samples>,
+    pub(crate) topic_configs: TopicConfigs,
     catalog: Rc<Cached<Catalog>>,
     checkup: Rc<Cached<Checkup>>,
     controller: Rc<Cached<Controller>>,
@@ -59,6 +61,7 @@ impl Cluster {
         Rc::new(Cluster {
             client,
             samples: RefCell::default(),
+            topic_configs: TopicConfigs::default(),
             catalog: Cached::new(Catalog::life),
             checkup: Cached::new(|it| Duration::from_millis(4_000 + 10 * it.topics as u64)),
             controller: Cached::new(|it| Duration::from_secs(if it.is_denied { 60 } else { 1 })),
@@ -76,6 +79,7 @@ impl Cluster {
         self.groups.expire();
         self.readers.expire();
         self.hanging.expire();
+        self.topic_configs.expire();
     }
 
     /// Requests the metadata of these topics. If a broker has come or gone, all lists expire.

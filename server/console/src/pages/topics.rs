@@ -1,9 +1,7 @@
 //! The list of topics, with their sizes, rates, skew, and the configs that were set.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_admin::configs::{self, ResourceKind};
 use quipu_admin::text::size;
 use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use quipu_picture::picture::Condition;
@@ -57,9 +55,11 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let pager = Pager::new(visit.params, "topics", "page", listed.len(), PAGE_ROWS);
     let topics = pager.of(&listed);
     let placed = measured(topics);
+    let names: Vec<&str> = topics.iter().map(|topic| name_of(topic)).collect();
+    let connection = &visit.cluster.client.quick;
     let (logs, mut configs) = tokio::join!(
-        Logs::measure(&visit.cluster.client.quick, &placed),
-        set_configs(visit, topics)
+        Logs::measure(connection, &placed),
+        visit.cluster.topic_configs.of(connection, &names)
     );
 
     let rows = topics.iter().map(|topic| row(visit, topic, &logs, configs.remove(name_of(topic))));
@@ -90,26 +90,6 @@ fn measured(topics: &[&MetadataResponseTopic]) -> Vec<Placed> {
     }
 
     placed
-}
-
-/// Returns the configs that were set for each topic whose configs can be read, as `name=value`.
-async fn set_configs(
-    visit: &Visit<'_>,
-    topics: &[&MetadataResponseTopic],
-) -> BTreeMap<String, Vec<String>> {
-    let names: Vec<String> = topics.iter().map(|topic| name_of(topic).to_owned()).collect();
-    let described =
-        configs::describe(&visit.cluster.client.quick, ResourceKind::Topic, &names).await;
-
-    let mut set = BTreeMap::new();
-    for topic in described.into_iter().flatten().filter(|topic| topic.error_code.is_none()) {
-        let own =
-            topic.configs.iter().filter(|it| it.config_source == ResourceKind::Topic.own_source());
-        let own = own.map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap_or_default()));
-        set.insert(topic.resource_name, own.collect());
-    }
-
-    set
 }
 
 fn row(
