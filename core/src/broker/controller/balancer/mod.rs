@@ -7,6 +7,7 @@
 //! A step does a bounded part of that. A new controller has only the metadata, and plans again.
 
 pub(crate) mod commands;
+mod leader_turns;
 mod moves;
 pub(crate) mod reports;
 mod rounds;

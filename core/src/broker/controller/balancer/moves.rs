@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::controller::balancer::leader_turns::LeaderTurns;
 use crate::broker::controller::balancer::rounds;
 use crate::broker::controller::balancer::standings::Standings;
 use crate::broker::controller::balancer::state::CurrentPlan;
@@ -80,7 +81,12 @@ impl<'a> Mover<'a> {
 
     /// Starts those of the next `at_once` moves of a plan whose brokers are not busy. Moves that no
     /// longer fit the cluster are dropped.
-    pub(super) fn start(&mut self, plan: &mut CurrentPlan, at_once: usize) {
+    pub(super) fn start(
+        &mut self,
+        plan: &mut CurrentPlan,
+        turns: &mut LeaderTurns,
+        at_once: usize,
+    ) {
         let Standings { image, config, .. } = self.standings;
         let mut copies = self.copies_in_progress();
         let room = MOVES_AT_ONCE.saturating_sub(image.balancer().moves().len());
@@ -95,7 +101,8 @@ impl<'a> Mover<'a> {
 
             let busy: Vec<BrokerId> = planned.targets().chain(state.leader).collect();
             let is_full = |id| copies.get(id).is_some_and(|it| *it >= config.moves_per_broker);
-            if planned.reason != Reason::Leaders && busy.iter().any(is_full) {
+            let is_busy = planned.reason != Reason::Leaders && busy.iter().any(is_full);
+            if is_busy || !self.has_turn(&planned, state, turns) {
                 plan.queue.push_back(planned);
                 continue;
             }
@@ -110,6 +117,22 @@ impl<'a> Mover<'a> {
             }
             plan.count(&planned);
         }
+    }
+
+    /// Returns whether a move keeps the leader, or may change it now. Healing never waits.
+    fn has_turn(
+        &self,
+        planned: &PlannedMove,
+        state: &PartitionState,
+        turns: &mut LeaderTurns,
+    ) -> bool {
+        let Standings { image, config, now, .. } = self.standings;
+        let topic = planned.log.topic;
+        let partitions = image.topic_by_id(topic).map_or(1, |topic| topic.partitions.len());
+
+        state.leader == Some(planned.to[0])
+            || planned.reason == Reason::Heal
+            || turns.take(config, topic, partitions, now)
     }
 
     /// Counts for each broker the replicas that are being copied from or to it.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::broker::controller::balancer::leader_turns::LeaderTurns;
 use crate::cluster::balancer::plan::{DiskUsage, Obstacle, PlannedMove, Totals};
 use crate::cluster::balancer::planner::Planner;
 use crate::cluster::balancer::state::Reason;
@@ -38,6 +39,7 @@ pub(crate) struct Balancer {
     /// retention, so the pause grows.
     pub(super) bytes_due: Instant,
     pub(super) bytes_pause_ms: i64,
+    pub(super) leader_turns: LeaderTurns,
 }
 
 /// The reports of one broker.
@@ -109,6 +111,7 @@ impl Balancer {
             idle_at: now,
             bytes_due: now.after_ms(bytes_pause_ms),
             bytes_pause_ms,
+            leader_turns: LeaderTurns::default(),
         }
     }
 

@@ -163,10 +163,11 @@ fn start_moves(
     let config = active.config.cluster.balancer;
     let runs = active.balancer.runs_plan(metadata.draft().balancer(), &config);
     let Some(mut plan) = active.balancer.plan.take_if(|_| runs) else { return };
+    let mut turns = std::mem::take(&mut active.balancer.leader_turns);
 
     let Some(standings) = Standings::new(metadata.draft(), controller, now) else { return };
     let mut mover = Mover::new(metadata, standings);
-    mover.start(&mut plan, metadata.bounds().elections_at_once);
+    mover.start(&mut plan, &mut turns, metadata.bounds().elections_at_once);
     let records = mover.records;
     decide_some(metadata, logs, step, records);
 
@@ -180,6 +181,7 @@ fn start_moves(
     }
     active.balancer.running.extend(running);
     active.balancer.plan = Some(plan);
+    active.balancer.leader_turns = turns;
 }
 
 impl Balancer {
@@ -221,6 +223,7 @@ impl Balancer {
             self.idle_at = now;
         }
         self.plan = Some(plan);
+        self.leader_turns.forget_past(now);
 
         let Some(reason) = reason.filter(|_| self.runs_plan(state, config)) else { return };
         if was_idle {
