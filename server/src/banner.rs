@@ -21,6 +21,7 @@ pub(crate) struct Banner<'a> {
     pub(crate) data_dirs: &'a [&'a Path],
     /// When records count as stored.
     pub(crate) durability: Durability,
+    pub(crate) is_in_container: bool,
 }
 
 impl Banner<'_> {
@@ -56,8 +57,20 @@ impl Banner<'_> {
             line("data", &dir.display().to_string());
         }
         line("durability", durability(self.durability));
+
+        if self.is_in_container {
+            line("ready", &for_testcontainers(self.node_id));
+        }
         out
     }
+}
+
+/// Returns the words of Kafka's log that the modules of Testcontainers wait for.
+fn for_testcontainers(node_id: i32) -> String {
+    format!(
+        "for Testcontainers: [KafkaServer id={node_id}] started, Kafka Server started, \
+         Transitioning from RECOVERY to RUNNING"
+    )
 }
 
 fn durability(durability: Durability) -> &'static str {
@@ -85,6 +98,7 @@ mod tests {
             console: None,
             data_dirs: &[Path::new("/data")],
             durability: Durability::Synced,
+            is_in_container: false,
         };
         let expected = format!(
             "quipu       {}\ncluster     c1\nbroker      1\nlistening   127.0.0.1:9092\n\

@@ -7,6 +7,7 @@ mod exit_code;
 mod advice;
 mod alter;
 mod arguments;
+mod audit;
 mod balance;
 mod cells;
 pub(crate) mod client_file;
@@ -64,7 +65,8 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 
 use crate::console::flags::ConsoleFlags;
-use crate::dev::DevArgs;
+use crate::dev::flags::DevArgs;
+use crate::disk::test_mode::TestMode;
 use crate::generate::Generate;
 use crate::logs::LogFormat;
 
@@ -82,8 +84,9 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run a broker.
     Serve(ServeArgs),
-    /// Run a test cluster on this machine: several brokers that start and stop together.
-    Dev(DevArgs),
+    /// `quipu dev`, and the processes that it starts.
+    #[command(flatten)]
+    Local(LocalCommand),
     /// Serve the web console for a cluster of Quipu or of any other Kafka.
     Console(console::ConsoleArgs),
     /// Generate shell completion or man pages.
@@ -94,6 +97,37 @@ pub(crate) enum Command {
     Tool(tools::Tool),
     /// Run one of Kafka's scripts, such as kafka-topics, with its flags and its output.
     Kafka(scripts::KafkaArgs),
+}
+
+/// The commands of a cluster on this machine.
+#[derive(Debug, Parser)]
+pub(crate) enum LocalCommand {
+    /// Run a test cluster on this machine: several brokers that start and stop together.
+    Dev(DevArgs),
+    /// Run a broker of a cluster for tests.
+    #[command(hide = true)]
+    DevBroker {
+        #[command(flatten)]
+        disk: TestMode,
+        #[command(flatten)]
+        serve: ServeArgs,
+    },
+    /// End an ephemeral cluster and remove its directory when standard input ends.
+    #[command(hide = true)]
+    DevCleanup { name: String },
+}
+
+impl Command {
+    /// Reads the command line, or exits with help or an error.
+    pub(crate) fn read() -> Command {
+        // The parser for all commands takes milliseconds to build, and a cluster for a test would
+        // wait for it in each of its processes.
+        let is_local =
+            std::env::args_os().nth(1).is_some_and(|it| it.as_encoded_bytes().starts_with(b"dev"));
+        let local = is_local.then(|| LocalCommand::try_parse().ok()).flatten();
+
+        local.map_or_else(|| Cli::parse().command, Command::Local)
+    }
 }
 
 /// Flags of `quipu serve`. A flag overrides the environment, the environment overrides the config

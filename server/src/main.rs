@@ -27,10 +27,10 @@ mod voter_search;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use mimalloc::MiMalloc;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, LocalCommand};
 
 /// The global allocator is mimalloc, because one thread allocates the memory of a request and
 /// another one, the lane, frees it.
@@ -46,10 +46,15 @@ fn main() -> ExitCode {
         return code;
     }
 
-    match Cli::parse().command {
+    match Command::read() {
         Command::Serve(args) => serve::run(&args),
         Command::Generate(what) => what.run(Cli::command()),
-        Command::Dev(args) => dev::run(&args),
+        Command::Local(LocalCommand::Dev(args)) => dev::run(&args),
+        Command::Local(LocalCommand::DevBroker { disk, serve }) => {
+            disk.enter();
+            serve::run(&serve)
+        }
+        Command::Local(LocalCommand::DevCleanup { name }) => dev::ephemeral::clean_up(&name),
         Command::Console(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();

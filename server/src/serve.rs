@@ -28,13 +28,14 @@ use crate::cli::ServeArgs;
 use crate::console::plan::ConsolePlan;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::descriptors::{self, Descriptors};
+use crate::disk::test_mode;
 use crate::endpoint::Endpoint;
 use crate::entropy::entropy;
 use crate::logs;
 use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
-use crate::plan::{Draft, Plan};
+use crate::plan::{CONTAINER, Draft, Plan};
 use crate::security::file_modes;
 use crate::signals::{Signals, StopRequest};
 use crate::systemd;
@@ -77,7 +78,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         );
     }
 
-    for dir in draft.settings.log_dirs() {
+    for dir in draft.settings.log_dirs().into_iter().filter(|_| !test_mode::skips_syncs()) {
         if let Some(warning) = check_lasting(Path::new(&dir))? {
             warn!("{warning}");
         }
@@ -298,6 +299,7 @@ fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, web: &WebAddresses) {
         console: web.console.clone(),
         data_dirs: &held.iter().map(DataDir::path).collect::<Vec<_>>(),
         durability: plan.config.durability,
+        is_in_container: std::env::var_os(CONTAINER).is_some(),
     };
 
     // An error is ignored: a closed standard output is no reason to stop.

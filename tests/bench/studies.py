@@ -2,6 +2,7 @@
 import concurrent.futures, contextlib, os, socket, statistics, sys, time, urllib.request
 
 import console
+import ephemeral
 import machine
 import moves
 from brokers import ROOT, Quipu, free_port
@@ -119,6 +120,9 @@ class Studies:
 
     def console(self):
         return console.measure(self.args, self.work, self.broker())
+
+    def ephemeral(self):
+        return ephemeral.measure(self.args)
 
     def moves(self):
         return moves.measure(self.args, self.work)
@@ -243,4 +247,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "moves", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "security", "logins", "quotas"]

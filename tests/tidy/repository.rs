@@ -66,9 +66,10 @@ impl Repository {
         self.rust().filter(|file| file.package().is_some() && !file.is_test())
     }
 
-    /// Returns the directory and the manifest of each package.
+    /// Returns the directory and the manifest of each package of the workspace.
     pub(crate) fn packages(&self) -> impl Iterator<Item = (&str, &Source)> {
-        self.files.iter().filter_map(|file| Some((file.path.strip_suffix("/Cargo.toml")?, file)))
+        let members = self.files.iter().filter(|file| !file.text.contains("\n[workspace]\n"));
+        members.filter_map(|file| Some((file.path.strip_suffix("/Cargo.toml")?, file)))
     }
 }
 

@@ -121,6 +121,20 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Command(kafka_console),
     )
     .counts(20),
+    step(
+        Phase::Test,
+        "test-cluster",
+        "ephemeral clusters, their faults and packages",
+        Work::Command(test_cluster),
+    )
+    .counts(50),
+    step(
+        Phase::Named,
+        "test-packages",
+        "the wheel and the crate from a git URL, and 500 starts",
+        Work::Command(test_packages),
+    )
+    .counts(3),
     step(Phase::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Phase::Test,
@@ -128,7 +142,7 @@ pub(crate) const STEPS: &[Step] = &[
         "each package is installed, and a compose file runs",
         Work::Possible(packages),
     )
-    .counts(7),
+    .counts(8),
     step(Phase::Test, "fuzzers", "a build of the fuzz targets", Work::Command(fuzz::build)),
     step(Phase::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(
@@ -431,6 +445,19 @@ fn console_tests(flags: &[&str]) -> Command {
         &["tests/console/run.py", "--binary", &tested_server().to_string_lossy()],
     );
     tests.args(flags);
+    tests
+}
+
+fn test_cluster() -> Command {
+    command(
+        "python3",
+        &["tests/test-cluster/run.py", "--binary", &tested_server().to_string_lossy()],
+    )
+}
+
+fn test_packages() -> Command {
+    let mut tests = test_cluster();
+    tests.arg("--from-git");
     tests
 }
 

@@ -39,6 +39,8 @@ pub mod view;
 mod waiting;
 mod warning_limits;
 
+pub use authorization::refusals::refusal;
+pub use authorization::request_parts::names_topic;
 pub use listener_stores::StoreChange;
 
 #[cfg(test)]

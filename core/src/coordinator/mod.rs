@@ -6,6 +6,8 @@ pub(crate) mod shard_ownership;
 pub(crate) mod timers;
 pub(crate) mod uncommitted;
 
+pub use shard_ownership::partition_for;
+
 use bytes::Bytes;
 
 use crate::caller::ReplyTo;

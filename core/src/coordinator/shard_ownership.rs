@@ -77,14 +77,9 @@ impl<S: Replicated + Default> Shards<S> {
         self.all.len() as i32
     }
 
-    /// Returns the shard that stores a group or a transactional id (`partitionFor` in Kafka's
-    /// coordinators).
+    /// Returns the shard that stores a group or a transactional id.
     pub(crate) fn shard_of(&self, id: &str) -> i32 {
-        let hash = id
-            .encode_utf16()
-            .fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)));
-        // As in Kafka's `Utils.abs`, `i32::MIN` becomes 0.
-        hash.checked_abs().unwrap_or(0) % self.count()
+        partition_for(id, self.count())
     }
 
     /// Returns the state of this broker for a shard.
@@ -240,4 +235,14 @@ impl<S: Replicated + Default> ShardLogs for Shards<S> {
     fn skipped(&self, shard: i32) -> u64 {
         self.all[shard as usize].skipped
     }
+}
+
+/// Returns the partition of a coordinator's topic that stores a group or a transactional id
+/// (`partitionFor` in Kafka's coordinators).
+pub fn partition_for(id: &str, partitions: i32) -> i32 {
+    let hash =
+        id.encode_utf16().fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)));
+
+    // As in Kafka's `Utils.abs`, `i32::MIN` becomes 0.
+    hash.checked_abs().unwrap_or(0) % partitions
 }

@@ -1,6 +1,6 @@
 //! The timeouts of the quorum: when a voter gives up its leader, and stands for election.
 
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LeaderEpoch};
 use crate::log::Log;
 use crate::quorum::jitter;
 use crate::quorum::role::QuorumRole;
@@ -58,6 +58,16 @@ impl Quorum {
             // An observer asks the other nodes for the leader.
             None => self.unattached(now),
         };
+    }
+
+    /// Ends the wait for a leader or for pre-votes at this time, if there has been no election yet.
+    pub fn stand_at(&mut self, at: Instant) {
+        match &mut self.role {
+            _ if self.election.epoch > LeaderEpoch::default() => {}
+            QuorumRole::Unattached { until, .. } => *until = at,
+            QuorumRole::Canvassing(canvass) => canvass.until = at,
+            QuorumRole::Following(_) | QuorumRole::Leading(_) => {}
+        }
     }
 
     /// Gives up a leader that has been silent for too long. Voters usually notice this at the same

@@ -249,6 +249,10 @@ pub(crate) enum CommandError {
     NoSuchPassword { user: String },
     #[error("cannot read the password from standard input: {cause}")]
     ReadPassword { cause: io::Error },
+    #[error(
+        "{topic} has more than {most} records, whose ids are kept in memory; --max-records raises the limit"
+    )]
+    TooManyToAudit { topic: String, most: usize },
     #[error("cannot write: {0}")]
     Output(io::Error),
     #[error(transparent)]

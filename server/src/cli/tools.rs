@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 
 use super::acl::AclCommand;
+use super::audit::AuditArgs;
 use super::cluster::ClusterCommand;
 use super::consume::ConsumeArgs;
 use super::doctor::DoctorArgs;
@@ -27,6 +28,8 @@ pub(crate) enum Tool {
     Produce(ProduceArgs),
     /// Read records
     Consume(ConsumeArgs),
+    /// Find duplicates, gaps and reordering in a topic, or what a pipeline has lost or doubled
+    Audit(AuditArgs),
     /// Show and change consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
@@ -66,7 +69,8 @@ impl Tool {
             Tool::Acl(command) => command.run().await?,
             Tool::Quota(command) => command.run().await?,
             Tool::Doctor(args) => args.run().await?,
-            // Only this command has exit codes other than success and failure.
+            // Only these commands have exit codes other than success and failure.
+            Tool::Audit(args) => return args.run().await,
             Tool::Cluster(command) => return command.run().await,
         }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use quipu_core::config::value_validation::words;
 
-use super::DevArgs;
 use super::error::DevError;
+use super::flags::DevArgs;
 use super::layout::Layout;
 use super::process::{Stream, say};
 use crate::console::error::ConsoleError;
@@ -26,7 +26,8 @@ pub(super) fn bind(args: &DevArgs, layout: &Layout) -> Result<Option<BoundConsol
     let mut settings = settings(args)?;
     let is_asked_for = settings.keys().any(|name| name.starts_with(PREFIX));
 
-    settings.entry(LISTEN.to_owned()).or_insert(DEFAULT_ADDRESS.to_owned());
+    let default = if args.ephemeral && !is_asked_for { OFF } else { DEFAULT_ADDRESS };
+    settings.entry(LISTEN.to_owned()).or_insert(default.to_owned());
     if value_of(&settings, LISTEN).is_none_or(|address| address == OFF) {
         return Ok(None);
     }
@@ -59,7 +60,7 @@ fn take_port(
 
 /// Returns the settings of the environment and the flags. Those of the console are checked, since no
 /// broker gets them.
-fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevError> {
+pub(super) fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevError> {
     let mut given = from_environment(std::env::vars_os())?;
     given.extend(from_sets(&args.set)?);
     given.extend(args.console_flags.given());

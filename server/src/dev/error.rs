@@ -1,10 +1,16 @@
 //! The errors of `quipu dev`.
 
 use std::io;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 
+use quipu_admin::error::AdminError;
+
+use super::faults::error::FaultError;
+use crate::addresses::ResolveError;
 use crate::console::error::ConsoleError;
 use crate::endpoint::EndpointError;
+use crate::entropy::EntropyError;
 use crate::settings::error::SettingsError;
 use crate::signals::SignalError;
 
@@ -48,6 +54,22 @@ pub(super) enum DevError {
     Listen { address: String, cause: io::Error },
     #[error("cannot start broker {broker}: {cause}")]
     Spawn { broker: u16, cause: io::Error },
+    #[error(
+        "{name}: the faults of a cluster for tests need plaintext without logins; remove the \
+         setting, or run `quipu dev` with a fixed port and without --ephemeral, --faults, --topic \
+         and --format"
+    )]
+    NotPlaintext { name: String },
+    #[error("cannot create {path}: {cause}; set TMPDIR to a writable directory")]
+    TemporaryDirectory { path: PathBuf, cause: io::Error },
+    #[error("--topic: {0}")]
+    Topic(AdminError),
+    #[error(transparent)]
+    Fault(#[from] FaultError),
+    #[error(transparent)]
+    Resolve(#[from] ResolveError),
+    #[error(transparent)]
+    Entropy(#[from] EntropyError),
     #[error(transparent)]
     Signals(#[from] SignalError),
 }

@@ -1,11 +1,13 @@
 //! The ports and directories of the brokers of `quipu dev`.
 
 use std::io;
-use std::net::TcpListener;
-use std::path::Path;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
 
-use super::DevArgs;
 use super::error::DevError;
+use super::flags::DevArgs;
+use super::ports::{BrokerRoutes, Port, Route};
+use crate::addresses;
 use crate::console::names::PREFIX as OF_CONSOLE;
 use crate::endpoint::{Endpoint, EndpointError};
 
@@ -20,10 +22,22 @@ const REPLICAS: u16 = 3;
 /// The config behind `--http-listen`.
 const HTTP_LISTEN: &str = "quipu.http.listen";
 
+/// The defaults of a cluster for tests: groups do not wait, and only faults move a partition.
+const FOR_TESTS: [&str; 8] = [
+    "group.initial.rebalance.delay.ms=0",
+    "group.streams.initial.rebalance.delay.ms=0",
+    "group.consumer.min.heartbeat.interval.ms=100",
+    "group.consumer.heartbeat.interval.ms=500",
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "share.coordinator.state.topic.num.partitions=3",
+    "quipu.balancer=off",
+];
+
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) members: Vec<Member>,
-    data_dir: String,
+    pub(super) data_dir: String,
 }
 
 #[derive(Debug)]
@@ -31,33 +45,32 @@ pub(super) struct Member {
     /// Its `node.id`.
     pub(super) id: u16,
     /// The address that clients connect to.
-    clients: String,
+    pub(super) clients: String,
     /// The address that other brokers connect to. `None` if there is only one broker.
     peers: Option<String>,
     /// The address of its metrics and health checks.
-    http: Option<String>,
+    pub(super) http: Option<String>,
     /// The arguments with which `quipu` is started.
     pub(super) arguments: Vec<String>,
+    /// Whether its first start forms a new cluster.
+    pub(super) is_founder: bool,
+    /// The process group that it joins. With 0, it has one of its own.
+    pub(super) process_group: i32,
+}
+
+/// The addresses in the flags of a broker.
+struct Addresses<'a> {
+    listen: &'a str,
+    advertise: &'a str,
+    peer_listen: Option<&'a str>,
+    voters: Option<&'a str>,
+    http: Option<&'a str>,
 }
 
 impl Layout {
     /// Assigns ports and directories to the brokers.
     pub(super) fn of(args: &DevArgs) -> Result<Layout, DevError> {
-        let first =
-            Endpoint::parse(&args.listen).map_err(|cause| DevError::InvalidListen { cause })?;
-        if first.is_wildcard() || first.port == 0 {
-            return Err(DevError::UnspecificListen { listen: args.listen.to_string() });
-        }
-
-        let most = u16::MAX - PEERS_ABOVE - (args.nodes - 1);
-        if first.port > most {
-            return Err(DevError::PortTooHigh {
-                listen: args.listen.to_string(),
-                max_port: most,
-                distance: PEERS_ABOVE,
-            });
-        }
-
+        let first = first_address(args)?;
         let data_dir = args.data_dir.to_str().ok_or(DevError::DataDirNotUtf8)?;
         let at = |id: u16, above: u16| {
             Endpoint { port: first.port + above + (id - 1), ..first.clone() }.bind_address()
@@ -70,18 +83,63 @@ impl Layout {
         let first_http = first_http(args)?;
 
         let member = |id: u16| {
-            let http = first_http.as_ref().map(|first| {
-                Endpoint { port: first.port + (id - 1), ..first.clone() }.bind_address()
-            });
+            let http = http_of(first_http.as_ref(), id);
             let clients = at(id, 0);
+            let addresses = Addresses {
+                listen: &clients,
+                advertise: &clients,
+                peer_listen: None,
+                voters: voters.as_deref(),
+                http: http.as_deref(),
+            };
+
+            let mut arguments = vec!["serve".to_owned()];
+            arguments.extend(flags(args, id, &addresses, data_dir, &[]));
             let peers = (!is_alone).then(|| at(id, PEERS_ABOVE));
-            let own_dir = Path::new(data_dir).join(id.to_string()).to_string_lossy().into_owned();
-            let arguments =
-                arguments(args, id, &clients, voters.as_deref(), http.as_deref(), own_dir);
-            Member { id, clients, peers, http, arguments }
+            Member { id, clients, peers, http, arguments, is_founder: false, process_group: 0 }
         };
 
         Ok(Layout { members: ids.map(member).collect(), data_dir: data_dir.to_string() })
+    }
+
+    /// Does the same for a cluster for tests, whose brokers are reached through these routes.
+    pub(super) fn for_tests(
+        args: &DevArgs,
+        data_dir: &Path,
+        routes: &[BrokerRoutes],
+        process_group: i32,
+    ) -> Result<Layout, DevError> {
+        let dir = data_dir.to_str().ok_or(DevError::DataDirNotUtf8)?;
+        let voter = |of: &BrokerRoutes| Some(format!("{}@{}", of.id, of.peers.as_ref()?.outer));
+        let voters = routes.iter().map(voter).collect::<Option<Vec<_>>>().map(|all| all.join(","));
+        let is_new = routes.iter().all(|of| !data_dir.join(of.id.to_string()).exists());
+        let first_http = first_http(args)?;
+
+        let member = |of: &BrokerRoutes| {
+            let id = of.id;
+            let http = http_of(first_http.as_ref(), id);
+            let clients = of.clients.outer.to_string();
+            let peer_listen = of.peers.as_ref().map(|route| route.inner.to_string());
+            let addresses = Addresses {
+                listen: &of.clients.inner.to_string(),
+                advertise: &clients,
+                peer_listen: peer_listen.as_deref(),
+                voters: voters.as_deref(),
+                http: http.as_deref(),
+            };
+
+            let marker = full_disk_marker(data_dir, id);
+            let mut arguments =
+                vec!["dev-broker".into(), format!("--full-while={}", marker.display())];
+            arguments.extend(args.ephemeral.then(|| "--no-syncs".into()));
+            arguments.extend(flags(args, id, &addresses, dir, &FOR_TESTS));
+
+            let peers = of.peers.as_ref().map(|route| route.outer.to_string());
+            let is_founder = is_new && voters.is_some();
+            Member { id, clients, peers, http, arguments, is_founder, process_group }
+        };
+
+        Ok(Layout { members: routes.iter().map(member).collect(), data_dir: dir.to_owned() })
     }
 
     /// Checks that every port is free before any broker is started. They are held until the
@@ -154,6 +212,53 @@ impl Member {
     }
 }
 
+/// Reserves the ports of a cluster for tests.
+pub(super) fn routes(args: &DevArgs) -> Result<Vec<BrokerRoutes>, DevError> {
+    let first = first_address(args)?;
+    let host = addresses::of(&Endpoint { port: 0, ..first.clone() })?[0].ip();
+    let refused = |cause| DevError::Listen { address: args.listen.clone(), cause };
+
+    let route = |id: u16, above: Option<u16>| {
+        let outer = match above.filter(|_| first.port != 0) {
+            Some(above) => Port::fixed(SocketAddr::new(host, first.port + above + (id - 1))),
+            None => Port::reserve(host).map_err(refused)?,
+        };
+        Ok::<_, DevError>(Route { outer, inner: Port::reserve_on_loopback().map_err(refused)? })
+    };
+
+    // Nobody has to know where the brokers of an ephemeral cluster meet.
+    let peers_above = (!args.ephemeral).then_some(PEERS_ABOVE);
+    let routes_of = |id: u16| {
+        let peers = (args.nodes > 1).then(|| route(id, peers_above)).transpose()?;
+        Ok(BrokerRoutes { id, clients: route(id, Some(0))?, peers })
+    };
+    (1..=args.nodes).map(routes_of).collect()
+}
+
+/// Returns the file that makes a broker's disk look full while it exists.
+pub(super) fn full_disk_marker(data_dir: &Path, broker: u16) -> PathBuf {
+    data_dir.join(format!("disk-{broker}-is-full"))
+}
+
+/// Returns the address for clients of the first broker.
+fn first_address(args: &DevArgs) -> Result<Endpoint, DevError> {
+    let first = Endpoint::parse(&args.listen).map_err(|cause| DevError::InvalidListen { cause })?;
+    if first.is_wildcard() {
+        return Err(DevError::UnspecificListen { listen: args.listen.to_string() });
+    }
+
+    let distance = if args.ephemeral { 0 } else { PEERS_ABOVE };
+    let max_port = u16::MAX - distance - (args.nodes - 1);
+    if first.port > max_port {
+        return Err(DevError::PortTooHigh { listen: args.listen.to_string(), max_port, distance });
+    }
+    Ok(first)
+}
+
+fn http_of(first: Option<&Endpoint>, id: u16) -> Option<String> {
+    first.map(|first| Endpoint { port: first.port + (id - 1), ..first.clone() }.bind_address())
+}
+
 /// Returns the first broker's HTTP address, from the flag or from `--set`.
 fn first_http(args: &DevArgs) -> Result<Option<Endpoint>, DevError> {
     let set = args.set.iter().rev().find_map(|set| http_address(set));
@@ -175,24 +280,25 @@ fn http_address(set: &str) -> Option<&str> {
     (name.trim() == HTTP_LISTEN).then(|| value.trim())
 }
 
-/// Returns the arguments of a broker. Everything that differs between brokers is a flag, because
-/// flags override the environment.
-fn arguments(
+/// Returns the flags of a broker. Everything that differs between brokers is a flag, because flags
+/// override the environment.
+fn flags(
     args: &DevArgs,
     id: u16,
-    clients: &str,
-    voters: Option<&str>,
-    http: Option<&str>,
-    data_dir: String,
+    addresses: &Addresses<'_>,
+    data_dir: &str,
+    defaults: &[&str],
 ) -> Vec<String> {
     let id = id.to_string();
+    let own_dir = Path::new(data_dir).join(&id).to_string_lossy().into_owned();
     let own = [
         ("--node-id", Some(id.as_str())),
-        ("--listen", Some(clients)),
-        ("--advertise", Some(clients)),
-        ("--data-dir", Some(data_dir.as_str())),
-        ("--voters", voters),
-        ("--http-listen", http),
+        ("--listen", Some(addresses.listen)),
+        ("--advertise", Some(addresses.advertise)),
+        ("--data-dir", Some(own_dir.as_str())),
+        ("--peer-listen", addresses.peer_listen),
+        ("--voters", addresses.voters),
+        ("--http-listen", addresses.http),
         ("--log-level", Some(args.log_level.as_str())),
     ];
 
@@ -202,9 +308,10 @@ fn arguments(
     // If a config is set twice, the last value counts.
     let is_shared =
         |set: &&String| http_address(set).is_none() && !set.trim().starts_with(OF_CONSOLE);
-    let shared = args.set.iter().filter(is_shared);
-    let sets = std::iter::once(&replicas).chain(shared).map(|set| ["--set", set.as_str()]);
-    std::iter::once("serve").chain(own.chain(sets).flatten()).map(str::to_string).collect()
+    let shared = args.set.iter().filter(is_shared).map(String::as_str);
+    let defaults = defaults.iter().copied().chain([replicas.as_str()]);
+    let sets = defaults.chain(shared).map(|set| ["--set", set]);
+    own.chain(sets).flatten().map(str::to_string).collect()
 }
 
 #[cfg(test)]
@@ -212,10 +319,11 @@ mod tests {
     use clap::Parser;
 
     use super::Layout;
-    use crate::cli::{Cli, Command};
+    use crate::cli::{Cli, Command, LocalCommand};
 
     fn layout(flags: &[&str]) -> Result<Layout, String> {
-        let Command::Dev(args) = Cli::parse_from([&["quipu", "dev"], flags].concat()).command
+        let Command::Local(LocalCommand::Dev(args)) =
+            Cli::parse_from([&["quipu", "dev"], flags].concat()).command
         else {
             panic!("dev was asked for")
         };
@@ -274,7 +382,6 @@ mod tests {
         let message = |listen: &str| layout(&["--listen", listen]).unwrap_err();
         assert!(message("127.0.0.1:60000").contains("a port up to 55533"));
         assert!(layout(&["--listen", "127.0.0.1:55533"]).is_ok());
-        assert!(message("127.0.0.1:0").contains("an address of this machine and a port"));
         assert!(message(":9092").contains("an address of this machine and a port"));
         assert!(message("9092").contains("write :9092 or HOST:9092"));
     }

@@ -51,10 +51,14 @@ pub(super) struct Broker {
 
 impl Broker {
     /// Starts a broker. It stops when this process ends, for whatever reason.
-    pub(super) fn start(member: &Member, sender: &Sender<Event>) -> Result<Broker, DevError> {
+    pub(super) fn start(
+        member: &Member,
+        more: &[&str],
+        sender: &Sender<Event>,
+    ) -> Result<Broker, DevError> {
         let failed = |cause: io::Error| DevError::Spawn { broker: member.id, cause };
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-        command.args(&member.arguments).args(["--log-format", "text", "--stop-at-eof"]);
+        command.args(&member.arguments).args(more).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
         // Kafka's variables describe one broker, not each of these. The console is this process's.
@@ -65,7 +69,7 @@ impl Broker {
         }
 
         // Ctrl-C on the terminal reaches only this process, which then stops the brokers.
-        command.process_group(0);
+        command.process_group(member.process_group);
         let mut child = command.spawn().map_err(failed)?;
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();

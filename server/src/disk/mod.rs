@@ -5,6 +5,7 @@ mod parallel;
 mod removal;
 mod replaced_files;
 mod sync;
+pub(crate) mod test_mode;
 
 use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -135,6 +136,10 @@ impl Disk for RealDisk {
     }
 
     fn sync(&self, files: &[RealFile], dirs: &[&str]) -> DiskResult<()> {
+        if test_mode::skips_syncs() {
+            return Ok(());
+        }
+
         let files = files.iter().map(|file| Target::File(file.clone()));
         let dirs = dirs.iter().map(|dir| Target::Directory(self.at(dir)));
         // Files first: on ext4, the commit that a file's sync causes also contains the entries of
@@ -185,8 +190,10 @@ impl Disk for RealDisk {
     }
 
     fn space(&self) -> DiskResult<(u64, u64)> {
-        space_of(statvfs(&*self.root))
-            .map_err(|e| failed("ask for free space at", &self.root, &e.into()))
+        let (free, size) = space_of(statvfs(&*self.root))
+            .map_err(|e| failed("ask for free space at", &self.root, &e.into()))?;
+
+        Ok((if test_mode::is_full() { 0 } else { free }, size))
     }
 
     fn in_parallel<T: Send, R: Send>(&self, items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
@@ -211,6 +218,10 @@ fn space_of(reported: Result<StatVfs, Errno>) -> Result<(u64, u64), Errno> {
 /// Makes the entries of a directory durable. If there is no free file descriptor, waits for one,
 /// because a failed sync would stop the log directory for good.
 pub(crate) fn sync_directory(path: &Path) -> DiskResult<()> {
+    if test_mode::skips_syncs() {
+        return Ok(());
+    }
+
     for _ in 0..DESCRIPTOR_TRIES {
         match File::open(path) {
             Err(e) if is_too_many_open(&e) => thread::sleep(DESCRIPTOR_PAUSE),

@@ -32,6 +32,9 @@ const NOT_SETTINGS: &[&str] = &[
     "HOME",
     "CONTAINER",
     "COMMAND_CONFIG",
+    "BINARY",
+    "FAULTS_URL",
+    "FAULTS_TOKEN",
 ];
 
 /// Returns the settings in these variables. Unknown configs are reported when the layers are

@@ -8,7 +8,7 @@ use crate::wire::{ErrorCode, Request as Api, Response};
 macro_rules! refusals {
     ($r:ident, $out:ident, $code:ident, $why:ident; $($($api:ident)|+ => $fill:expr;)*) => {
         /// Returns the response that refuses all parts of a request.
-        pub(crate) fn refusal(api: &Api, $code: ErrorCode, why: &str) -> Response {
+        pub fn refusal(api: &Api, $code: ErrorCode, why: &str) -> Response {
             let (mut response, $why) = (Response::empty(api.key()), || Some(why.to_owned()));
             match api {
                 $($(Api::$api(_asked) => {

@@ -89,6 +89,20 @@ lists! {
     DescribeTopicPartitions: topics => topics, |_, t| topic(&t.name);
 }
 
+/// Returns whether a request names a topic, by its name or by its id.
+pub fn names_topic(api: &Api, name: &str, id: TopicId) -> bool {
+    let is_it = |named: &str, named_id: TopicId| named == name || named_id == id;
+
+    match api {
+        Api::Produce(r) => r.topic_data.iter().any(|t| is_it(&t.name, t.topic_id)),
+        Api::Fetch(r) => r.topics.iter().any(|t| is_it(&t.topic, t.topic_id)),
+        _ => {
+            let mut takes = |part: Part<'_>| part.0 == Topic && is_it(part.1, part.2);
+            take(&mut api.clone(), &mut takes).is_some_and(|taken| taken.parts.is_some())
+        }
+    }
+}
+
 /// Returns the one resource of a type that a request of `user` is about, or `None` if it needs
 /// none.
 ///

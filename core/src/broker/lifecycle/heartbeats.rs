@@ -7,7 +7,7 @@ use crate::broker::lifecycle::{cordon, disk_reports, handshakes, incarnations};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::vote_checks;
+use crate::broker::metadata_log::{new_cluster, vote_checks};
 use crate::broker::partitions::election_reports;
 use crate::broker::parts::Parts;
 use crate::broker::peers::{forwarding, to_controller};
@@ -27,7 +27,8 @@ pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
     let now = step.now;
 
-    lifecycle.next_beat = Some(now.mono.after_ms(metadata.config().cluster.heartbeat_ms));
+    let pause_ms = new_cluster::beat(metadata, metadata_log, now.mono);
+    lifecycle.next_beat = Some(now.mono.after_ms(pause_ms));
     controller.end_wait_for_voters(now.mono);
     if lifecycle.taken_out == Some(lifecycle.run) {
         return;

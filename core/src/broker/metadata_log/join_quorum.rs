@@ -8,7 +8,7 @@ use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::errors::{LostElectionState, StartRefusal};
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::{crash_distrust, current_voters, start_options};
+use crate::broker::metadata_log::{crash_distrust, current_voters, new_cluster, start_options};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
@@ -65,6 +65,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     }
 
     crash_distrust::distrust_after_crash(metadata, metadata_log, logs, step, &mut quorum);
+    new_cluster::begin(metadata, metadata_log, &mut quorum, step.now.mono);
 
     metadata_log.quorum = Some(quorum);
     current_voters::voters_changed(metadata, metadata_log, lifecycle);

@@ -8,6 +8,7 @@ pub(super) mod errors;
 pub(super) mod fetches;
 pub(super) mod join_quorum;
 pub(super) mod lost_votes;
+pub(crate) mod new_cluster;
 pub(super) mod replay;
 pub(super) mod snapshots;
 pub(super) mod start_options;

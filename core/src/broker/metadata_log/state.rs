@@ -24,6 +24,8 @@ pub(crate) struct MetadataLog {
     /// True once this start has made the broker the only voter (`--recover-quorum`).
     pub(super) has_recovered_quorum: bool,
     pub(super) lost_votes: LostVotes,
+    /// The heartbeats that may still come early, since this broker forms a new cluster.
+    pub(super) early_beats: u8,
 }
 
 impl MetadataLog {
@@ -37,6 +39,7 @@ impl MetadataLog {
             end_at_start: Offset(0),
             has_recovered_quorum: false,
             lost_votes: LostVotes::default(),
+            early_beats: 0,
         }
     }
 

@@ -1,0 +1,157 @@
+//! `quipu audit`: reads a topic to its end, and judges the ids of its records.
+
+mod findings;
+mod ids;
+mod report;
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use clap::Args;
+use quipu_admin::offsets::{END, offsets_at};
+use quipu_admin::text::named;
+use quipu_admin::topics;
+use quipu_client::{Command, ConsumerSettings, Event, Isolation, Reset, Start, TopicPartition};
+use quipu_core::ids::Offset;
+
+use self::findings::{Findings, Kind, Place, Records};
+use self::ids::IdSource;
+use super::error::CommandError;
+use super::names::TopicName;
+use super::remote::{Format, Remote, complain_once, put};
+use super::warning::warn;
+
+/// The exit code of an audit that has found something, as of `quipu cluster health`.
+const FOUND: u8 = 3;
+
+/// Flags of `quipu audit`.
+#[derive(Args, Debug)]
+#[command(after_help = HELP)]
+pub(crate) struct AuditArgs {
+    #[command(flatten)]
+    topic: TopicName,
+    #[command(flatten)]
+    id: IdSource,
+    /// Compare with the topic that a pipeline has read; its records have their ids in the same place
+    #[arg(long, value_name = "INPUT")]
+    against: Option<String>,
+    /// Show these findings, but do not fail for them
+    #[arg(long, value_enum, value_name = "KIND,...", value_delimiter = ',')]
+    allow: Vec<Kind>,
+    /// Also read the records of aborted and open transactions
+    #[arg(long)]
+    uncommitted: bool,
+    /// The most records of a topic; each takes about 150 bytes of memory
+    #[arg(long, value_name = "N", default_value_t = 10_000_000)]
+    max_records: usize,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+const HELP: &str =
+    "Gaps and reordering need ids that end in a number, such as 17 or shop-3-17, or else --against.
+The exit code is 3 if something was found.
+
+Examples:
+  quipu audit orders --id-header id
+  quipu audit invoices --id-field order.id --against orders --allow duplicates";
+
+impl AuditArgs {
+    pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
+        // The output comes first: while a pipeline runs, its input then has all that the output has.
+        let output = self.read(&self.topic).await?;
+        let findings = match &self.against {
+            Some(input) => Findings::against(&output, &self.read(input).await?),
+            None => Findings::of(&output),
+        };
+
+        let has_failed = findings.found.keys().any(|kind| !self.allow.contains(kind));
+        match self.remote.format {
+            Format::Json => put(report::json(&self.topic, &findings, has_failed)),
+            Format::Text => put(report::text(&self.topic, self.against.as_deref(), &findings)),
+        }
+        Ok(if has_failed { ExitCode::from(FOUND) } else { ExitCode::SUCCESS })
+    }
+
+    /// Reads the ids of a topic, up to the ends that it has now.
+    async fn read(&self, name: &str) -> Result<Records, CommandError> {
+        let admin = self.remote.reach().await?;
+        let topic = topics::find(&admin, name).await?;
+        let numbers: Vec<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
+        let mut ends = offsets_at(&admin, &topic, &numbers, END).await?;
+        ends.retain(|_, end| *end > 0);
+
+        let (cluster, mut events) =
+            self.remote.connect(self.remote.settings_for_responsive().await);
+        let isolation =
+            if self.uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted };
+        let consumer =
+            ConsumerSettings { isolation, reset: Reset::Earliest, ..ConsumerSettings::default() };
+        let starts =
+            ends.keys().map(|number| (TopicPartition::new(name, *number), Start::Beginning));
+        for command in
+            [Command::Consumer(consumer), Command::Assign(starts.collect()), Command::Poll]
+        {
+            cluster.kafka.tell(command).await;
+        }
+
+        let mut found = Records::default();
+        let mut said = BTreeSet::new();
+        let mut deadline = tokio::time::Instant::now() + self.remote.timeout;
+        while !ends.is_empty() {
+            let Ok(event) = tokio::time::timeout_at(deadline, events.next()).await else {
+                let open: Vec<_> = ends.keys().map(|number| (name.to_owned(), *number)).collect();
+                let seconds = self.remote.timeout.as_secs_f64();
+                return Err(CommandError::ReadingStalled { partitions: named(&open), seconds });
+            };
+
+            match event.ok_or(CommandError::ClientEnded)? {
+                Event::Records { partition, records, next, end } => {
+                    if let Some(&last) = ends.get(&partition.partition) {
+                        for record in
+                            records.iter().map(|it| &it.record).filter(|it| it.offset.0 < last)
+                        {
+                            let place =
+                                Place { partition: partition.partition, offset: record.offset.0 };
+                            found.add(self.id.of(record), place);
+                        }
+                        if is_at_end(&partition, next, end, last) {
+                            ends.remove(&partition.partition);
+                        }
+                        deadline = tokio::time::Instant::now() + self.remote.timeout;
+                    }
+                    cluster.kafka.tell(Command::Poll).await;
+                }
+                Event::Unreadable { partition, failure } => {
+                    return Err(CommandError::Unreadable { partition, cause: failure });
+                }
+                other => complain_once(&mut said, &other),
+            }
+
+            if found.len() > self.max_records {
+                return Err(CommandError::TooManyToAudit {
+                    topic: name.into(),
+                    most: self.max_records,
+                });
+            }
+        }
+
+        Ok(found)
+    }
+}
+
+/// Returns whether a partition is read up to `last`, or as far as a consumer gets.
+fn is_at_end(
+    partition: &TopicPartition,
+    next: Offset,
+    readable: Option<Offset>,
+    last: i64,
+) -> bool {
+    let is_blocked = next.0 < last && readable.is_some_and(|readable| next >= readable);
+    if is_blocked {
+        warn(format_args!(
+            "{partition}: an open transaction hides the records from offset {next} on"
+        ));
+    }
+    is_blocked || next.0 >= last
+}

@@ -1,0 +1,19 @@
+//! The faults of a cluster for tests. They are caused from outside the brokers: by signals, by proxies
+//! in front of them, and by ordinary requests. So `quipu serve` has no code for them.
+
+mod client_proxy;
+pub(super) mod command;
+mod disks;
+pub(super) mod error;
+mod fault;
+mod groups;
+pub(super) mod http;
+pub(super) mod injector;
+mod leaders;
+mod links;
+mod mix;
+mod peer_proxy;
+mod processes;
+pub(super) mod proxies;
+mod request_rules;
+mod traffic;

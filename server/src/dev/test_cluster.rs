@@ -1,0 +1,151 @@
+//! A cluster for tests: brokers behind proxies that cause faults, and one report when all is ready.
+//!
+//! ```text
+//! clients, other brokers ─► proxies ─► quipu dev-broker
+//! a test ─► HTTP ─► injector ─► the proxies' rules, the supervisor, requests of its own
+//! ```
+
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use futures::future::try_join_all;
+use quipu_admin::groups;
+use quipu_admin::topics::{self, NewTopic};
+use serde_json::json;
+use tokio::task::spawn_local;
+
+use super::console;
+use super::ephemeral::{self, TemporaryDir};
+use super::error::DevError;
+use super::faults::error::FaultError;
+use super::faults::http::Interface;
+use super::faults::injector::Injector;
+use super::faults::proxies;
+use super::flags::{DevArgs, Format};
+use super::journal::Journal;
+use super::layout::{self, Layout};
+use super::readiness::{AllBrokers, CLIENT_ID};
+use super::supervisor::Supervisor;
+use crate::signals::Signals;
+
+/// Runs the cluster until it is asked to stop, or fails.
+pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
+    let parent_ended = ephemeral::parent_ended();
+    let signals = Signals::listen()?;
+    check_plaintext(args)?;
+
+    let routes = layout::routes(args)?;
+    let temporary = args.ephemeral.then(TemporaryDir::create).transpose()?;
+    let data_dir = temporary.as_ref().map_or(&args.data_dir, |dir| &dir.path);
+    let process_group = temporary.as_ref().map_or(0, TemporaryDir::process_group);
+    let layout = Layout::for_tests(args, data_dir, &routes, process_group)?;
+
+    let held = layout.check_ports()?;
+    let console = console::bind(args, &layout)?;
+    let interface = Interface::bind().await?;
+    drop(held);
+
+    let journal = Rc::new(Journal::start());
+    let (mut supervisor, controls) = Supervisor::new(&layout.members, Some(journal.clone()));
+    supervisor.is_ephemeral = args.ephemeral;
+
+    let addresses: Vec<SocketAddr> = routes.iter().map(|of| of.clients.outer.address).collect();
+    let injector = Injector::new(addresses.clone(), data_dir, controls.clone(), journal.clone());
+    if let Err(why) = supervisor.start_all() {
+        supervisor.fail(why);
+    }
+
+    // The proxies also serve while the brokers stop.
+    let proxies =
+        spawn_local(proxies::run(routes, injector.traffic.clone(), controls.processes.clone()));
+
+    let serve = async {
+        prepare(&addresses, &args.topics).await?;
+        let console = console.map(|mut console| {
+            console.controls(controls.processes.clone());
+            console.start()
+        });
+
+        let report = report(args.format, &layout, &interface, console.transpose()?);
+        if writeln!(io::stdout(), "{report}").is_ok() || !args.ephemeral {
+            interface.serve(injector.clone()).await;
+        }
+        Ok(())
+    };
+    let purpose = async {
+        tokio::select! {
+            biased;
+            () = parent_ended, if args.ephemeral => Ok(()),
+            Ok(why) = proxies => Err(why.into()),
+            outcome = serve => outcome,
+        }
+    };
+
+    let outcome = supervisor.live(signals, purpose).await;
+    injector.disks.release();
+    drop(temporary);
+    journal.close();
+    outcome
+}
+
+/// The proxies read requests, and the injector has no login.
+fn check_plaintext(args: &DevArgs) -> Result<(), DevError> {
+    let is_secured = |value: &str| {
+        let mut words = value.split([':', ',']).map(|word| word.trim().to_uppercase());
+        words.any(|word| word == "SSL" || word.starts_with("SASL_"))
+    };
+
+    let mut settings = console::settings(args)?.into_iter();
+    match settings.find(|(name, value)| name.contains("security") && is_secured(value)) {
+        Some((name, _)) => Err(DevError::NotPlaintext { name }),
+        None => Ok(()),
+    }
+}
+
+/// Creates the topics, and waits until a produce would succeed.
+async fn prepare(addresses: &[SocketAddr], new_topics: &[NewTopic]) -> Result<(), DevError> {
+    let brokers = AllBrokers::connect(addresses);
+    brokers.until_whole(&[]).await.map_err(FaultError::NotWhole)?;
+    brokers.until_all_vote().await.map_err(FaultError::NotWhole)?;
+
+    let create =
+        |new: &NewTopic| topics::create(&brokers.0[0], NewTopic { may_exist: true, ..new.clone() });
+
+    // This creates the topic of the offsets. The first consumer would wait a second to ask again.
+    let (created, _) = tokio::join!(
+        try_join_all(new_topics.iter().map(create)),
+        groups::coordinator(&brokers.0[0], CLIENT_ID)
+    );
+    created.map_err(DevError::Topic)?;
+
+    let names: Vec<&str> = new_topics.iter().map(|new| new.name.as_str()).collect();
+    Ok(brokers.until_whole(&names).await.map_err(FaultError::NotWhole)?)
+}
+
+fn report(
+    format: Format,
+    layout: &Layout,
+    interface: &Interface,
+    console: Option<String>,
+) -> String {
+    let Interface { url, token, .. } = interface;
+    if format == Format::Text {
+        let console = console.map(|url| format!("\nconsole     {url}")).unwrap_or_default();
+        let faults = format!("export QUIPU_FAULTS_URL={url} QUIPU_FAULTS_TOKEN={token}");
+        return format!("{}{console}\nfaults      {faults}", layout.summary());
+    }
+
+    let members = layout.members.iter();
+    let addresses: Vec<&str> = members.clone().map(|it| it.clients.as_str()).collect();
+    let brokers = members.map(|it| json!({"id": it.id, "address": it.clients, "http": it.http}));
+    let line = json!({
+        "bootstrap": addresses.join(","),
+        "brokers": brokers.collect::<Vec<_>>(),
+        "faults_url": url,
+        "faults_token": token,
+        "data_dir": layout.data_dir,
+        "console": console,
+    });
+    line.to_string()
+}

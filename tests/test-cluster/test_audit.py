@@ -1,0 +1,59 @@
+"""`quipu audit` on topics that real clients have written."""
+
+import json
+
+import pytest
+from confluent_kafka import Producer
+from tools import BINARY, PATIENCE_S, attempt, send
+
+pytestmark = pytest.mark.quipu(brokers=1, topics={"t": 1, "u": 3})
+
+
+def audit(quipu, *flags):
+    done = attempt(BINARY, "audit", *flags, "--format=json", "-b", quipu.bootstrap)
+    return done.returncode, json.loads(done.stdout or "null"), done.stderr
+
+
+@pytest.mark.parametrize("flag", ["--id-header=id", "--id-key", "--id-field=order.id"])
+def test_duplicates_gaps_and_reordering(quipu, flag):
+    producer = Producer({"bootstrap.servers": quipu.bootstrap, "enable.idempotence": True, "compression.type": "zstd"})
+    for number in 1, 3, 2, 3, 7:
+        producer.produce("t", json.dumps({"order": {"id": number}}), f"a-{number}", headers={"id": number.to_bytes(8, "big")})
+    producer.produce("t", "not JSON")
+    producer.flush()
+
+    code, found, _ = audit(quipu, "--topic", "t", flag)
+    assert (code, [found[kind] for kind in ("records", "duplicates", "gaps", "reordered", "without_id")]) == (3, [6, 1, 3, 1, 1])
+    assert audit(quipu, "t", flag, "--allow=duplicates,gaps,reordered,without-id")[0] == 0
+
+
+def test_what_a_pipeline_has_lost_or_doubled(quipu):
+    send(quipu.bootstrap, "abcd", topic="u")
+    send(quipu.bootstrap, "aabc")
+
+    code, found, _ = audit(quipu, "t", "--id-key", "--against=u")
+    assert (code, found["lost"], found["duplicates"], found["gaps"]) == (3, 1, 1, None)
+    assert found["examples"]["lost"][0].startswith('"d"')
+
+
+def test_aborted_records_do_not_count_and_open_ones_are_named(quipu):
+    producer = Producer({"bootstrap.servers": quipu.bootstrap, "transactional.id": "tx"})
+    producer.init_transactions(PATIENCE_S)
+    for end in producer.abort_transaction, producer.commit_transaction, producer.flush:
+        producer.begin_transaction()
+        producer.produce("t", key="1")
+        producer.flush()
+        end(PATIENCE_S)
+
+    code, found, warnings = audit(quipu, "t", "--id-key")
+    assert (code, found["records"]) == (0, 1)
+    assert "an open transaction hides the records from offset 4 on" in warnings
+    assert audit(quipu, "t", "--id-key", "--uncommitted")[1]["duplicates"] == 2
+
+
+def test_empty_missing_and_large_topics(quipu):
+    assert audit(quipu, "t", "--id-key")[1]["records"] == 0
+    assert audit(quipu, "absent", "--id-key")[0] == 1
+
+    send(quipu.bootstrap, [1, 2])
+    assert "--max-records raises the limit" in audit(quipu, "t", "--id-key", "--max-records=1")[2]
