@@ -11,6 +11,7 @@ mod ports;
 mod process;
 mod readiness;
 mod supervisor;
+mod terminal;
 mod test_cluster;
 
 use std::process::ExitCode;
@@ -18,8 +19,8 @@ use std::process::ExitCode;
 use self::error::DevError;
 use self::flags::{DevArgs, DevCommand};
 use self::layout::Layout;
-use self::process::{Stream, say};
 use self::supervisor::Supervisor;
+use self::terminal::{Stream, say};
 use crate::signals::Signals;
 
 /// Runs the brokers until the process is asked to stop, or one of them fails.

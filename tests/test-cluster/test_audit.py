@@ -45,9 +45,9 @@ def test_aborted_records_do_not_count_and_open_ones_are_named(quipu):
         producer.flush()
         end(PATIENCE_S)
 
-    code, found, warnings = audit(quipu, "t", "--id-key")
-    assert (code, found["records"]) == (0, 1)
-    assert "an open transaction hides the records from offset 4 on" in warnings
+    code, found, _ = audit(quipu, "t", "--id-key")
+    assert (code, found["records"], found["duplicates"]) == (3, 1, 0)
+    assert found["examples"]["unread"] == ["an open transaction begins at partition 0, offset 4"]
     assert audit(quipu, "t", "--id-key", "--uncommitted")[1]["duplicates"] == 2
 
 

@@ -69,6 +69,23 @@ def test_leaders_move(quipu):
     assert leaders(quipu.bootstrap, "u")[2] == before[2]
 
 
+@pytest.mark.parametrize("away", [("pause", 1), ("cut", 1, "brokers")])
+def test_faults_work_around_a_controller_that_is_away(quipu, away):
+    getattr(quipu, away[0])(*away[1:])
+
+    quipu.move_leader("u")
+    assert 1 not in leaders(quipu.brokers[2], "u")
+    quipu.fill_disk()
+    quipu.heal()
+
+
+def test_fault_without_a_majority_is_refused(quipu):
+    quipu.kill(1)
+    quipu.pause(2)
+    with pytest.raises(QuipuError, match="needs a majority"):
+        quipu.fill_disk()
+
+
 def test_coordinators_move(quipu):
     producer = transactional(quipu)
 
@@ -228,6 +245,7 @@ def test_wrong_faults_and_tokens_get_clear_errors(quipu):
         ('{"fault": "kill", "node": 1}', "400 unknown field `node`"),
         ('{"fault": "error", "code": "OOPS", "api": "produce"}', '400 no error is called "OOPS"'),
         ('{"fault": "lose-answer", "api": "send"}', '400 no API is called "send"'),
+        ('{"fault": "lose-answer", "api": "heartbeat", "topic": "t"}', "400 a fault for Heartbeat cannot name a topic"),
         ('{"fault": "cut", "from": "clients", "to": "clients"}', "400 there is no link"),
         ('{"fault": "move-leader", "topic": "t", "partition": 1}', "400 t has only the partitions 0 to 0"),
         ('{"fault": "rebalance", "group": "g"}', '409 no consumer group "g" has members'),

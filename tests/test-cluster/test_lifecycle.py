@@ -59,6 +59,12 @@ def test_cluster_ends_when_its_parent_is_killed(tmp_path):
     until(lambda: is_gone(tmp_path))
 
 
+def test_cluster_does_not_outlast_a_parent_that_ends_at_once(tmp_path):
+    # This returns when the cluster has closed its output.
+    attempt("sh", "-c", '"$@" &', "sh", *DEV, env=os.environ | {"TMPDIR": str(tmp_path)}, start_new_session=True)
+    until(lambda: is_gone(tmp_path))
+
+
 def test_nothing_is_left_when_it_is_killed_itself_with_a_paused_broker(tmp_path):
     with spawn(tmp_path) as process:
         ready = ready_line(process)
@@ -72,6 +78,8 @@ def test_nothing_is_left_when_it_is_killed_itself_with_a_paused_broker(tmp_path)
     [
         (["--topic", "t:1:4"], "--topic"),
         (["--topic", "a/b"], "--topic"),
+        (["--topic", "t:1", "--topic", "t:2"], "partitions, not"),
+        (["--set", "log.dirs=elsewhere"], "chooses this for each broker"),
         (["--set", "log.retention.ms=soon"], "log.retention.ms"),
         (["--set", "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"], "need plaintext"),
     ],
@@ -109,7 +117,8 @@ def test_data_outlasts_a_cluster_that_is_not_ephemeral(tmp_path):
 @pytest.mark.quipu(topics={"t": 1})
 def test_first_group_does_not_wait(quipu):
     with member(quipu.bootstrap):
-        configs = sh(BINARY, "kafka", "kafka-configs", "--bootstrap-server", quipu.bootstrap, "--describe", "--all", "--broker", 1)
+        flags = ["--bootstrap-server", quipu.bootstrap, "--describe", "--all", "--broker", 1]
+        configs = sh(BINARY, "kafka", "kafka-configs", *flags)
         assert "group.initial.rebalance.delay.ms=0 " in configs
 
 

@@ -38,7 +38,7 @@ struct Dependency<'a> {
 pub(crate) fn upward_dependencies(repository: &Repository) -> Vec<String> {
     let mut violations = Vec::new();
 
-    for (package, manifest) in repository.packages() {
+    for (package, manifest) in repository.members() {
         let Some((_, below)) = LAYERS.iter().find(|(known, _)| *known == package) else {
             violations.push(format!("{}: {package} has no place in LAYERS", manifest.at(1)));
             continue;
@@ -61,7 +61,7 @@ pub(crate) fn upward_dependencies(repository: &Repository) -> Vec<String> {
 pub(crate) fn own_versions(repository: &Repository) -> Vec<String> {
     let mut violations = Vec::new();
 
-    for (_, manifest) in repository.packages() {
+    for (_, manifest) in repository.members() {
         for Dependency { line, table, text } in dependencies(manifest) {
             // This is the only place where a package may set a version: inheritance cannot rename a
             // dependency, and the simulator's tokio must be called `tokio`.
@@ -95,7 +95,7 @@ pub(crate) fn untested_packages(repository: &Repository) -> Vec<String> {
     let members = after.split(']').next().unwrap_or_default();
 
     repository
-        .packages()
+        .members()
         .filter(|(package, _)| *package != NO_DEFAULT_MEMBER)
         .filter(|(package, _)| !members.contains(&format!("\"{package}\"")))
         .map(|(package, _)| format!("Cargo.toml: add {package} to `default-members`"))

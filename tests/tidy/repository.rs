@@ -66,10 +66,14 @@ impl Repository {
         self.rust().filter(|file| file.package().is_some() && !file.is_test())
     }
 
-    /// Returns the directory and the manifest of each package of the workspace.
+    /// Returns the directory and the manifest of each package.
     pub(crate) fn packages(&self) -> impl Iterator<Item = (&str, &Source)> {
-        let members = self.files.iter().filter(|file| !file.text.contains("\n[workspace]\n"));
-        members.filter_map(|file| Some((file.path.strip_suffix("/Cargo.toml")?, file)))
+        self.files.iter().filter_map(|file| Some((file.path.strip_suffix("/Cargo.toml")?, file)))
+    }
+
+    /// Returns the same, without the packages that are a workspace of their own.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&str, &Source)> {
+        self.packages().filter(|(_, manifest)| !manifest.text.contains("\n[workspace]\n"))
     }
 }
 

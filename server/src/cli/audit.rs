@@ -11,7 +11,9 @@ use clap::Args;
 use quipu_admin::offsets::{END, offsets_at};
 use quipu_admin::text::named;
 use quipu_admin::topics;
-use quipu_client::{Command, ConsumerSettings, Event, Isolation, Reset, Start, TopicPartition};
+use quipu_client::{
+    Command, ConsumerSettings, Event, Fetched, Isolation, Reset, Start, TopicPartition,
+};
 use quipu_core::ids::Offset;
 
 use self::findings::{Findings, Kind, Place, Records};
@@ -19,7 +21,6 @@ use self::ids::IdSource;
 use super::error::CommandError;
 use super::names::TopicName;
 use super::remote::{Format, Remote, complain_once, put};
-use super::warning::warn;
 
 /// The exit code of an audit that has found something, as of `quipu cluster health`.
 const FOUND: u8 = 3;
@@ -55,6 +56,15 @@ The exit code is 3 if something was found.
 Examples:
   quipu audit orders --id-header id
   quipu audit invoices --id-field order.id --against orders --allow duplicates";
+
+/// Records that were fetched from a partition.
+struct Piece {
+    partition: i32,
+    records: Vec<Fetched>,
+    next: Offset,
+    /// How far the partition can be read now.
+    end: Option<Offset>,
+}
 
 impl AuditArgs {
     pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
@@ -108,14 +118,8 @@ impl AuditArgs {
             match event.ok_or(CommandError::ClientEnded)? {
                 Event::Records { partition, records, next, end } => {
                     if let Some(&last) = ends.get(&partition.partition) {
-                        for record in
-                            records.iter().map(|it| &it.record).filter(|it| it.offset.0 < last)
-                        {
-                            let place =
-                                Place { partition: partition.partition, offset: record.offset.0 };
-                            found.add(self.id.of(record), place);
-                        }
-                        if is_at_end(&partition, next, end, last) {
+                        let piece = Piece { partition: partition.partition, records, next, end };
+                        if self.take(&piece, last, &mut found) {
                             ends.remove(&partition.partition);
                         }
                         deadline = tokio::time::Instant::now() + self.remote.timeout;
@@ -138,20 +142,16 @@ impl AuditArgs {
 
         Ok(found)
     }
-}
 
-/// Returns whether a partition is read up to `last`, or as far as a consumer gets.
-fn is_at_end(
-    partition: &TopicPartition,
-    next: Offset,
-    readable: Option<Offset>,
-    last: i64,
-) -> bool {
-    let is_blocked = next.0 < last && readable.is_some_and(|readable| next >= readable);
-    if is_blocked {
-        warn(format_args!(
-            "{partition}: an open transaction hides the records from offset {next} on"
-        ));
+    /// Adds the records below the offset `last`. Returns whether their partition is finished.
+    fn take(&self, piece: &Piece, last: i64, found: &mut Records) -> bool {
+        let at = |offset: Offset| Place { partition: piece.partition, offset: offset.0 };
+        for record in piece.records.iter().map(|it| &it.record).filter(|it| it.offset.0 < last) {
+            found.add(self.id.of(record), at(record.offset));
+        }
+
+        let is_blocked = piece.next.0 < last && piece.end.is_some_and(|end| piece.next >= end);
+        found.hidden.extend(is_blocked.then(|| (at(piece.next), last.abs_diff(piece.next.0))));
+        is_blocked || piece.next.0 >= last
     }
-    is_blocked || next.0 >= last
 }

@@ -7,7 +7,7 @@ use quipu_core::config::value_validation::words;
 use super::error::DevError;
 use super::flags::DevArgs;
 use super::layout::Layout;
-use super::process::{Stream, say};
+use super::terminal::{Stream, say};
 use crate::console::error::ConsoleError;
 use crate::console::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
 use crate::console::own_listener::{self, OwnListener};

@@ -69,6 +69,19 @@ pub(super) fn parent_ended() -> impl Future<Output = ()> {
     }
 }
 
+/// Returns whether the parent had ended before this process could look for it. The process that
+/// adopts an orphan is in another session. Only Linux tells.
+pub(super) fn is_orphan() -> bool {
+    let session_of = |process: i32| {
+        let status = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+        status.rsplit_once(')')?.1.split_whitespace().nth(3)?.parse::<i32>().ok()
+    };
+
+    let own = getpid().as_raw_nonzero().get();
+    let sessions = session_of(own).zip(session_of(Pid::as_raw(getppid())));
+    sessions.is_some_and(|sessions| sessions.0 != own && sessions.0 != sessions.1)
+}
+
 /// Runs `quipu dev-cleanup`.
 pub(crate) fn clean_up(name: &str) -> ExitCode {
     let is_own_name = name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -62,6 +62,14 @@ pub(super) enum DevError {
     NotPlaintext { name: String },
     #[error("cannot create {path}: {cause}; set TMPDIR to a writable directory")]
     TemporaryDirectory { path: PathBuf, cause: io::Error },
+    #[error(
+        "--set {name}: `quipu dev` chooses this for each broker; see --listen, --nodes and --data-dir"
+    )]
+    ChosenPerBroker { name: String },
+    #[error("--ephemeral: the parent process has ended, and the cluster would end with it")]
+    Orphan,
+    #[error("--topic: {name} has {partitions} partitions, not {wanted}")]
+    OtherPartitions { name: String, partitions: usize, wanted: i32 },
     #[error("--topic: {0}")]
     Topic(AdminError),
     #[error(transparent)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::process::{Stream, say};
+use super::terminal::{Stream, say};
 
 const KEPT_LINES: usize = 200;
 const KEPT_FAULTS: usize = 1_000;

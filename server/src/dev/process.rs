@@ -1,6 +1,6 @@
 //! One broker of `quipu dev` as a process. It stops when its standard input is closed.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
@@ -9,6 +9,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::error::DevError;
 use super::layout::Member;
+use super::terminal::Stream;
 use crate::settings::kafka_environment::PREFIX;
 
 /// The most bytes that are shown as one line. The rest becomes another line.
@@ -31,13 +32,6 @@ pub(super) enum Event {
         /// The id of the broker.
         id: u16,
     },
-}
-
-/// Standard output or standard error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stream {
-    Output,
-    Error,
 }
 
 /// A broker process.
@@ -128,14 +122,4 @@ fn listen(id: u16, stream: Stream, output: impl Read + Send + 'static, sender: S
 
         let _ = sender.blocking_send(Event::Closed { id });
     });
-}
-
-/// Shows a line. An error is ignored: a closed terminal is no reason to stop.
-pub(super) fn say(stream: Stream, line: &str) {
-    let _ = if stream == Stream::Error {
-        writeln!(io::stderr().lock(), "{line}")
-    } else {
-        let mut out = io::stdout().lock();
-        writeln!(out, "{line}").and_then(|()| out.flush())
-    };
 }

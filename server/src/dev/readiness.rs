@@ -68,6 +68,10 @@ impl AllBrokers {
         .await
     }
 
+    pub(super) async fn until_all_serve(&self) -> Result<(), String> {
+        self.until_all_see(|metadata| check_serving(metadata, self.0.len())).await
+    }
+
     /// Waits until all brokers serve, these topics exist, and all replicas are in sync.
     pub(super) async fn until_whole(&self, topics: &[&str]) -> Result<(), String> {
         self.until_all_see(|metadata| check_whole(metadata, self.0.len(), topics)).await
@@ -88,10 +92,15 @@ impl AllBrokers {
     }
 }
 
-fn check_whole(metadata: &MetadataResponse, brokers: usize, topics: &[&str]) -> Result<(), String> {
-    if metadata.brokers.len() < brokers {
-        return Err(format!("only {} brokers serve", metadata.brokers.len()));
+fn check_serving(metadata: &MetadataResponse, brokers: usize) -> Result<(), String> {
+    match metadata.brokers.len() {
+        serving if serving < brokers => Err(format!("only {serving} brokers serve")),
+        _ => Ok(()),
     }
+}
+
+fn check_whole(metadata: &MetadataResponse, brokers: usize, topics: &[&str]) -> Result<(), String> {
+    check_serving(metadata, brokers)?;
 
     let exists = |name: &&str| metadata.topics.iter().any(|it| it.name.as_deref() == Some(name));
     if let Some(missing) = topics.iter().find(|name| !exists(name)) {

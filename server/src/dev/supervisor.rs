@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use super::error::DevError;
 use super::journal::Journal;
 use super::layout::Member;
-use super::process::{Broker, Event, Stream, say};
+use super::process::{Broker, Event};
+use super::terminal::{Stream, say};
 use crate::signals::{Signals, StopRequest};
 
 /// How long the brokers may take to stop before they are killed.

@@ -33,6 +33,10 @@ use crate::signals::Signals;
 pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
     let parent_ended = ephemeral::parent_ended();
     let signals = Signals::listen()?;
+    if args.ephemeral && ephemeral::is_orphan() {
+        return Err(DevError::Orphan);
+    }
+    check_sets(args)?;
     check_plaintext(args)?;
 
     let routes = layout::routes(args)?;
@@ -89,6 +93,24 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
     outcome
 }
 
+/// Refuses configs that the brokers' own flags would override.
+fn check_sets(args: &DevArgs) -> Result<(), DevError> {
+    const PER_BROKER: [&str; 8] = [
+        "log.dirs",
+        "log.dir",
+        "listeners",
+        "advertised.listeners",
+        "node.id",
+        "broker.id",
+        "quipu.voters",
+        "quipu.peer.listen",
+    ];
+
+    let mut names = args.set.iter().filter_map(|set| Some(set.split_once('=')?.0.trim()));
+    let refused = names.find(|name| PER_BROKER.contains(name));
+    refused.map_or(Ok(()), |name| Err(DevError::ChosenPerBroker { name: name.into() }))
+}
+
 /// The proxies read requests, and the injector has no login.
 fn check_plaintext(args: &DevArgs) -> Result<(), DevError> {
     let is_secured = |value: &str| {
@@ -120,7 +142,17 @@ async fn prepare(addresses: &[SocketAddr], new_topics: &[NewTopic]) -> Result<()
     created.map_err(DevError::Topic)?;
 
     let names: Vec<&str> = new_topics.iter().map(|new| new.name.as_str()).collect();
-    Ok(brokers.until_whole(&names).await.map_err(FaultError::NotWhole)?)
+    brokers.until_whole(&names).await.map_err(FaultError::NotWhole)?;
+
+    // A topic may be there from an earlier run, or be named twice.
+    for new in new_topics {
+        let partitions =
+            topics::find(&brokers.0[0], &new.name).await.map_err(DevError::Topic)?.partitions.len();
+        if let Some(wanted) = new.partitions.filter(|wanted| *wanted as usize != partitions) {
+            return Err(DevError::OtherPartitions { name: new.name.clone(), partitions, wanted });
+        }
+    }
+    Ok(())
 }
 
 fn report(

@@ -42,7 +42,7 @@ export interface AuditOptions {
   header?: string;
   field?: string;
   against?: string;
-  allow?: ("duplicates" | "gaps" | "lost" | "unexpected" | "reordered" | "without-id")[];
+  allow?: ("duplicates" | "gaps" | "lost" | "unexpected" | "reordered" | "without-id" | "unread")[];
 }
 
 /** Running brokers. They end with `stop`, or with this process. */

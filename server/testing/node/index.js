@@ -24,7 +24,11 @@ function binary() {
  * @param {ClusterOptions} options
  * @returns {Promise<Cluster>}
  */
-async function startCluster({ brokers = 3, topics = {}, configs = {} } = {}) {
+async function startCluster({ brokers = 3, topics = {}, configs = {}, ...unknown } = {}) {
+  if (Object.keys(unknown).length > 0) {
+    throw new Error(`unknown options: ${Object.keys(unknown)}; there are brokers, topics and configs`);
+  }
+
   const child = spawn(binary(), [
     ...["dev", "--ephemeral", "--listen=127.0.0.1:0", "--format=json", `--nodes=${brokers}`],
     ...Object.entries(topics).map(([name, partitions]) => `--topic=${name}:${partitions}`),

@@ -21,6 +21,8 @@ pub(super) struct Records {
     /// The places of each id. Those in one partition ascend.
     by_id: BTreeMap<Box<str>, Vec<Place>>,
     without_id: Vec<Place>,
+    /// Where open transactions begin, and how many offsets they hide.
+    pub(super) hidden: Vec<(Place, u64)>,
     count: usize,
 }
 
@@ -39,6 +41,8 @@ pub(super) enum Kind {
     Reordered,
     /// Records that have no id
     WithoutId,
+    /// Offsets that an open transaction keeps from being read
+    Unread,
 }
 
 /// The result of an audit.
@@ -106,9 +110,7 @@ impl Findings {
     pub(super) fn against(output: &Records, input: &Records) -> Findings {
         let kinds = [Kind::Lost, Kind::Duplicates, Kind::Unexpected, Kind::Reordered];
         let mut findings = Findings::begin(output, &kinds);
-        for place in &input.without_id {
-            findings.note(Kind::WithoutId, 1, || format!("{place} of the input"));
-        }
+        findings.note_unjudged(input, " of the input");
 
         for (id, read) in &input.by_id {
             let written = output.by_id.get(id).map_or(0, Vec::len);
@@ -135,7 +137,7 @@ impl Findings {
     }
 
     fn begin(topic: &Records, judged: &[Kind]) -> Findings {
-        let judged = [judged, &[Kind::WithoutId]].concat();
+        let judged = [judged, &[Kind::WithoutId, Kind::Unread]].concat();
         let mut findings = Findings {
             records: topic.count,
             ids: topic.by_id.len(),
@@ -143,10 +145,19 @@ impl Findings {
             found: BTreeMap::new(),
         };
 
-        for place in &topic.without_id {
-            findings.note(Kind::WithoutId, 1, || place.to_string());
-        }
+        findings.note_unjudged(topic, "");
         findings
+    }
+
+    fn note_unjudged(&mut self, topic: &Records, whose: &str) {
+        for place in &topic.without_id {
+            self.note(Kind::WithoutId, 1, || format!("{place}{whose}"));
+        }
+        for (place, offsets) in &topic.hidden {
+            self.note(Kind::Unread, *offsets, || {
+                format!("an open transaction begins at {place}{whose}")
+            });
+        }
     }
 
     fn note_duplicates(&mut self, id: &str, places: &[Place], expected: usize) {

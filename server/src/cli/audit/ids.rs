@@ -6,6 +6,8 @@ use serde_json::Value;
 
 /// The magic byte and the schema id before a value of a schema registry's serializer.
 const REGISTRY_PREFIX_BYTES: usize = 5;
+/// The size up to which a float holds every integer.
+const EXACT_FLOATS: f64 = (1_u64 << 53) as f64;
 
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Debug)]
@@ -69,6 +71,8 @@ fn field(value: &[u8], path: &str) -> Option<String> {
     let nested = || document.pointer(&format!("/{}", path.replace('.', "/")));
     match document.get(path).or_else(nested)? {
         Value::Null => None,
+        // Different numbers beyond 64 bits would be rounded to the same id.
+        Value::Number(number) if number.is_f64() && number.as_f64()?.abs() > EXACT_FLOATS => None,
         Value::String(text) => Some(text.clone()),
         other => Some(other.to_string()),
     }
@@ -84,5 +88,6 @@ fn ids_are_text_integers_or_fields() {
     let id = |value: &[u8], path| field(value, path).unwrap_or("none".into());
     assert_eq!(id(br#"{"order": {"id": 9007199254740993}}"#, "order.id"), "9007199254740993");
     assert_eq!(id(b"\0\0\0\0\x07{\"a.b\": \"x\"}", "a.b"), "x");
+    assert_eq!(id(br#"{"id": 123456789012345678901234567890}"#, "id"), "none");
     assert_eq!([id(br#"{"id": null}"#, "id"), id(b"{", "id")], ["none", "none"]);
 }

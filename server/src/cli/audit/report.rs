@@ -8,13 +8,14 @@ use serde_json::{Value, json};
 use super::findings::{Findings, Kind};
 
 /// Each kind with its name in JSON, in the order of the report.
-const KINDS: [(Kind, &str); 6] = [
+const KINDS: [(Kind, &str); 7] = [
     (Kind::Lost, "lost"),
     (Kind::Duplicates, "duplicates"),
     (Kind::Gaps, "gaps"),
     (Kind::Unexpected, "unexpected"),
     (Kind::Reordered, "reordered"),
     (Kind::WithoutId, "without_id"),
+    (Kind::Unread, "unread"),
 ];
 
 pub(super) fn text(topic: &str, input: Option<&str>, findings: &Findings) -> String {

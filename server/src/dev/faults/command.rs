@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::error::FaultError;
 use super::fault::Fault;
-use crate::dev::process::{Stream, say};
+use crate::dev::terminal::{Stream, say};
 
 /// How long the slowest fault may take: a restart, which waits twice.
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_admin::connection::Connection;
 use quipu_admin::text::{counted, list};
 use quipu_admin::topics;
 use quipu_admin::transactions::{self, TransactionFilter};
@@ -24,14 +23,12 @@ use super::links::{self, Trouble};
 use super::mix::{self, Targets};
 use super::processes::Brokers;
 use super::request_rules::{Rule, apis_named, error_named};
+use super::survivors::Survivors;
 use super::traffic::Traffic;
 use crate::dev::journal::Journal;
 use crate::dev::readiness::{self, AllBrokers, PATIENCE};
 use crate::dev::supervisor::Controls;
 use crate::entropy::entropy;
-
-/// How long a request of the injector is tried.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The faults of one cluster.
 pub(in crate::dev) struct Injector {
@@ -121,13 +118,18 @@ impl Injector {
                 self.trouble_link([from, to], Trouble::Delay(Duration::from_millis(ms.into())))
             }
             Fault::Rebalance { group } => {
-                let visitor = readiness::connect(&self.running_addresses()?, 2 * PATIENCE);
-                groups::rebalance(&self.connect()?, visitor, &group).await?;
+                let survivors = self.survivors().await?;
+                let visitor = readiness::connect(&survivors.addresses, 2 * PATIENCE);
+                groups::rebalance(&survivors.connect(), visitor, &group).await?;
                 Ok(format!("group {group:?} rebalances"))
             }
             Fault::ExpireMember { group, client } => {
-                let count =
-                    groups::expire_members(&self.connect()?, &group, client.as_deref()).await?;
+                let count = groups::expire_members(
+                    &self.survivors().await?.connect(),
+                    &group,
+                    client.as_deref(),
+                )
+                .await?;
                 Ok(format!("group {group:?} has lost {}", counted(count, "member")))
             }
             Fault::ExpireTransaction { transactional_id } => {
@@ -156,7 +158,7 @@ impl Injector {
         to: Option<u16>,
     ) -> Result<String, FaultError> {
         to.map(|broker| self.brokers.state(broker)).transpose()?;
-        let brokers = AllBrokers::connect(&self.running_addresses()?);
+        let brokers = AllBrokers::connect(&self.survivors().await?.addresses);
 
         let moves = leaders::move_leaders(&brokers, topic, partition, to).await?;
         Ok(match &moves[..] {
@@ -172,7 +174,7 @@ impl Injector {
         to: Option<u16>,
     ) -> Result<String, FaultError> {
         let (topic, partition) =
-            leaders::coordinating_partition(&self.connect()?, kind, id).await?;
+            leaders::coordinating_partition(&self.survivors().await?.connect(), kind, id).await?;
         Ok(format!(
             "{}, and coordinates {id:?}",
             self.move_leader(topic, Some(partition), to).await?
@@ -194,10 +196,10 @@ impl Injector {
             return Err(FaultError::Invalid("the count must be at least 1".into()));
         }
 
-        let apis = api.map(apis_named).transpose()?.unwrap_or_default();
+        let apis = api.map(|api| apis_named(api, topic.is_some())).transpose()?.unwrap_or_default();
         let mut rule = Rule { error, apis, topic: None, client, left: count.unwrap_or(1) };
         if let Some(name) = topic {
-            let id = topics::find(&self.connect()?, &name).await?.topic_id;
+            let id = topics::find(&self.survivors().await?.connect(), &name).await?.topic_id;
             rule.topic = Some((name, id));
         }
 
@@ -233,7 +235,7 @@ impl Injector {
     }
 
     async fn expire_transactions(&self, only: Option<String>) -> Result<String, FaultError> {
-        let cluster = self.connect()?;
+        let cluster = self.survivors().await?.connect();
         let filter = TransactionFilter { states: vec!["Ongoing".into()], ..Default::default() };
         let open = transactions::list(&cluster, filter).await?.values;
 
@@ -252,11 +254,14 @@ impl Injector {
 
     async fn fill_disks(&self, only: Option<u16>) -> Result<String, FaultError> {
         only.map(|broker| self.brokers.state(broker)).transpose()?;
-        let cluster = self.connect()?;
+        let survivors = self.survivors().await?;
         let brokers = only.map_or_else(|| self.brokers.ids(), |only| vec![only]);
 
         brokers.iter().try_for_each(|broker| self.disks.fill(*broker))?;
-        self.disks.until_noticed(&cluster, &self.brokers.running()).await?;
+        if let Err(why) = self.disks.until_noticed(&survivors.connect(), &survivors.ids).await {
+            self.disks.release();
+            return Err(why);
+        }
 
         let ids: Vec<i32> = brokers.into_iter().map(i32::from).collect();
         Ok(format!("the disk is full on broker {}", list(&ids)))
@@ -269,7 +274,9 @@ impl Injector {
         self.brokers.heal().await?;
 
         if was_full {
-            self.disks.until_noticed(&self.connect()?, &self.brokers.ids()).await?;
+            let serving = AllBrokers::connect(&self.addresses);
+            serving.until_all_serve().await.map_err(FaultError::NotWhole)?;
+            self.disks.until_noticed(&serving.0[0], &self.brokers.ids()).await?;
         }
         self.until_whole().await.map(|()| "all faults have ended".into())
     }
@@ -330,7 +337,7 @@ impl Injector {
             topics: Vec::new(),
             groups: Vec::new(),
         };
-        let Ok(cluster) = self.connect() else { return targets };
+        let Ok(cluster) = self.survivors().await.map(|it| it.connect()) else { return targets };
 
         let topics = topics::list(&cluster).await.unwrap_or_default();
         targets
@@ -347,15 +354,9 @@ impl Injector {
         AllBrokers::connect(&self.addresses).until_whole(&[]).await.map_err(FaultError::NotWhole)
     }
 
-    fn connect(&self) -> Result<Connection, FaultError> {
-        Ok(readiness::connect(&self.running_addresses()?, TIMEOUT))
-    }
-
-    fn running_addresses(&self) -> Result<Vec<SocketAddr>, FaultError> {
-        let running = self.brokers.running();
-        if running.is_empty() {
-            return Err(FaultError::NotNow("no broker is running; `heal` starts them".into()));
-        }
-        Ok(running.into_iter().map(|id| self.addresses[usize::from(id) - 1]).collect())
+    async fn survivors(&self) -> Result<Survivors, FaultError> {
+        Survivors::find(&self.addresses, &self.brokers.running(), &self.traffic.links)?
+            .settled()
+            .await
     }
 }

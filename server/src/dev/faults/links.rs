@@ -44,6 +44,14 @@ impl Links {
         self.0.borrow().iter().any(|(_, trouble)| *trouble == Trouble::Cut)
     }
 
+    /// Returns how many of these brokers a broker reaches, itself included.
+    pub(super) fn reached_by(&self, broker: u16, brokers: &[u16]) -> usize {
+        let is_cut = |other: u16| {
+            worst(&self.0.borrow(), &[broker, other].map(End::Broker)) == Some(Trouble::Cut)
+        };
+        brokers.iter().filter(|other| **other == broker || !is_cut(**other)).count()
+    }
+
     /// Waits until bytes that have entered the link between two single ends may leave it.
     pub(super) async fn cross(&self, link: &[End; 2], entered: Instant) {
         let mut changes = self.0.subscribe();

@@ -16,4 +16,5 @@ mod peer_proxy;
 mod processes;
 pub(super) mod proxies;
 mod request_rules;
+mod survivors;
 mod traffic;

@@ -24,6 +24,22 @@ const BACKGROUND: [ApiKey; 4] = [
     ApiKey::GetTelemetrySubscriptions,
     ApiKey::PushTelemetry,
 ];
+/// The APIs for which a rule may name a topic.
+const ABOUT_TOPICS: [ApiKey; 13] = [
+    ApiKey::Produce,
+    ApiKey::Fetch,
+    ApiKey::Metadata,
+    ApiKey::ListOffsets,
+    ApiKey::OffsetCommit,
+    ApiKey::OffsetFetch,
+    ApiKey::OffsetForLeaderEpoch,
+    ApiKey::TxnOffsetCommit,
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::CreatePartitions,
+    ApiKey::DeleteTopics,
+    ApiKey::DeleteRecords,
+    ApiKey::DescribeConfigs,
+];
 /// The errors of a whole fetch. All others are those of its partitions.
 const OF_FETCH_SESSIONS: [ErrorCode; 3] = [
     ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
@@ -206,18 +222,23 @@ impl fmt::Display for Rule {
 }
 
 /// Returns the APIs of a name in any case, with or without hyphens.
-pub(super) fn apis_named(name: &str) -> Result<Vec<ApiKey>, FaultError> {
+pub(super) fn apis_named(name: &str, is_about_a_topic: bool) -> Result<Vec<ApiKey>, FaultError> {
     let bare = name.replace(['-', '_'], "");
     if bare.eq_ignore_ascii_case("commit") {
-        return Ok(vec![ApiKey::OffsetCommit, ApiKey::EndTxn]);
+        let of_transactions =
+            if is_about_a_topic { ApiKey::TxnOffsetCommit } else { ApiKey::EndTxn };
+        return Ok(vec![ApiKey::OffsetCommit, of_transactions]);
     }
 
-    let found = ApiKey::ALL.iter().find(|api| api.name().eq_ignore_ascii_case(&bare));
-    found.map(|api| vec![*api]).ok_or_else(|| {
-        FaultError::Invalid(format!(
+    match ApiKey::ALL.iter().find(|api| api.name().eq_ignore_ascii_case(&bare)) {
+        Some(api) if is_about_a_topic && !ABOUT_TOPICS.contains(api) => {
+            Err(FaultError::Invalid(format!("a fault for {} cannot name a topic", api.name())))
+        }
+        Some(api) => Ok(vec![*api]),
+        None => Err(FaultError::Invalid(format!(
             "no API is called {name:?}; write commit, or Kafka's name, such as Produce, Fetch or OffsetCommit"
-        ))
-    })
+        ))),
+    }
 }
 
 /// Returns the error of a name or a number.
