@@ -1,15 +1,23 @@
-"""The checks that take minutes: the wheel and the crate, each built from the last commit, and many starts."""
+"""The checks that take minutes: the wheel and the crate, each built from the last commit, Jest, Vitest, and many starts."""
 
 import re
 import sys
 
 from test_lifecycle import start_and_stop
-from test_packages import ROOT, WITHOUT_BINARY, example
+from test_packages import ROOT, WITHOUT_BINARY, example, install_npm_package
 from tools import sh
 
 
 def test_500_starts_and_stops_leave_nothing(tmp_path):
     start_and_stop(tmp_path, 500)
+
+
+def test_npm_package_with_jest_and_vitest(tmp_path):
+    project = example("node", tmp_path)
+    install_npm_package(project)
+
+    sh("npx", "jest", "with-jest", cwd=project, env=WITHOUT_BINARY)
+    sh("npx", "vitest", "run", "with-vitest", cwd=project, env=WITHOUT_BINARY)
 
 
 def test_wheel_from_a_git_url(tmp_path):

@@ -17,6 +17,12 @@ def example(language, directory):
     return shutil.copytree(HERE / "examples" / language, directory / language)
 
 
+def install_npm_package(project):
+    package = shutil.copytree(ROOT / "server/testing/node", project.parent / "package")
+    sh("npm", "pack", package, cwd=project)
+    sh("npm", "install", "--no-audit", "--no-fund", "./quipu-test-0.1.0.tgz", cwd=project)
+
+
 def with_quipu_in_path(directory):
     (directory / "quipu").symlink_to(BINARY)
     return os.environ | {"PATH": f"{directory}:{os.environ['PATH']}"}
@@ -29,26 +35,25 @@ def test_failed_pytest_shows_the_log_and_the_faults(tmp_path):
     assert REPORTED in shown and "opened the data directory" in shown
 
 
-def test_npm_package_with_three_runners(tmp_path):
+def test_npm_package(tmp_path):
     project = example("node", tmp_path)
-    package = shutil.copytree(ROOT / "server/testing/node", tmp_path / "package")
-    sh("npm", "pack", package, cwd=project)
-    sh("npm", "install", "--no-audit", "--no-fund", "./quipu-test-0.1.0.tgz", cwd=project)
-
-    for command in ["node", "--test", "with-node.js"], ["npx", "jest", "with-jest"], ["npx", "vitest", "run", "with-vitest"]:
-        sh(*command, cwd=project, env=WITHOUT_BINARY)
+    # Even with --omit, npm would look up the hundreds of packages of the other runners.
+    sh("npm", "pkg", "delete", "devDependencies", cwd=project)
+    install_npm_package(project)
+    sh("node", "--test", "with-node.js", cwd=project, env=WITHOUT_BINARY)
 
     failing = "require('quipu-test').withCluster({}, async (c) => { await c.fault({fault: 'kill', broker: 2}); throw 1; })"
     assert REPORTED in attempt("node", "-e", failing, cwd=project, env=WITHOUT_BINARY).stderr
 
 
 def test_crate():
+    crate = ROOT / "server/testing/rust"
     environment = os.environ | {"CARGO_TARGET_DIR": str(ROOT / "target/test-cluster/rust")}
-    for crate in ROOT / "server/testing/rust", HERE / "examples/rust":
-        sh("cargo", "fmt", "--check", cwd=crate)
-        sh("cargo", "clippy", "--all-targets", "--", "-D", "warnings", cwd=crate, env=environment)
 
-    assert "1 passed" in sh("cargo", "test", "--locked", cwd=HERE / "examples/rust", env=environment)
+    sh("cargo", "fmt", "--check", cwd=HERE / "examples/rust")
+    sh("cargo", "fmt", "--check", cwd=crate)
+    sh("cargo", "clippy", "--locked", "--all-targets", "--", "-D", "warnings", cwd=crate, env=environment)
+    assert "2 passed" in sh("cargo", "test", "--locked", cwd=crate, env=environment)
 
 
 def test_go_example(tmp_path):

@@ -134,7 +134,7 @@ pub(crate) const STEPS: &[Step] = &[
         "the wheel and the crate from a git URL, and 500 starts",
         Work::Command(test_packages),
     )
-    .counts(3),
+    .counts(4),
     step(Phase::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Phase::Test,

@@ -8,7 +8,7 @@ fn main() {
     println!("cargo::rerun-if-env-changed=QUIPU_BINARY");
 
     let binary = env::var_os("QUIPU_BINARY").map_or_else(build, PathBuf::from);
-    println!("cargo::rustc-env=QUIPU_TEST_BINARY={}", binary.display());
+    println!("cargo::rustc-env=BUILT_QUIPU={}", binary.display());
 }
 
 fn build() -> PathBuf {

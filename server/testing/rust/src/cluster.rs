@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::fault::Fault;
 
-const BINARY: &str = env!("QUIPU_TEST_BINARY");
+const BINARY: &str = env!("BUILT_QUIPU");
 
 /// Running brokers. They end when this is dropped, or with the process.
 #[derive(Debug)]
