@@ -26,6 +26,9 @@ fn build() -> PathBuf {
         .arg(checkout.join("Cargo.toml"));
     cargo.arg("--target-dir").arg(&target).args((profile == "release").then_some("--release"));
 
+    // The user's own build holds the lock of a directory that their configuration may name.
+    cargo.env("CARGO_BUILD_BUILD_DIR", &target);
+
     // The lints, the flags and the target of the user's build are not meant for the server.
     for name in
         ["RUSTC_WORKSPACE_WRAPPER", "CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS", "CARGO_BUILD_TARGET"]
