@@ -12,7 +12,7 @@ use crate::ids::TopicId;
 use crate::time::Instant;
 
 /// All partitions of a topic have a turn within so many of the balancer's intervals.
-const INTERVALS: u64 = 8;
+const INTERVALS: u32 = 8;
 /// How long a turn is kept. Those of a large topic come more often than the balancer's ticks.
 const KEPT: Duration = Duration::from_millis(200);
 
@@ -34,8 +34,11 @@ impl LeaderTurns {
             return false;
         }
 
-        let period = Duration::from_millis(INTERVALS * config.interval_ms.unsigned_abs());
-        *next = (*next).max(now - KEPT) + period / partitions.max(1) as u32;
+        // A small topic must not make a drain look stuck.
+        let interval = Duration::from_millis(config.interval_ms.unsigned_abs());
+        let pause = (interval * INTERVALS / partitions.max(1) as u32).min(interval / 2);
+
+        *next = (*next).max(now - KEPT) + pause;
         true
     }
 
@@ -67,8 +70,12 @@ mod tests {
 
     #[test]
     fn half_of_a_topic_has_its_turn_in_a_minute() {
-        assert_eq!(turns(1), 1);
         assert_eq!(turns(16), 8);
         assert!((4_950..=5_000).contains(&turns(10_000)));
+    }
+
+    #[test]
+    fn small_topic_waits_half_an_interval() {
+        assert_eq!(turns(1), 8);
     }
 }

@@ -217,7 +217,7 @@ impl Balancer {
         let now = step.now.mono;
         let Amount { moves, bytes } = plan.queued;
         let reason = plan.reason;
-        let was_idle = self.running.is_empty();
+        let was_idle = self.running.is_empty() && !self.runs_plan(state, config);
         if was_idle {
             self.completed = Amount::default();
             self.idle_at = now;
