@@ -237,7 +237,7 @@ impl Injector {
     async fn expire_transactions(&self, only: Option<String>) -> Result<String, FaultError> {
         let cluster = self.survivors().await?.connect();
         let filter = TransactionFilter { states: vec!["Ongoing".into()], ..Default::default() };
-        let open = transactions::list(&cluster, filter).await?.values;
+        let open = transactions::list(&cluster, filter).await?.into_result()?;
 
         let mut ids: Vec<String> = open.into_iter().map(|(_, it)| it.transactional_id).collect();
         ids.retain(|id| only.as_ref().is_none_or(|only| id == only));
@@ -313,17 +313,17 @@ impl Injector {
                 () = sleep_until(end.min(Instant::now() + pause)) => Instant::now() < end,
             }
         };
-        let note = |outcome: Result<String, FaultError>| match outcome {
+        let note = |what: &str, outcome: Result<String, FaultError>| match outcome {
             Ok(done) => self.journal.fault(&format!("mix {seed}: {done}")),
-            Err(why) => self.journal.fault(&format!("mix {seed}: left out, since {why}")),
+            Err(why) => self.journal.fault(&format!("mix {seed}: {what} has failed: {why}")),
         };
 
         for number in 0.. {
             let step = mix::step(seed, number, &self.targets().await);
-            note(self.cause_single(step.fault).await);
+            note("a fault", self.cause_single(step.fault).await);
 
             let goes_on = goes_on_after(step.lasts).await;
-            note(self.heal().await);
+            note("healing", self.heal().await);
             if !goes_on || !goes_on_after(step.calm).await {
                 return;
             }
