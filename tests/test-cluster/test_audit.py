@@ -57,3 +57,6 @@ def test_empty_missing_and_large_topics(quipu):
 
     send(quipu.bootstrap, [1, 2])
     assert "--max-records raises the limit" in audit(quipu, "t", "--id-key", "--max-records=1")[2]
+
+    send(quipu.bootstrap, ["x" * 1000], topic="u")
+    assert "--max-records raises the limit" in audit(quipu, "u", "--id-key", "--max-records=5")[2]

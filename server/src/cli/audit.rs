@@ -42,7 +42,8 @@ pub(crate) struct AuditArgs {
     /// Also read the records of aborted and open transactions
     #[arg(long)]
     uncommitted: bool,
-    /// The most records of a topic; each takes about 150 bytes of memory
+    /// The most records of a topic, whose ids are kept in memory; a long id counts once more for
+    /// each 128 bytes
     #[arg(long, value_name = "N", default_value_t = 10_000_000)]
     max_records: usize,
     #[command(flatten)]
@@ -132,7 +133,7 @@ impl AuditArgs {
                 other => complain_once(&mut said, &other),
             }
 
-            if found.len() > self.max_records {
+            if found.weight > self.max_records {
                 return Err(CommandError::TooManyToAudit {
                     topic: name.into(),
                     most: self.max_records,

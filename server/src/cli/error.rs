@@ -250,7 +250,7 @@ pub(crate) enum CommandError {
     #[error("cannot read the password from standard input: {cause}")]
     ReadPassword { cause: io::Error },
     #[error(
-        "{topic} has more than {most} records, whose ids are kept in memory; --max-records raises the limit"
+        "{topic} has more than {most} records, or too many long ids to keep in memory; --max-records raises the limit"
     )]
     TooManyToAudit { topic: String, most: usize },
     #[error("cannot write: {0}")]

@@ -7,6 +7,8 @@ use clap::ValueEnum;
 
 /// The most examples of one kind.
 const EXAMPLES: usize = 10;
+/// An id counts as one more record for each so many bytes, since it may be a whole value.
+const ID_BYTES: usize = 128;
 
 /// Where a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +26,8 @@ pub(super) struct Records {
     /// Where open transactions begin, and how many offsets they hide.
     pub(super) hidden: Vec<(Place, u64)>,
     count: usize,
+    /// The number of records, with long ids counted as several.
+    pub(super) weight: usize,
 }
 
 /// A kind of finding.
@@ -73,16 +77,14 @@ struct Ranked<'a, S> {
 impl Records {
     pub(super) fn add(&mut self, id: Option<String>, place: Place) {
         self.count += 1;
+        self.weight += 1 + id.as_ref().map_or(0, |id| id.len() / ID_BYTES);
+
         match id {
             Some(id) => {
                 self.by_id.entry(id.into()).or_insert_with(|| Vec::with_capacity(1)).push(place)
             }
             None => self.without_id.push(place),
         }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.count
     }
 }
 
