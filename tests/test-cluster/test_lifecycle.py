@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 import pytest
+from confluent_kafka.admin import AdminClient
 from quipu_test import Cluster, QuipuError
 from tools import BINARY, DEV, PATIENCE_S, attempt, leaders, member, processes_of, ready_line, send, sh, spawn, until
 
@@ -116,6 +117,9 @@ def test_data_outlasts_a_cluster_that_is_not_ephemeral(tmp_path):
 
 @pytest.mark.quipu(topics={"t": 1})
 def test_first_group_does_not_wait(quipu):
+    admin = AdminClient({"bootstrap.servers": quipu.bootstrap})
+    assert "__consumer_offsets" in admin.list_topics(timeout=PATIENCE_S).topics
+
     with member(quipu.bootstrap):
         flags = ["--bootstrap-server", quipu.bootstrap, "--describe", "--all", "--broker", 1]
         configs = sh(BINARY, "kafka", "kafka-configs", *flags)
