@@ -19,7 +19,6 @@ pub(crate) struct DevArgs {
     /// The number of brokers
     #[arg(
         long,
-        alias = "brokers",
         value_name = "COUNT",
         default_value_t = 3,
         value_parser = clap::value_parser!(u16).range(1..=9)
