@@ -78,6 +78,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         );
     }
 
+    // The data of an ephemeral cluster is not meant to last.
     for dir in draft.settings.log_dirs().into_iter().filter(|_| !test_mode::skips_syncs()) {
         if let Some(warning) = check_lasting(Path::new(&dir))? {
             warn!("{warning}");

@@ -6,8 +6,6 @@ pub(crate) mod shard_ownership;
 pub(crate) mod timers;
 pub(crate) mod uncommitted;
 
-pub use shard_ownership::partition_for;
-
 use bytes::Bytes;
 
 use crate::caller::ReplyTo;
@@ -16,7 +14,7 @@ use crate::time::Now;
 use crate::wire::Response;
 use crate::wire::messages::create_topics::CreatableTopic;
 
-pub use shard_ownership::{ShardLogs, Shards};
+pub use shard_ownership::{ShardLogs, Shards, partition_for};
 
 /// A record of a coordinator's partition: a decision, by key. The last record of each key counts.
 #[derive(Clone, Debug, PartialEq, Eq)]

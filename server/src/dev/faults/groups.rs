@@ -24,9 +24,9 @@ use crate::entropy::entropy;
 
 /// The session timeout of the member that joins.
 const SESSION_MS: i32 = 10_000;
-/// So many heartbeat intervals of the others, it waits for a partition in the consumer protocol.
+/// The heartbeat intervals for which that member waits for a partition in the consumer protocol.
 const INTERVALS: u32 = 4;
-/// How long it stays in a classic group, so that the others get their assignments too.
+/// How long that member stays in a classic group, so that the others get their assignments too.
 const STAY: Duration = Duration::from_millis(200);
 const HEARTBEAT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -163,7 +163,7 @@ fn subscription_like_the_first(group: &DescribedGroup) -> Bytes {
     let theirs = &group.members[0].member_metadata;
     let decoded = decode_subscription(theirs).ok().filter(|_| group.protocol_type == "consumer");
 
-    // The version stays: librdkafka's sticky assignor crashes on a subscription of version 0.
+    // librdkafka's sticky assignor crashes on a subscription of version 0 without user data.
     let own = decoded.and_then(|(version, theirs)| {
         let is_sticky = group.protocol_data.ends_with("sticky");
         let user_data = if is_sticky { Some(Bytes::new()) } else { theirs.user_data };

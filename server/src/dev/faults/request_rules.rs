@@ -51,7 +51,7 @@ const OF_FETCH_SESSIONS: [ErrorCode; 3] = [
 pub(super) struct Rule {
     /// The error. Without one, the answer is lost.
     pub(super) error: Option<ErrorCode>,
-    /// No API stands for all but those of the background.
+    /// The APIs to strike. An empty list means all except [`BACKGROUND`].
     pub(super) apis: Vec<ApiKey>,
     pub(super) topic: Option<(String, TopicId)>,
     pub(super) client: Option<String>,

@@ -102,7 +102,7 @@ impl<'a> Mover<'a> {
             let busy: Vec<BrokerId> = planned.targets().chain(state.leader).collect();
             let is_full = |id| copies.get(id).is_some_and(|it| *it >= config.moves_per_broker);
             let is_busy = planned.reason != Reason::Leaders && busy.iter().any(is_full);
-            if is_busy || !self.has_turn(&planned, state, turns) {
+            if is_busy || !self.take_turn(&planned, state, turns) {
                 plan.queue.push_back(planned);
                 continue;
             }
@@ -119,8 +119,9 @@ impl<'a> Mover<'a> {
         }
     }
 
-    /// Returns whether a move keeps the leader, or may change it now. Healing never waits.
-    fn has_turn(
+    /// Takes the topic's turn if a move changes the leader. Returns false if the move must wait for
+    /// it. Healing never waits.
+    fn take_turn(
         &self,
         planned: &PlannedMove,
         state: &PartitionState,
