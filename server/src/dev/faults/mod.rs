@@ -1,5 +1,6 @@
 //! The faults of a cluster for tests. They are caused from outside the brokers: by signals, by proxies
-//! in front of them, and by ordinary requests. So `quipu serve` has no code for them.
+//! in front of them, and by ordinary requests. Only a full disk needs a flag of the broker, which
+//! `quipu serve` does not have.
 
 mod client_proxy;
 pub(super) mod command;
