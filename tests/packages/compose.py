@@ -1,5 +1,5 @@
 """Runs docs/compose.yaml with podman-compose, with faults under load."""
-import os, subprocess, tempfile, threading, time
+import os, re, subprocess, tempfile, threading, time
 
 from commands import PATIENCE_S, ROOT, Container, attempt, sh, until
 
@@ -48,11 +48,12 @@ class Writer(threading.Thread):
 
     def wait_for_progress(self):
         def ends():
-            lines = attempt(*KCAT, "-Q", *(f"-t{self.topic}:{n}:-1" for n in range(3))).stdout.splitlines()
-            return [int(line.split()[-1]) for line in sorted(lines)]
-        before = []
-        until("all partitions have a leader", lambda: before.clear() or before.extend(ends()) or len(before) == 3)
-        until(f"each partition of {self.topic} grows", lambda: sum(now > then + 100 for now, then in zip(ends(), before)) == 3)
+            # During an election, kcat prints a partition's error after its offset.
+            shown = attempt(*KCAT, "-Q", *(f"-t{self.topic}:{n}:-1" for n in range(3))).stdout
+            return {partition: int(end) for partition, end in re.findall(r"\[(\d)\] offset (\d+)$", shown, re.MULTILINE)}
+        before = {}
+        until("all partitions have a leader", lambda: before.update(ends()) or len(before) == 3)
+        until(f"each partition of {self.topic} grows", lambda: sum(end > before[at] + 100 for at, end in ends().items()) == 3)
 
     def check(self):
         for read in (sh(*KCAT, "-C", "-e", "-q", "-t", self.topic),
