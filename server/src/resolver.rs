@@ -14,9 +14,6 @@ use resolv_conf::Config;
 
 use self::name_servers::{LookupError, NameServers};
 
-/// Whether this binary must not use the system's resolver.
-pub(crate) const IS_NEEDED: bool = cfg!(target_feature = "crt-static");
-
 /// The port of name servers.
 const DNS_PORT: u16 = 53;
 

@@ -1,0 +1,72 @@
+//! The broker and its command line, which the `quipu` binary runs.
+//!
+//! This is a library so that the static binary of the packages is only linked again, and not
+//! compiled again.
+
+mod addresses;
+mod banner;
+mod cli;
+mod console;
+mod data_dir;
+mod descriptors;
+mod dev;
+mod disk;
+mod endpoint;
+mod entropy;
+mod generate;
+mod lane_count;
+mod logs;
+mod memory_limit;
+mod monitoring;
+mod plan;
+mod platform;
+mod resolver;
+mod security;
+mod serve;
+mod settings;
+mod signals;
+mod systemd;
+mod voter_search;
+
+use std::process::ExitCode;
+
+use clap::CommandFactory;
+
+use crate::cli::{Cli, Command, LocalCommand};
+
+/// How the binary is linked with the C library.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Linking {
+    /// It loads the system's library.
+    Dynamic,
+    /// It contains the library, and so must not use the system's resolver.
+    Static,
+}
+
+/// Runs the command of this process's arguments.
+pub fn run(linking: Linking) -> ExitCode {
+    if linking == Linking::Static {
+        quipu_net::names::set_resolver(resolver::look_up);
+    }
+
+    if let Some(code) = cli::scripts::run_if_linked() {
+        return code;
+    }
+
+    match Command::read() {
+        Command::Serve(args) => serve::run(&args),
+        Command::Generate(what) => what.run(Cli::command()),
+        Command::Local(LocalCommand::Dev(args)) => dev::run(&args),
+        Command::Local(LocalCommand::DevBroker { disk, serve }) => {
+            disk.enter();
+            serve::run(&serve)
+        }
+        Command::Local(LocalCommand::DevCleanup { name }) => dev::ephemeral::clean_up(&name),
+        Command::Console(args) => args.run(),
+        Command::Tool(tool) => {
+            signals::end_as_process_1();
+            tool.run()
+        }
+        Command::Kafka(args) => args.run(),
+    }
+}
