@@ -37,6 +37,7 @@ cargo xtask COMMAND
   test STEP..                   only the named steps (`cargo xtask steps` lists them)
   test --except STEP..          all but the named steps
   prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
+  prove --minutes N --except SEARCH..  all but the named searches
   steps                         the steps of `test`, in order, and those that run only when named
   dependencies                  licences, sources, banned crates and features alone
   wire-schema                   the wire tables, field by field: MESSAGE VERSION PATH TYPE NULL TAG

@@ -32,7 +32,7 @@ const SEARCHES: [Search; 9] = [
         "racks",
         "seeds of 20 to 50 brokers that join, are drained and lose a rack",
         15,
-        |time| seeds::search(Taker::Sweep("racks"), time),
+        |time| seeds::search_at_least_once(Taker::Sweep("racks"), time),
     ),
     search(
         "chaos",
@@ -62,41 +62,58 @@ const fn search(
 /// The time limit of each build, on a slow machine.
 const BUILD_LIMIT: Duration = Duration::from_secs(3600);
 
-/// Runs `cargo xtask prove --minutes N`. The builds come first and do not count.
+/// Runs `cargo xtask prove --minutes N [--except SEARCH..]`. The builds come first and do not
+/// count.
 pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
-    let minutes = minutes(args)?;
-    for build in [
-        builds::server(),
-        builds::simulator(),
-        CHAOS.build(),
-        simulators::madsim_build(),
-        fuzz::build(),
-    ] {
+    let (minutes, left_out) = arguments(args)?;
+    let searches: Vec<&Search> =
+        SEARCHES.iter().filter(|search| !left_out.contains(&search.name)).collect();
+
+    let builds = [builds::server(), builds::simulator(), CHAOS.build(), simulators::madsim_build()];
+    let fuzzers = (!left_out.contains(&"fuzz")).then(fuzz::build);
+    for build in builds.into_iter().chain(fuzzers) {
         run(build, BUILD_LIMIT).1?;
     }
-    let progress = Progress::of(SEARCHES.len());
+
+    let progress = Progress::of(searches.len());
     let until = Instant::now() + Duration::from_secs(60 * minutes);
-    let lines = progress.shown(|| {
-        let shared = |(at, search)| {
+    let mut lines = progress.shown(|| {
+        let shared = |(at, search): (usize, &&Search)| {
             let left = until.saturating_duration_since(Instant::now());
-            perform(
-                search,
-                share(left, SEARCHES[at..].iter().map(|search| search.weight)),
-                &progress,
-            )
+            let weights = searches[at..].iter().map(|search| search.weight);
+            perform(search, share(left, weights), &progress)
         };
-        SEARCHES.iter().enumerate().map(shared).collect::<Vec<Line>>()
+        searches.iter().enumerate().map(shared).collect::<Vec<Line>>()
     });
+
+    lines.extend(left_out.iter().map(|name| Line {
+        name: name.to_string(),
+        outcome: Outcome::Skipped("--except names it".into()),
+        tally: Tally::default(),
+        took: Duration::ZERO,
+    }));
     report::finish(&lines, progress.elapsed())
 }
 
-fn minutes(args: &[&str]) -> Result<u64, String> {
-    match args {
-        ["--minutes", number] => match number.parse() {
-            Ok(minutes @ 1..) => Ok(minutes),
-            _ => Err(format!("`{number}` is no number of minutes; write 1 or more")),
-        },
-        other => Err(format!("prove takes `--minutes N`, not `{}`", other.join(" "))),
+/// Returns the minutes, and the names of the searches that are left out.
+fn arguments<'a>(args: &'a [&'a str]) -> Result<(u64, &'a [&'a str]), String> {
+    let (number, left_out) = match args {
+        ["--minutes", number] => (number, &[][..]),
+        ["--minutes", number, "--except", names @ ..] => (number, names),
+        other => {
+            let given = other.join(" ");
+            return Err(format!("prove takes `--minutes N [--except SEARCH..]`, not `{given}`"));
+        }
+    };
+
+    let known = SEARCHES.map(|search| search.name);
+    if let Some(name) = left_out.iter().find(|name| !known.contains(name)) {
+        return Err(format!("no search is called `{name}`; there are {}", known.join(", ")));
+    }
+
+    match number.parse() {
+        Ok(minutes @ 1..) => Ok((minutes, left_out)),
+        _ => Err(format!("`{number}` is no number of minutes; write 1 or more")),
     }
 }
 
@@ -124,8 +141,16 @@ fn unused_time_goes_to_the_next_search() {
 
 #[test]
 fn prove_takes_a_number_of_minutes() {
-    assert_eq!(minutes(&["--minutes", "15"]), Ok(15));
+    assert_eq!(arguments(&["--minutes", "15"]), Ok((15, &[][..])));
     for wrong in [&[][..], &["--minutes"], &["--minutes", "0"], &["--minutes", "x"], &["15"]] {
-        assert!(minutes(wrong).is_err(), "{wrong:?}");
+        assert!(arguments(wrong).is_err(), "{wrong:?}");
     }
+}
+
+#[test]
+fn only_known_searches_are_left_out() {
+    assert_eq!(arguments(&["--minutes", "5", "--except", "fuzz"]), Ok((5, &["fuzz"][..])));
+
+    let misspelt = arguments(&["--minutes", "5", "--except", "fuz"]);
+    assert!(misspelt.is_err_and(|why| why.contains("`fuz`") && why.contains("fuzz, mutants")));
 }

@@ -87,6 +87,11 @@ pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
     (Tally { passed: done as usize, failed: 0, skipped: 0 }, outcome)
 }
 
+/// Does the same, but runs the first batch however little time there is.
+pub(crate) fn search_at_least_once(taker: Taker, time: Duration) -> (Tally, Outcome) {
+    search(taker, time.max(taker.first_batch().planned))
+}
+
 /// Runs these seeds and returns how many checks passed.
 fn take(taker: Taker, seeds: &Range<u64>, limit: Duration) -> Result<usize, String> {
     let longer =

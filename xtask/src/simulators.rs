@@ -61,13 +61,32 @@ pub(crate) fn madsim(seeds: &Range<u64>) -> Command {
 
 /// Returns the `cargo simtest` command for the tests of the shell on madsim.
 fn simtest() -> Command {
-    let mut command = cargo(&["simtest", "--locked"]);
+    // With the server's features, core is the one that the simulator was built with.
+    on_madsim(cargo(&["simtest", "--locked", "-p", "quipu"]))
+}
+
+/// Runs clippy for the code that `cfg(madsim)` hides from other builds.
+pub(crate) fn madsim_clippy() -> Command {
+    // With the workspace's features, core is the one that the step `clippy` has checked.
+    let mut command = on_madsim(cargo(&[
+        "clippy",
+        "--config=.cargo/madsim.toml",
+        "--target-dir=target/madsim",
+        "--workspace",
+        "--locked",
+        "--example=until_broken",
+    ]));
+    command.args(["--", "-D", "warnings"]);
+    command
+}
+
+/// Selects the tests of the shell on madsim.
+fn on_madsim(mut command: Command) -> Command {
     for name in madsim_tests() {
         command.args(["--test", &name]);
     }
-    // RUSTFLAGS would replace the flags of the alias, and the tests would be built without the
-    // simulator.
-    command.env_remove("RUSTFLAGS");
+    // Another wrapper would replace the one that switches the simulator on.
+    command.env_remove("RUSTC_WRAPPER");
     command
 }
 

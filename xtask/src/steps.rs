@@ -142,8 +142,10 @@ pub(crate) const STEPS: &[Step] = &[
         "each package is installed, and a compose file runs",
         Work::Possible(packages),
     )
-    .counts(8),
-    step(Phase::Test, "fuzzers", "a build of the fuzz targets", Work::Command(fuzz::build)),
+    .counts(7),
+    step(Phase::Named, "install", "`cargo install` from the last commit", Work::Command(install))
+        .counts(1),
+    step(Phase::Named, "fuzzers", "a build of the fuzz targets", Work::Command(fuzz::build)),
     step(Phase::Test, "wire", "our wire tables against Kafka's definitions", Work::Possible(wire)),
     step(
         Phase::Beside,
@@ -182,7 +184,12 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Simulation(determinism),
     )
     .counts(40),
-    step(Phase::Beside, "lints", "no warning in what only madsim builds", Work::Command(lints)),
+    step(
+        Phase::Beside,
+        "lints",
+        "no warning in what only madsim builds",
+        Work::Command(simulators::madsim_clippy),
+    ),
     step(
         Phase::Beside,
         "planted",
@@ -263,29 +270,14 @@ fn advisories() -> Result<Command, String> {
 }
 
 fn clippy() -> Command {
-    cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])
+    let mut command = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
+    command.args(["--features=quipu-fuzz/libfuzzer", "--", "-D", "warnings"]);
+    command
 }
 
 /// Runs half of the work of `clippy`, for changes that touch no test.
 fn warnings() -> Command {
     cargo(&["clippy", "--workspace", "--locked", "--", "-D", "warnings"])
-}
-
-/// Runs clippy for the code that `cfg(madsim)` hides from the other step.
-fn lints() -> Command {
-    let madsim = "target.'cfg(all())'.rustflags=['--cfg=madsim']";
-    let packages = ["-p", "quipu-net", "-p", "quipu-sim", "--all-targets", "--locked"];
-    let mut command = cargo(&[
-        "clippy",
-        "--config",
-        madsim,
-        "--target-dir",
-        "target/madsim",
-        "--profile",
-        "madsim",
-    ]);
-    command.args(packages).args(["--", "-D", "warnings"]).env_remove("RUSTFLAGS");
-    command
 }
 
 fn core() -> Command {
@@ -339,6 +331,8 @@ fn check_documents() -> Result<String, String> {
 fn docs() -> Command {
     let mut command =
         cargo(&["doc", "--workspace", "--no-deps", "--document-private-items", "--locked"]);
+    // With the examples, the dependencies have the features with which clippy has checked them.
+    command.args(["--lib", "--bins", "--examples"]);
     command.env("RUSTDOCFLAGS", "-D warnings");
     command
 }
@@ -477,7 +471,14 @@ fn packages() -> Result<Command, String> {
     if !(is_root && has_tools) && std::env::var_os("CI").is_none() {
         return Err("it needs root, podman-compose, buildah and debootstrap".into());
     }
-    Ok(command("python3", &["tests/packages/run", "--profile", "sim"]))
+    Ok(command(
+        "python3",
+        &["tests/packages/run", "--profile=sim", "image", "compose", "tarball", "deb"],
+    ))
+}
+
+fn install() -> Command {
+    command("python3", &["tests/packages/run", "cargo"])
 }
 
 /// Checks what depends on the platform. Only a developer's machine may lack the other targets.

@@ -10,8 +10,8 @@ use super::patch::PlantedBug;
 /// The program that is built. It runs seeds until a claim breaks that should detect the bug.
 const PROGRAM: &str = "until_broken";
 
-/// The arguments with which cargo builds the shell on madsim, as `cargo simtest` does.
-const MADSIM: &[&str] = &["--config", "target.'cfg(all())'.rustflags=['--cfg=madsim']"];
+/// The configuration with which cargo builds the shell on madsim, as `cargo simtest` does.
+const MADSIM: &str = ".cargo/madsim.toml";
 
 /// The packages that get small codegen units, so that a bug changes little compiled code. The
 /// program is built from them again for each bug.
@@ -169,33 +169,24 @@ impl Workshop {
     }
 
     fn compile(&self, shell: bool, jobs: usize) -> Result<PathBuf, String> {
-        let profile = if shell { "madsim" } else { "sim" };
-        let mut cargo = self.cargo(&["build", "--profile", profile, "-p", "quipu-sim"], shell);
-        if !shell {
-            // The suite has compiled the dependencies with the server's features.
-            cargo.args(["-p", "quipu"]);
-        }
+        // The suite has compiled the dependencies with the server's features.
+        let mut cargo =
+            self.cargo(&["build", "--profile", "sim", "-p", "quipu-sim", "-p", "quipu"], shell);
         for package in REBUILT_PACKAGES {
             cargo.arg("--config").arg(format!("profile.sim.package.{package}.codegen-units=256"));
         }
 
         finish(cargo, jobs)?;
-        Ok(self.target(shell).join(profile).join("examples").join(PROGRAM))
+        Ok(self.target(shell).join("sim/examples").join(PROGRAM))
     }
 
     /// Type-checks the copy in the same way as the sources themselves are checked.
     fn type_check(&self, shell: bool, jobs: usize) -> Result<(), String> {
-        let packages: &[&str] = if shell {
-            &["check", "--profile", "madsim", "-p", "quipu-net", "-p", "quipu-sim"]
-        } else {
-            &["check", "--workspace"]
-        };
-        finish(self.cargo(packages, shell), jobs)
+        finish(self.cargo(&["check", "--workspace"], shell), jobs)
     }
 
     /// Returns the directory in which the sources themselves are built, because it has all external
-    /// packages already. Builds with madsim have their own directory, or each kind of build would
-    /// make cargo repeat the other.
+    /// packages already. The programs on madsim have their own, because their names are the same.
     fn target(&self, shell: bool) -> PathBuf {
         if shell { self.target.join("madsim") } else { self.target.clone() }
     }
@@ -210,8 +201,11 @@ impl Workshop {
             "--example",
             PROGRAM,
         ]);
-        cargo.args(if shell { MADSIM } else { &[] }).current_dir(&self.tree);
+        if shell {
+            cargo.arg("--config").arg(self.root.join(MADSIM)).env_remove("RUSTC_WRAPPER");
+        }
 
+        cargo.current_dir(&self.tree);
         cargo.env("CARGO_TARGET_DIR", self.target(shell)).env("CARGO_INCREMENTAL", "1");
         cargo.env("RUSTC_WORKSPACE_WRAPPER", WORKSPACE_WRAPPER);
         cargo
