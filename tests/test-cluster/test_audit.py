@@ -60,3 +60,15 @@ def test_empty_missing_and_large_topics(quipu):
 
     send(quipu.bootstrap, ["x" * 1000], topic="u")
     assert "--max-records raises the limit" in audit(quipu, "u", "--id-key", "--max-records=5")[2]
+
+
+def test_retriable_errors_are_retried_until_the_timeout(quipu):
+    send(quipu.bootstrap, [1])
+
+    quipu.error("LEADER_NOT_AVAILABLE", api="Metadata", topic="t", count=3)
+    code, found, _ = audit(quipu, "t", "--id-key")
+    assert (code, found["records"]) == (0, 1)
+
+    quipu.error("LEADER_NOT_AVAILABLE", api="Metadata", topic="t", count=1000)
+    code, _, said = audit(quipu, "t", "--id-key", "--timeout=1")
+    assert code == 1 and "LEADER_NOT_AVAILABLE" in said

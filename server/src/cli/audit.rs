@@ -1,5 +1,6 @@
 //! `quipu audit`: reads a topic to its end, and judges the ids of its records.
 
+mod end_offsets;
 mod findings;
 mod ids;
 mod report;
@@ -8,9 +9,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_admin::offsets::{END, offsets_at};
 use quipu_admin::text::named;
-use quipu_admin::topics;
 use quipu_client::{
     Command, ConsumerSettings, Event, Fetched, Isolation, Reset, Start, TopicPartition,
 };
@@ -87,9 +86,7 @@ impl AuditArgs {
     /// Reads the ids of a topic, up to the ends that it has now.
     async fn read(&self, name: &str) -> Result<Records, CommandError> {
         let admin = self.remote.reach().await?;
-        let topic = topics::find(&admin, name).await?;
-        let numbers: Vec<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
-        let mut ends = offsets_at(&admin, &topic, &numbers, END).await?;
+        let mut ends = end_offsets::wait_for(&admin, name, self.remote.timeout).await?;
         ends.retain(|_, end| *end > 0);
 
         let (cluster, mut events) =
