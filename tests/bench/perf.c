@@ -4,6 +4,7 @@
  *   perf consume BROKER TOPIC PARTITIONS COUNT                  prints: seconds, messages, bytes
  *   perf latency BROKER TOPIC SIZE RATE SECONDS ACKS            prints: p50 p99 p99.9 of ack and of end to end, in us
  *   perf paced BROKER TOPIC SIZE RATE SECONDS                   prints: p50 p99 p99.9 of acks=all on random partitions, in us
+ *   perf timeline BROKER TOPIC SIZE RATE                        as paced, until SIGTERM; prints for each record: second, us
  *   perf transactions BROKER TOPIC PARTITIONS COUNT             prints: p50 p99 p99.9 from begin to commit, in us
  *
  * It prints numbers; judging them is up to whoever called. Partition -1 sends every record to a random partition. The broker
@@ -13,6 +14,8 @@
  */
 #include <librdkafka/rdkafka.h>
 #include <librdkafka/rdkafka_mock.h>
+#include <limits.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -242,6 +245,34 @@ static int latency(char **a) {
     return 0;
 }
 
+static volatile sig_atomic_t is_ended;
+
+/* Returns a producer that sends each record at once, to a random partition. */
+static rd_kafka_t *paced_producer(const char *brokers, void (*delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *)) {
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    set(conf, "bootstrap.servers", brokers);
+    set(conf, "linger.ms", "0");
+    set(conf, "partitioner", "random");
+    set(conf, "sticky.partitioning.linger.ms", "0");
+    rd_kafka_conf_set_dr_msg_cb(conf, delivery);
+    return client(RD_KAFKA_PRODUCER, conf);
+}
+
+/* Sends up to `count` records at a fixed rate. Each begins with the time at which it was due. */
+static void send_paced(rd_kafka_t *rk, const char *topic, size_t size, long rate, long count) {
+    rd_kafka_topic_t *to = rd_kafka_topic_new(rk, topic, NULL);
+    char *value = calloc(1, size);
+    double start = now_s();
+
+    for (long i = 0; i < count && !is_ended; i++) {
+        double due = start + (double)i / rate;
+        struct timespec until = {(time_t)due, (long)((due - (time_t)due) * 1e9)};
+        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
+        memcpy(value, &due, sizeof due);
+        if (rd_kafka_produce(to, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL)) die("produce", topic);
+    }
+}
+
 /* Sends records at a fixed rate, each to a random partition. Those of the first second open the connections, and do not count. */
 static int paced(char **a) {
     const char *brokers = a[0], *topic = a[1];
@@ -250,26 +281,10 @@ static int paced(char **a) {
     wanted = rate * (1 + atol(a[4]));
     ack_us = malloc(wanted * sizeof *ack_us);
 
-    rd_kafka_conf_t *conf = rd_kafka_conf_new();
-    set(conf, "bootstrap.servers", brokers);
-    set(conf, "linger.ms", "0");
-    set(conf, "partitioner", "random");
-    set(conf, "sticky.partitioning.linger.ms", "0");
-    rd_kafka_conf_set_dr_msg_cb(conf, on_timed_delivery);
-    rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, conf);
-    rd_kafka_topic_t *to = rd_kafka_topic_new(rk, topic, NULL);
-
-    char *value = calloc(1, size);
+    rd_kafka_t *rk = paced_producer(brokers, on_timed_delivery);
     pthread_t poller;
     pthread_create(&poller, NULL, poll_deliveries, rk);
-    double start = now_s();
-    for (long i = 0; i < wanted; i++) {
-        double due = start + (double)i / rate;
-        struct timespec until = {(time_t)due, (long)((due - (time_t)due) * 1e9)};
-        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
-        memcpy(value, &due, sizeof due);
-        if (rd_kafka_produce(to, RD_KAFKA_PARTITION_UA, RD_KAFKA_MSG_F_COPY, value, size, NULL, 0, NULL)) die("produce", topic);
-    }
+    send_paced(rk, topic, size, rate, wanted);
 
     for (int i = 0; i < 1200 && acks_seen < wanted; i++) usleep(100000);
     polling = 0;
@@ -277,6 +292,36 @@ static int paced(char **a) {
     if (acks_seen != wanted) die("paced", "messages are missing");
     percentiles(ack_us + rate, wanted - rate);
     printf("\n");
+    return 0;
+}
+
+static void print_delivery(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque) {
+    (void)rk;
+    (void)opaque;
+    double due;
+    if (m->err) die("timeline", rd_kafka_err2str(m->err));
+    memcpy(&due, m->payload, sizeof due);
+    printf("%.3f %.0f\n", due, (now_s() - due) * 1e6);
+}
+
+static void end_timeline(int number) {
+    (void)number;
+    is_ended = 1;
+}
+
+/* Prints when each record was due, on the monotonic clock, and how long its acknowledgement took. */
+static int timeline(char **a) {
+    const char *brokers = a[0], *topic = a[1];
+    signal(SIGTERM, end_timeline);
+
+    rd_kafka_t *rk = paced_producer(brokers, print_delivery);
+    pthread_t poller;
+    pthread_create(&poller, NULL, poll_deliveries, rk);
+    send_paced(rk, topic, strtoul(a[2], 0, 10), atol(a[3]), LONG_MAX);
+
+    polling = 0;
+    pthread_join(poller, NULL);
+    if (rd_kafka_flush(rk, 120000)) die("timeline", "messages are missing");
     return 0;
 }
 
@@ -316,6 +361,7 @@ int main(int argc, char **argv) {
     if (argc == 6 && !strcmp(argv[1], "consume")) return consume(argv + 2);
     if (argc == 8 && !strcmp(argv[1], "latency")) return latency(argv + 2);
     if (argc == 7 && !strcmp(argv[1], "paced")) return paced(argv + 2);
+    if (argc == 6 && !strcmp(argv[1], "timeline")) return timeline(argv + 2);
     if (argc == 6 && !strcmp(argv[1], "transactions")) return transactions(argv + 2);
     fprintf(stderr, "see the head of perf.c\n");
     return 2;
