@@ -57,7 +57,7 @@ def drain(loads: Loads, megabytes: int) -> dict[str, float]:
             try:
                 time.sleep(CONNECTING_S + USUAL_S)
                 began = time.monotonic()
-                subprocess.run(decommission, capture_output=True, timeout=LIMIT_S, check=True)
+                subprocess.run(decommission, stdout=subprocess.DEVNULL, timeout=LIMIT_S, check=True)
                 ended = time.monotonic()
             finally:
                 producing.terminate()
