@@ -72,3 +72,12 @@ def test_retriable_errors_are_retried_until_the_timeout(quipu):
     quipu.error("LEADER_NOT_AVAILABLE", api="Metadata", topic="t", count=1000)
     code, _, said = audit(quipu, "t", "--id-key", "--timeout=1")
     assert code == 1 and "LEADER_NOT_AVAILABLE" in said
+
+
+@pytest.mark.quipu(brokers=3, topics={"t": 6})
+def test_leader_that_hangs_is_outwaited(quipu):
+    send(quipu.bootstrap, [1, 2, 3])
+    quipu.pause(2)
+
+    code, found, said = audit(quipu, "t", "--id-key", "--allow=reordered")
+    assert code == 0 and found["records"] == 3, said

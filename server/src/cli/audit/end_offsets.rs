@@ -8,12 +8,16 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::offsets::{END, offsets_at};
 use quipu_admin::topics;
-use tokio::time::{Instant, sleep};
+use tokio::time::{self, Instant, sleep};
 
 /// The pause before the next attempt.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Returns the end offset of each partition. Retriable errors are retried until the timeout.
+/// How long an attempt may take. A leader that hangs never answers, and is replaced meanwhile.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the end offset of each partition. Attempts are repeated until the timeout. The last one
+/// may take as long as any request, so that a slow cluster is served and a failure has its cause.
 pub(super) async fn wait_for(
     admin: &Connection,
     topic: &str,
@@ -21,14 +25,15 @@ pub(super) async fn wait_for(
 ) -> Result<BTreeMap<i32, i64>, AdminError> {
     let deadline = Instant::now() + timeout;
 
-    loop {
-        match request(admin, topic).await {
-            Err(error) if is_retriable(&error) && Instant::now() < deadline => {
-                sleep(RETRY_BACKOFF).await;
-            }
-            result => return result,
+    while Instant::now() < deadline {
+        match time::timeout(ATTEMPT_TIMEOUT, request(admin, topic)).await {
+            Ok(Err(error)) if is_retriable(&error) => sleep(RETRY_BACKOFF).await,
+            Ok(result) => return result,
+            Err(_elapsed) => {}
         }
     }
+
+    request(admin, topic).await
 }
 
 async fn request(admin: &Connection, topic: &str) -> Result<BTreeMap<i32, i64>, AdminError> {
