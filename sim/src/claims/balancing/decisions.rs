@@ -105,6 +105,8 @@ impl Decisions {
                     verdicts.extend(is_restarting.then(|| (RESTARTS_MOVE_NOTHING, Err(story()))));
                 }
             }
+            // A new topic, such as that of the first group, may need moves to get even.
+            MetadataRecord::TopicCreated { .. } if is_restarting => self.restarts_from = None,
             MetadataRecord::BrokerStopping { .. } if is_restarting => {
                 verdicts.push((RESTARTS_MOVE_NOTHING, Ok(())));
             }

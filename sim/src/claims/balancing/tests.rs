@@ -137,6 +137,25 @@ fn nothing_moves_once_restarts_begin() {
 }
 
 #[test]
+fn topic_created_after_restarts_may_be_moved() {
+    let moved_after_creation_at = |now| {
+        let mut decisions = cluster(&[&[1, 2]], Some(SECOND));
+        let created = MetadataRecord::TopicCreated {
+            id: TopicId([8; 16]),
+            name: "new".into(),
+            replicas: vec![ids(&[1, 2])],
+            configs: Default::default(),
+        };
+
+        broken(&mut decisions, now, &[created]);
+        broken(&mut decisions, 2 * SECOND, &started(0, 5, Reason::Replicas))
+    };
+
+    assert_eq!(moved_after_creation_at(SECOND), NONE);
+    assert_eq!(moved_after_creation_at(SECOND - 1), ["R4"]);
+}
+
+#[test]
 fn copies_are_counted_for_each_broker() {
     let second_to = |to| {
         let mut decisions = cluster(&[&[1, 2], &[1, 2]], None);
