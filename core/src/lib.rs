@@ -18,6 +18,7 @@ mod pattern;
 pub mod peer;
 pub mod quorum;
 pub mod replica;
+pub mod restore;
 pub mod security;
 pub mod share;
 pub mod transaction;

@@ -7,9 +7,10 @@ use quipu_core::storage::error::ReadError;
 use quipu_core::storage::log_dirs::Readers;
 use quipu_core::storage::ops::{Found, Lookup};
 use quipu_core::storage::reader::Stretch;
+use quipu_core::storage::remote::upload::LocalLogs;
 
 /// The [`Readers`] of the log directories, without their type of disk.
-pub(crate) trait AnyReader: Send + Sync + 'static {
+pub(crate) trait AnyReader: LocalLogs + Send + Sync + 'static {
     /// Returns the bytes of the batches in a range, as they are in the log.
     fn stretch(&self, range: LogRange) -> Result<Stretch, ReadError>;
     /// Returns whether reading the range of a stretch again would return the same batches, and

@@ -7,6 +7,8 @@ use quipu_core::broker::interface::{Caller, Effect, Input, Note};
 use quipu_core::ids::{ConnId, LoadId, LogRange, LookupId};
 use quipu_core::share::dead_letters::DeadLetterOrder;
 use quipu_core::storage::compaction::progress::CleanerOrder;
+use quipu_core::storage::error::ReadError;
+use quipu_core::storage::reader::Chunks;
 use quipu_core::wire::Response;
 
 use crate::any_reader::TimestampLookup;
@@ -58,6 +60,8 @@ impl Driver {
                 Effect::Look { lookup, log, what, below } => {
                     self.look(lookup, TimestampLookup { log, what, below })
                 }
+                Effect::RemoteLook { lookup, search } => self.look_remote(lookup, *search),
+                Effect::Remote { job, order } => self.run_remote(job, *order),
                 Effect::Clean(order) => self.clean(order),
                 Effect::Note(note) => self.note(note),
                 Effect::Stopped => self.phases.reach(Phase::Stopped),
@@ -138,19 +142,37 @@ impl Driver {
     }
 
     fn read_for_shares(self: &Arc<Driver>, load: LoadId, range: LogRange) {
-        let driver = Arc::clone(self);
-        self.shell.spawner.spawn_blocking(move || {
-            let result = driver.shell.reader.stretch(range).map(|stretch| stretch.chunks);
-            driver.drive([Input::Read { load, result }]);
-        });
+        self.read_either_tier(Some(range), move |read| Input::Read { load, result: read(range) });
     }
 
     fn build_dead_letters(self: &Arc<Driver>, load: LoadId, order: DeadLetterOrder) {
+        self.read_either_tier(order.range(), move |read| Input::DeadLettersBuilt {
+            load,
+            result: order.build(read),
+        });
+    }
+
+    /// Makes an input on a thread that may block. `make` gets a function that reads the range: from
+    /// disk, unless it has been downloaded.
+    fn read_either_tier(
+        self: &Arc<Driver>,
+        range: Option<LogRange>,
+        make: impl FnOnce(&dyn Fn(LogRange) -> Result<Chunks, ReadError>) -> Input + Send + 'static,
+    ) {
         let driver = Arc::clone(self);
-        self.shell.spawner.spawn_blocking(move || {
-            let read = |range| driver.shell.reader.stretch(range).map(|stretch| stretch.chunks);
-            let result = order.build(read);
-            driver.drive([Input::DeadLettersBuilt { load, result }]);
+
+        self.shell.spawner.spawn(async move {
+            let shell = Arc::clone(&driver.shell);
+            let downloaded = match range {
+                Some(range) => shell.downloads.read(range).await,
+                None => None,
+            };
+
+            shell.spawner.spawn_blocking(move || {
+                let from_disk = |range| driver.shell.reader.stretch(range).map(|it| it.chunks);
+                let input = make(&|range| downloaded.clone().unwrap_or_else(|| from_disk(range)));
+                driver.drive([input]);
+            });
         });
     }
 

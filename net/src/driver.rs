@@ -32,6 +32,9 @@ use crate::sends::Sends;
 use crate::shell::Shell;
 use crate::stats::{Stats, add};
 
+/// The most searches by time that run in the remote storage at once. Each holds a block.
+const REMOTE_LOOKUPS: usize = 16;
+
 /// The machine, and everything that its effects need.
 pub(crate) struct Driver {
     pub(crate) shell: Arc<Shell>,
@@ -49,6 +52,8 @@ pub(crate) struct Driver {
     pub(crate) stores: Option<Arc<dyn Stores>>,
     /// One permit, for checking new stores.
     pub(crate) store_checks: Arc<Semaphore>,
+    /// The permits for searches by time in the remote storage.
+    pub(crate) remote_lookups: Arc<Semaphore>,
     log_filter: Option<Arc<dyn LogFilter>>,
     sends: Sends,
     conns: RwLock<BTreeMap<ConnId, Arc<Connection>>>,
@@ -109,6 +114,7 @@ impl Driver {
             disk_gate: DiskGate::default(),
             stores,
             store_checks: Arc::new(Semaphore::new(1)),
+            remote_lookups: Arc::new(Semaphore::new(REMOTE_LOOKUPS)),
             log_filter,
             sends: Sends::default(),
             conns: RwLock::default(),

@@ -28,6 +28,8 @@ pub mod names;
 pub mod node;
 pub mod peer;
 pub mod phase;
+mod remote;
+mod remote_effects;
 pub mod request_metrics;
 mod rt;
 pub mod security;
@@ -41,6 +43,7 @@ pub mod traffic;
 pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};
 pub use phase::Phase;
+pub use remote::storage::RemoteStorage;
 #[cfg(not(madsim))]
 pub use rt::listen;
 pub use stats::{Counts, Stats};

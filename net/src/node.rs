@@ -27,6 +27,7 @@ use crate::log_filter::LogFilter;
 use crate::monitor::Monitor;
 use crate::peer::{LinkStatus, PeerEvent, PeerLimits, PeerOptions, Peers};
 use crate::phase::Phase;
+use crate::remote::storage::RemoteStorage;
 use crate::rt::{self, Either, Listener};
 use crate::security::Security;
 use crate::shell::Shell;
@@ -56,6 +57,8 @@ pub struct NodeOptions {
     pub peer_security: Security,
     /// The filter that requests for other log levels change, if the process has one.
     pub log_filter: Option<Arc<dyn LogFilter>>,
+    /// The store that `quipu.remote.storage.url` names.
+    pub remote_storage: Option<Arc<dyn RemoteStorage>>,
 }
 
 /// A listener for clients.
@@ -200,7 +203,13 @@ impl Node {
         let dirs = dirs.into();
         let layout = dirs.layout(is_alone);
         let LogDirParts { lanes, readers, cleaners } = dirs.into_parts(layout);
-        let shell = Arc::new(Shell::new(options.limits, Arc::new(readers), Box::new(cleaners)));
+        let shell = Arc::new(Shell::new(
+            options.limits,
+            Arc::new(readers),
+            Box::new(cleaners),
+            options.remote_storage,
+            options.config.remote.read_memory_bytes,
+        ));
         let Ports { listeners, peers } = ports;
         let mut endpoints: Vec<Endpoint> =
             listeners.iter().map(|bound| bound.endpoint.clone()).collect();
@@ -304,6 +313,7 @@ impl Node {
 
     fn start_tasks(&self, client_listeners: Vec<ClientListener>) {
         let driver = &self.driver;
+        driver.shell.downloads.catalog.get_or_init(|| Arc::<Driver>::downgrade(driver));
         driver.drive([Input::Wake]);
         let timed = Arc::clone(driver);
         let watched = Arc::clone(driver);
@@ -431,6 +441,8 @@ async fn check_deadlines(driver: Arc<Driver>) {
             Either::First(_) => return,
             Either::Second(()) => {
                 let now = driver.shell.clock.mono();
+                driver.shell.downloads.drop_unused();
+
                 for conn in driver.conns() {
                     conn.outbox().ahead.drop_stale(now, driver.shell.limits.read_ahead);
                     if let Some(end) = conn.overdue(now) {

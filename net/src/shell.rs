@@ -9,6 +9,8 @@ use crate::budget::Budget;
 use crate::client_warnings::ClientWarnings;
 use crate::damaged_logs::DamagedLogs;
 use crate::limits::Limits;
+use crate::remote::downloads::Downloads;
+use crate::remote::storage::RemoteStorage;
 use crate::rt::{Clock, Spawner};
 use crate::shared_meter::SharedMeter;
 use crate::stats::Stats;
@@ -31,6 +33,7 @@ pub(crate) struct Shell {
     /// The budget for read-ahead. It is separate, so that no fetch waits for read-ahead.
     pub(crate) ahead: Arc<Budget>,
     pub(crate) reader: Arc<dyn AnyReader>,
+    pub(crate) downloads: Arc<Downloads>,
     /// The cleaner of the log directory. It does one step at a time.
     pub(crate) cleaner: Mutex<Box<dyn AnyCleaner>>,
     pub(crate) warnings: ClientWarnings,
@@ -44,6 +47,8 @@ impl Shell {
         limits: Limits,
         reader: Arc<dyn AnyReader>,
         cleaner: Box<dyn AnyCleaner>,
+        remote: Option<Arc<dyn RemoteStorage>>,
+        download_bytes: usize,
     ) -> Shell {
         let ahead_bytes = limits.answer_bytes / AHEAD_PART;
         Shell {
@@ -55,6 +60,7 @@ impl Shell {
             answers: Arc::new(Budget::new(limits.answer_bytes - ahead_bytes)),
             ahead: Arc::new(Budget::new(ahead_bytes)),
             reader,
+            downloads: Arc::new(Downloads::new(remote, download_bytes, Clock::new())),
             cleaner: Mutex::new(cleaner),
             warnings: ClientWarnings::default(),
             damage: DamagedLogs::default(),

@@ -38,7 +38,7 @@ mod names;
 mod output_format;
 mod positions_file;
 mod produce;
-mod progress_line;
+pub(crate) mod progress_line;
 mod quota;
 mod reading;
 mod reassign;
@@ -48,7 +48,7 @@ mod reset;
 pub(crate) mod scripts;
 mod share;
 mod stdout_closed;
-mod table;
+pub(crate) mod table;
 mod tools;
 mod topic;
 mod topic_output;
@@ -69,6 +69,7 @@ use crate::dev::flags::DevArgs;
 use crate::disk::test_mode::TestMode;
 use crate::generate::Generate;
 use crate::logs::LogFormat;
+use crate::restore::RestoreArgs;
 
 /// A replicated commit log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -87,6 +88,8 @@ pub(crate) enum Command {
     /// `quipu dev`, and the processes that it starts.
     #[command(flatten)]
     Local(LocalCommand),
+    /// Prepare a new cluster from the remote storage of an old one.
+    Restore(RestoreArgs),
     /// Serve the web console for a cluster of Quipu or of any other Kafka.
     Console(console::ConsoleArgs),
     /// Generate shell completion or man pages.

@@ -20,7 +20,9 @@ mod memory_limit;
 mod monitoring;
 mod plan;
 mod platform;
+mod remote_storage;
 mod resolver;
+mod restore;
 mod security;
 mod serve;
 mod settings;
@@ -55,6 +57,7 @@ pub fn run(linking: Linking) -> ExitCode {
 
     match Command::read() {
         Command::Serve(args) => serve::run(&args),
+        Command::Restore(args) => args.run(),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Local(LocalCommand::Dev(args)) => dev::run(&args),
         Command::Local(LocalCommand::DevBroker { disk, serve }) => {

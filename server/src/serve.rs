@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use quipu_core::config::Settings;
 use quipu_net::peer::discovery::Discovery;
@@ -36,6 +37,7 @@ use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{CONTAINER, Draft, Plan};
+use crate::remote_storage::{Bucket, Retries};
 use crate::security::file_modes;
 use crate::signals::{Signals, StopRequest};
 use crate::systemd;
@@ -210,7 +212,10 @@ fn node_options(
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
     let seed = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
+    let bucket = Bucket::open(plan.config.settings(), Retries::Few)?;
+
     Ok(NodeOptions {
+        remote_storage: bucket.map(|bucket| Arc::new(bucket) as _),
         config: plan.config.clone(),
         start: plan.start,
         seed,
@@ -218,7 +223,7 @@ fn node_options(
         limits,
         peer_listen,
         peer_security: plan.protection.peers.clone(),
-        log_filter: Some(std::sync::Arc::new(log_filter)),
+        log_filter: Some(Arc::new(log_filter)),
     })
 }
 

@@ -3,6 +3,8 @@
 mod broker;
 #[path = "tools/records.rs"]
 mod records;
+#[path = "tools/restore.rs"]
+mod restore;
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;

@@ -42,6 +42,8 @@ pub struct MarkerRecord {
     pub hash: u64,
     /// Whether the record has headers.
     pub has_headers: bool,
+    /// Whether it commits its transaction.
+    pub commits: bool,
 }
 
 /// Returns the last offset of the batch that these bytes begin with.
@@ -131,7 +133,8 @@ fn marker_record(whole: &[u8]) -> Option<MarkerRecord> {
     let (before, headers) = fields.split_at_checked(1 + timestamp_bytes + FIXED_BYTES)?;
 
     let hash = hash(&[&whole[21..HEADER], before].concat());
-    Some(MarkerRecord { hash, has_headers: headers != [0] })
+    let commits = before[before.len() - 8] == 1;
+    Some(MarkerRecord { hash, has_headers: headers != [0], commits })
 }
 
 /// Returns all complete batches at the start of `bytes`.

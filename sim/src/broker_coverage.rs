@@ -133,6 +133,8 @@ impl BrokerCoverage {
             Input::Cleaned { result: Err(_) } => sometimes("compaction: given up"),
             Input::Damaged { .. } => sometimes("damage: met by a fetch"),
             Input::Cleaned { .. }
+            | Input::RemoteDone { .. }
+            | Input::Downloaded { .. }
             | Input::Unreadable { .. }
             | Input::Wake
             | Input::Stop
@@ -231,13 +233,16 @@ impl UnderWay {
             }
             Effect::Load { .. } => self.replays += 1,
             Effect::Read { .. } | Effect::BuildDeadLetters { .. } => {}
-            Effect::Look { lookup, .. } => drop(self.lookups.insert(*lookup)),
+            Effect::Look { lookup, .. } | Effect::RemoteLook { lookup, .. } => {
+                self.lookups.extend([*lookup])
+            }
             Effect::Note(Note::Ready) => self.ready = true,
             Effect::Identity { .. } => {
                 sometimes("broker: greets as another run, or with another directory")
             }
             Effect::Clean(CleanerOrder::Begin(_)) => sometimes("compaction: begun"),
             Effect::Clean(CleanerOrder::Continue)
+            | Effect::Remote { .. }
             | Effect::Note(_)
             | Effect::Placed { .. }
             | Effect::Close { .. }

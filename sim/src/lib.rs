@@ -5,6 +5,7 @@ pub mod accounts;
 pub mod attacks;
 pub mod batch;
 pub mod broker_coverage;
+pub mod bucket;
 pub mod claims;
 pub mod command;
 pub mod committed_metadata;

@@ -20,7 +20,7 @@ pub(crate) fn fill(
         read(range).inspect_err(|error| match error {
             ReadError::Damaged(why) => met.push(Input::Damaged { log, why: why.clone() }),
             ReadError::Io(error) => met.push(Input::Unreadable { log, why: error.to_string() }),
-            ReadError::Gone(_) => {}
+            ReadError::Gone(_) | ReadError::Remote(_) => {}
         })
     });
     met

@@ -3,6 +3,7 @@
 
 mod losses;
 mod markers;
+mod remote_storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +17,7 @@ use quipu_core::wire::Response;
 use crate::batch::{self, Written};
 use crate::broker_coverage::BrokerCoverage;
 use crate::claims::load::Named;
+use crate::claims::tiering::catalog::Catalog;
 use crate::claims::{self, Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::committed_partitions::CommittedPartitions;
@@ -49,6 +51,8 @@ pub struct Watch {
     /// The metadata that several brokers have committed.
     pub metadata: CommittedMetadata,
     partitions: CommittedPartitions,
+    /// The remote storage, if the brokers have one.
+    pub(crate) catalog: Option<Catalog>,
     /// The impaired partitions that the claims know of, each with its topic.
     impaired: BTreeMap<LogId, String>,
     disks: Vec<SimDisk>,
@@ -90,6 +94,7 @@ impl Watch {
         Watch {
             metadata: CommittedMetadata::new(servers),
             partitions: CommittedPartitions::new(servers),
+            catalog: None,
             impaired: BTreeMap::new(),
             quorum_coverage: QuorumCoverage::new(servers),
             disks,
@@ -211,6 +216,7 @@ impl Watch {
             }
         }
         self.broker_coverage.asking(server, input);
+        self.catalog.iter_mut().for_each(|catalog| catalog.asking(input));
         self.claims.iter_mut().for_each(|c| c.asking(server, broker, input));
     }
 
@@ -261,6 +267,7 @@ impl Watch {
             self.leader_epochs.stepped(scene.server, scene.broker);
         }
         self.judge(verdicts);
+        self.check_tiers(scene);
     }
 
     /// Checks the claims against one effect of a broker, and then adds it to the models.
@@ -284,12 +291,7 @@ impl Watch {
         let flushed = |log| scene.broker.log(log).filter(|_| several).map(|log| log.flushed().0);
         self.models[scene.server].effect(effect, &written, flushed);
         self.note_markers(scene, effect);
-
-        if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect
-            && let Some(topic) = scene.broker.image().topic_by_id(log.topic)
-        {
-            self.removed.push((TopicPartition::new(topic.name.as_str(), log.partition), start.0));
-        }
+        self.note_tiers(scene, effect);
     }
 
     /// Checks the claims about several brokers against one effect.

@@ -72,6 +72,7 @@ async fn serve(disk: SimDisk) {
         NodeOptions {
             peer_security: Default::default(),
             log_filter: None,
+            remote_storage: None,
             config,
             start: StartOptions::default(),
             seed: 1,

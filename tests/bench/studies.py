@@ -5,6 +5,7 @@ import console
 import ephemeral
 import machine
 import moves
+import tiering
 from brokers import ROOT, Quipu, free_port
 from failed_logins import FailedLogins
 from loads import GB, Loads, partitions_of, sh
@@ -127,6 +128,9 @@ class Studies:
     def moves(self):
         return moves.measure(self.args, self.work)
 
+    def tiering(self):
+        return tiering.measure(self.args, self.work)
+
     @contextlib.contextmanager
     def secured(self, protocol, *settings):
         """Starts a broker with a second listener. Yields loads that use that listener."""
@@ -247,4 +251,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "tiering", "security", "logins", "quotas"]

@@ -13,7 +13,7 @@ const FLOORS: &[&[&str]] = &[
     &["log", "coordinator", "security"],
     &["replica", "cluster", "group", "share", "transaction"],
     &["quorum"],
-    &["peer"],
+    &["peer", "restore"],
     &["broker"],
     &["exchange"],
 ];

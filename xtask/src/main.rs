@@ -24,6 +24,7 @@ mod simulators;
 mod step;
 mod steps;
 mod suite;
+mod tiering;
 mod tools;
 mod upgrade;
 

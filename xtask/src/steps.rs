@@ -14,6 +14,7 @@ use crate::programs::{self, Targets};
 use crate::scripts;
 use crate::simulators::{self, drawn};
 use crate::step::{Phase, Step, Work, step};
+use crate::tiering;
 use crate::tools;
 use crate::upgrade;
 
@@ -135,6 +136,15 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Command(test_packages),
     )
     .counts(4),
+    step(Phase::Test, "tiering", "tiers and restores, with MinIO", Work::Possible(tiering::tests))
+        .counts(12),
+    step(
+        Phase::Named,
+        "tiering-large",
+        "5 GB through 500 MB of local retention, under faults",
+        Work::Possible(tiering::large),
+    )
+    .counts(1),
     step(Phase::Test, "kill9", "kill -9 under load", Work::Command(kill9)).counts(1),
     step(
         Phase::Test,
@@ -154,6 +164,13 @@ pub(crate) const STEPS: &[Step] = &[
         Work::Simulation(seeds),
     )
     .counts(FEW_SEEDS as usize / 2),
+    step(
+        Phase::Beside,
+        "buckets",
+        "a simulated bucket, 20 seeds",
+        Work::Simulation(tiering::seeds),
+    )
+    .counts(10),
     step(Phase::Beside, "shell", "whole nodes on madsim, a few seeds", Work::Command(shell))
         .counts(1),
     step(
@@ -225,6 +242,8 @@ pub(crate) const STEPS: &[Step] = &[
         .counts(200),
     step(Phase::Named, "sim5", "five simulated brokers, 120 seeds", Work::Simulation(sim5))
         .counts(70),
+    step(Phase::Named, "tiered", "a simulated bucket, 300 seeds", Work::Simulation(tiering::sweep))
+        .counts(150),
     step(Phase::Named, "racks", "20 to 50 simulated brokers, 20 seeds", Work::Simulation(racks))
         .counts(15),
     step(

@@ -253,6 +253,21 @@ impl ProducerTable {
         self.transactions.truncate(to);
     }
 
+    /// Returns the sequences below an offset, for a replica whose log begins there. It has at most
+    /// `most` producers: those that were active last.
+    pub fn below(&self, offset: Offset, most: usize) -> ProducerTable {
+        let has_batch = |producer: &Producer| {
+            producer.batches.front().is_some_and(|batch| batch.last_offset < offset)
+        };
+        let mut newest: Vec<_> = self.producers.iter().filter(|(_, it)| has_batch(it)).collect();
+        newest.sort_by_key(|(_, producer)| std::cmp::Reverse(producer.touched));
+
+        let producers = newest.into_iter().take(most).map(|(id, it)| (*id, it.clone())).collect();
+        let mut table = ProducerTable { producers, transactions: Transactions::default() };
+        table.truncate(offset);
+        table
+    }
+
     /// Forgets producers whose last append was before `before` (`producer.id.expiration.ms`),
     /// except those with an open transaction. Returns how many were forgotten.
     pub fn expire(&mut self, before: Timestamp) -> usize {

@@ -31,13 +31,7 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         Api::OffsetForLeaderEpoch(request) => {
             api::offset_for_leader_epoch::handle(context, &parts.metadata, &parts.logs, request)
         }
-        Api::DeleteRecords(request) => api::delete_records::handle(
-            context,
-            &parts.metadata,
-            &mut parts.logs,
-            &mut parts.waiting,
-            request,
-        ),
+        Api::DeleteRecords(request) => api::delete_records::handle(context, parts, request),
         Api::DescribeProducers(request) => {
             api::describe_producers::handle(context, &parts.metadata, &parts.logs, request)
         }
@@ -296,7 +290,9 @@ pub(crate) fn dispatch(context: RequestContext, parts: &mut Parts, api: Api) {
         }
         Api::ListTransactions(request) => api::list_transactions::handle(context, parts, request),
         Api::TxnOffsetCommit(request) => api::txn_offset_commit::handle(context, parts, request),
-        Api::WriteTxnMarkers(request) => api::write_txn_markers::handle(context, parts, request),
+        Api::WriteTxnMarkers(request) => {
+            api::write_txn_markers::handle(context, parts, request, &[])
+        }
 
         Api::ApiVersions(_) | Api::Produce(_) | Api::PushTelemetry(_) => {
             context.step.close(context.to, NOT_FOR_THE_MACHINE)

@@ -23,6 +23,10 @@ use crate::storage::error::LogDirFailure;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup, StoreOp, Stored};
 use crate::storage::reader::Chunks;
+use crate::storage::remote::object::RemoteObject;
+use crate::storage::remote::orders::{RemoteOrder, RemoteOutcome};
+use crate::storage::remote::read::RemoteLookup;
+use crate::storage::remote::store::RemoteResult;
 use crate::wire;
 use crate::wire::version_flags::VersionFlags;
 
@@ -87,10 +91,26 @@ pub enum Input {
     },
     /// The result of an index lookup.
     Looked {
-        /// The lookup that [`Effect::Look`] named.
+        /// The lookup that [`Effect::Look`] or [`Effect::RemoteLook`] named.
         lookup: LookupId,
         /// The match, if there is one, or why the index cannot be read.
         result: Result<Option<Found>, ReadError>,
+    },
+    /// Work in the remote storage has ended.
+    RemoteDone {
+        /// The job that [`Effect::Remote`] named.
+        job: LoadId,
+        /// What it has achieved, or why it has failed.
+        result: RemoteResult<RemoteOutcome>,
+    },
+    /// The shell has tried to download a part of an object for a client.
+    Downloaded {
+        /// The object.
+        object: Box<RemoteObject>,
+        /// The first byte of the part.
+        position: u64,
+        /// Its size, or why it cannot be read.
+        result: RemoteResult<usize>,
     },
     /// The cleaner has done the step that [`Effect::Clean`] ordered.
     Cleaned {
@@ -219,6 +239,20 @@ pub enum Effect {
         what: Lookup,
         /// The exclusive upper bound of the offsets to return.
         below: Offset,
+    },
+    /// Look up an offset by timestamp in an object of the remote storage.
+    RemoteLook {
+        /// The id of the lookup.
+        lookup: LookupId,
+        /// The search.
+        search: Box<RemoteLookup>,
+    },
+    /// Run [`RemoteOrder::run`], beside the lanes and the reads from disk.
+    Remote {
+        /// The id of the job.
+        job: LoadId,
+        /// The order.
+        order: Box<RemoteOrder>,
     },
     /// Let the cleaner of the log directory do one step, beside the lane. The next order follows
     /// after its answer.

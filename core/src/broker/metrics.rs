@@ -6,13 +6,16 @@ use std::sync::Arc;
 use crate::broker::Broker;
 use crate::broker::view::QuorumView;
 use crate::cluster::partition::PartitionState;
+use crate::cluster::remote::remote_log::RemoteLog;
 use crate::group::{GroupCursor, GroupOffsets};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
+use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::share::coordinator::{SharePartitionId, ShareProgress};
 
 pub use crate::broker::client_metrics::pushes::ClientPush;
 pub use crate::broker::counters::{Produced, ReplicaChanges};
+pub use crate::broker::remote::state::RemoteCounts;
 
 /// The figures of the broker as a whole.
 #[derive(Clone, Debug)]
@@ -52,6 +55,10 @@ pub struct Summary {
     pub dead_letter_failures: u64,
     /// The pushes of client metrics that were refused for their content, or for lack of room.
     pub refused_pushes: u64,
+    /// Its work in the remote storage, if it has to do with one.
+    pub remote: Option<RemoteCounts>,
+    /// What keeps the remote storage from working.
+    pub remote_problems: Vec<String>,
 }
 
 /// A topic of the cluster.
@@ -89,7 +96,7 @@ pub struct PartitionMetrics {
 /// A replica on this broker.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaMetrics {
-    /// The log start offset.
+    /// The log start offset, in either tier.
     pub start: Offset,
     /// The high watermark.
     pub high: Offset,
@@ -103,6 +110,34 @@ pub struct ReplicaMetrics {
     pub is_new: bool,
     /// Whether it is offline, as after damage.
     pub is_offline: bool,
+    /// The objects of its partition, if it has a remote log.
+    pub remote: Option<RemoteMetrics>,
+}
+
+/// The remote log of a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct RemoteMetrics {
+    /// The number of its objects.
+    pub objects: u64,
+    /// The bytes of their batches.
+    pub bytes: u64,
+    /// The number of closed local segments that are not uploaded completely.
+    pub lag_segments: u64,
+    /// Their size in bytes.
+    pub lag_bytes: u64,
+}
+
+impl RemoteMetrics {
+    fn of(remote: &RemoteLog, local: &Log) -> RemoteMetrics {
+        let waiting = || local.segments().closed().filter(|(_, end)| *end > remote.end);
+
+        RemoteMetrics {
+            objects: remote.segments.len() as u64,
+            bytes: remote.segments.bytes(),
+            lag_segments: waiting().count() as u64,
+            lag_bytes: waiting().map(|(segment, _)| segment.bytes).sum(),
+        }
+    }
 }
 
 impl Summary {
@@ -162,6 +197,8 @@ impl Broker {
             offline_dirs: self.parts.logs.dirs.offline_reports(),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
             failing_logs: self.parts.logs.failing.lasting().len(),
+            remote: self.parts.remote.is_in_use().then_some(self.parts.remote.counts),
+            remote_problems: self.parts.remote.problems.all(),
             refused_pushes: self.parts.client_metrics.pushes.refused,
         }
     }
@@ -231,6 +268,8 @@ impl Broker {
         state: &PartitionState,
     ) -> PartitionMetrics {
         let replica = self.parts.logs.partitions.get(&LogId { topic: topic.id, partition: index });
+        let catalog = self.image().remote();
+
         PartitionMetrics {
             topic: Arc::clone(topic),
             index,
@@ -239,7 +278,8 @@ impl Broker {
             replicas: state.replicas.len() - state.adding.len(),
             in_sync: state.isr.len(),
             local: replica.map(|replica| ReplicaMetrics {
-                start: replica.log.start(),
+                start: catalog.log_start(&replica.log),
+                remote: catalog.log(replica.log.id()).map(|it| RemoteMetrics::of(it, &replica.log)),
                 high: replica.log.high_watermark(),
                 end: replica.log.end(),
                 bytes: replica.log.segments().bytes(),

@@ -24,6 +24,7 @@ mod peers;
 mod pending_replies;
 mod periodic_tasks;
 mod read_completions;
+mod remote;
 mod repeated_names;
 mod replication;
 mod reply;
@@ -42,6 +43,7 @@ mod warning_limits;
 pub use authorization::refusals::refusal;
 pub use authorization::request_parts::names_topic;
 pub use listener_stores::StoreChange;
+pub use remote::reads::Location;
 
 #[cfg(test)]
 mod tests;
@@ -141,6 +143,12 @@ impl Broker {
             }
             Input::Looked { lookup, result } => {
                 read_completions::looked(parts, step, lookup, result)
+            }
+            Input::RemoteDone { job, result } => {
+                parts.remote.job_ended(&parts.metadata, step, job, result)
+            }
+            Input::Downloaded { object, position, result } => {
+                parts.remote.downloaded(&parts.metadata, step, &object, position, result)
             }
             Input::Cleaned { result } => compaction::cleaned(parts, step, result),
             Input::Damaged { log, why } => {

@@ -12,6 +12,7 @@ use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::peers::pending_requests::BrokerRequests;
+use crate::broker::remote::state::Remote;
 use crate::broker::replication::state::Replication;
 use crate::broker::shares::state::Shares;
 use crate::broker::waiting::state::DelayedRequests;
@@ -34,6 +35,7 @@ pub(crate) struct Parts {
     pub(crate) coordinators: Coordinators,
     pub(crate) shares: Shares,
     pub(crate) client_metrics: ClientMetrics,
+    pub(crate) remote: Remote,
 }
 
 impl Parts {
@@ -51,6 +53,7 @@ impl Parts {
             coordinators: Coordinators::new(&config, seed),
             shares: Shares::default(),
             client_metrics: ClientMetrics::default(),
+            remote: Remote::default(),
             metadata: Metadata::new(BrokerId(found.identity.node_id), config),
             metadata_log: MetadataLog::new(found.election),
         }

@@ -5,6 +5,7 @@ use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::log_loads::{Load, LoadPurpose};
 use crate::broker::partitions::move_copy;
 use crate::broker::parts::Parts;
+use crate::broker::remote::time_search;
 use crate::broker::replication::old_records;
 use crate::broker::step_context::StepContext;
 use crate::broker::{api, replication, shares};
@@ -22,6 +23,10 @@ pub(crate) fn looked(
 ) {
     let Parts { metadata, lifecycle, logs, waiting, shares, .. } = parts;
 
+    let lookups = &mut waiting.lookups;
+    let Some(result) = time_search::advance(metadata, logs, lookups, step, lookup, result) else {
+        return;
+    };
     let Some((key, end)) = shares.lookups.remove(&lookup) else {
         return api::list_offsets::offset_found(
             metadata, lifecycle, logs, waiting, step, lookup, result,

@@ -9,7 +9,7 @@ use crate::broker::parts::Parts;
 use crate::broker::replication::leader_updates;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
-use crate::broker::{peers, periodic_tasks, replication, requests, shares};
+use crate::broker::{peers, periodic_tasks, remote, replication, requests, shares};
 
 /// Handles everything that follows from an input, until no queue has work left.
 pub(crate) fn settle(parts: &mut Parts, step: &mut StepContext) {
@@ -98,6 +98,8 @@ pub(crate) fn settle_queues(parts: &mut Parts, step: &mut StepContext) {
             shares::partitions::settle_share(parts, step, &key);
         } else if let Some((number, response)) = step.replies().next_internal_response() {
             parts.coordinators.topics_created(number, response);
+        } else if parts.remote.has_work {
+            remote::tasks::settle(parts, step);
         } else {
             break;
         }

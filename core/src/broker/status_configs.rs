@@ -7,6 +7,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::offline_dirs;
+use crate::broker::remote::state::Remote;
 use crate::cluster::balancer::state::Exclusion;
 use crate::config::{ConfigEntry, Kind, Source};
 use crate::group::HISTORY;
@@ -27,6 +28,10 @@ const DISK_DOC: &str = "Bytes that are free on the volume of the data directory,
 /// The log directories that are offline, on a broker that has several.
 const OFFLINE_DIRS: &str = "quipu.offline.log.dirs";
 const OFFLINE_DIRS_DOC: &str = "Log directories that are offline, each with the cause and the remedy, on a line of its own. Not a setting.";
+
+/// What keeps the remote storage from working, on a broker that has to do with one.
+const REMOTE_PROBLEMS: &str = "quipu.remote.problems";
+const REMOTE_PROBLEMS_DOC: &str = "Problems of the remote storage, one a line. Not a setting.";
 
 /// Whether the disk is stalled.
 const STALLED: &str = "quipu.disk.stalled";
@@ -162,6 +167,12 @@ pub(crate) fn status_entries(
     });
 
     ahead.into_iter().chain(of_disk).chain(offline_dirs).chain(voters)
+}
+
+/// Returns the problems of the remote storage, if this broker has to do with one.
+pub(crate) fn remote_entry(remote: &Remote) -> Option<ConfigEntry> {
+    let lines = remote.is_in_use().then(|| remote.problems.all().join("\n"))?;
+    Some(entry(REMOTE_PROBLEMS, Kind::String, lines, REMOTE_PROBLEMS_DOC))
 }
 
 fn list(ids: impl Iterator<Item = BrokerId>) -> String {

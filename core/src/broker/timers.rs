@@ -24,6 +24,8 @@ use crate::broker::parts::Parts;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::peers::pending_requests::BrokerRequests;
 use crate::broker::peers::{broker_responses, forwarding};
+use crate::broker::remote::state::Remote;
+use crate::broker::remote::tasks;
 use crate::broker::replication::state::Replication;
 use crate::broker::shares::partitions::wake_shares;
 use crate::broker::shares::state::Shares;
@@ -95,6 +97,7 @@ all_parts! {
     UnverifiedWrites: waiting.unverified,
     Replication: replication,
     ClientMetrics: client_metrics,
+    Remote: remote,
 }
 
 /// Handles everything that is due. The first wake begins the start.
@@ -365,6 +368,18 @@ impl Part for ClientMetrics {
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {
         parts.client_metrics.pushes.expire(step.now.mono);
+    }
+
+    fn connection_closed(_: &mut Parts, _: ConnId) {}
+}
+
+impl Part for Remote {
+    fn next_deadline(&self, parts: &Parts) -> Option<Instant> {
+        self.next_due(&parts.metadata).filter(|_| parts.logs.is_ready())
+    }
+
+    fn wake(parts: &mut Parts, step: &mut StepContext) {
+        tasks::wake(parts, step);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}

@@ -1,12 +1,14 @@
-//! Read access for checkers. Nothing here changes state, and no request is answered from it.
+//! Read access for checkers and shells. Nothing here changes state.
 
 use crate::broker::history::ClusterEvent;
 use crate::broker::interface::Backpressure;
 use crate::broker::listener_stores::StoreChange;
 use crate::broker::partitions::backpressure;
+use crate::broker::remote::reads::{self, Location};
 use crate::broker::{Broker, listener_stores};
 use crate::caller::Client;
 use crate::cluster::image::MetadataImage;
+use crate::config::remote::RemoteConfig;
 use crate::group::GroupView;
 use crate::ids::LogDirId;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
@@ -76,6 +78,16 @@ impl Broker {
     /// Returns a log, if it is on this broker.
     pub fn log(&self, id: LogId) -> Option<&Log> {
         self.parts.logs.partitions.get(&id).map(|p| &p.log)
+    }
+
+    /// Returns where the records at an offset are. A shell asks before it reads for a client.
+    pub fn locate(&self, id: LogId, from: Offset) -> Location {
+        reads::locate(&self.parts.metadata, &self.parts.logs, id, from)
+    }
+
+    /// Returns the configs of the remote storage.
+    pub fn remote_config(&self) -> RemoteConfig {
+        self.parts.metadata.config().remote
     }
 
     /// Returns the directory of a log, and the one that it is to move to.

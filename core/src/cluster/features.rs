@@ -21,6 +21,7 @@
 //! | 10 | 11 | subscriptions to client metrics, with snapshot format 7; UnregisterController is forwarded |
 //! | 11 | 12 | share groups write to dead-letter topics |
 //! | 12 | 13 | the balancer and added voters, with snapshot format 8; reports of disks and sizes |
+//! | 13 | 14 | the catalog of the remote storage, with snapshot format 9; commit markers that name the next partition |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
 //! brokers have new messages.
@@ -79,8 +80,10 @@ impl FeatureLevel {
     /// The level from which on the metadata has the state of the balancer, and the added voters.
     pub const BALANCER: FeatureLevel = FeatureLevel(12);
 
+    /// The level from which on the metadata may have the catalog of the remote storage.
+    pub const REMOTE_STORAGE: FeatureLevel = FeatureLevel(13);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::BALANCER;
+    pub const NEWEST: FeatureLevel = FeatureLevel::REMOTE_STORAGE;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

@@ -11,6 +11,7 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
+use crate::cluster::remote::remote_log::RemoteCatalog;
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::client_metrics::SubscriptionConfigs;
 use crate::config::group_protocols::GroupOverrides;
@@ -65,6 +66,9 @@ pub struct MetadataImage {
     /// The voters that an operator has added. The same holds for them.
     #[serde(skip)]
     pub(super) added_voters: BTreeSet<BrokerId>,
+    /// Only snapshots of format 9 have it.
+    #[serde(skip)]
+    pub(super) remote: RemoteCatalog,
 }
 
 /// A topic.
@@ -120,6 +124,7 @@ impl MetadataImage {
             MetadataRecord::VoterRemoved { broker } => self.voter_removed(*broker),
             MetadataRecord::VoterAllowed { broker } => self.voter_allowed(*broker),
             MetadataRecord::Balancer(record) => self.balancer.apply(record),
+            MetadataRecord::Remote(record) => self.remote.apply(record),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::GroupConfigured { group, configs } => {
@@ -238,6 +243,7 @@ impl MetadataImage {
         if let Some(topic) = self.topics.remove(&id) {
             self.names.remove(&topic.name);
             self.balancer.topic_deleted(id);
+            self.remote.topic_deleted(id);
             self.unclean.retain(|log, _| log.topic != id);
             self.holders.retain(|log, _| log.topic != id);
             self.compaction_watermarks.retain(|log, _| log.topic != id);
@@ -304,6 +310,12 @@ impl MetadataImage {
     /// Returns the state of the balancer.
     pub fn balancer(&self) -> &BalancerState {
         &self.balancer
+    }
+
+    /// Returns the catalog of the remote storage.
+    #[inline]
+    pub fn remote(&self) -> &RemoteCatalog {
+        &self.remote
     }
 
     /// Returns the topic with this name.

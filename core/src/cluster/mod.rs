@@ -26,6 +26,8 @@ pub mod reassign;
 mod reassignment_completion;
 pub mod records;
 pub mod registered_broker;
+pub mod remote;
+pub(crate) mod restored_image;
 pub mod snapshot;
 pub mod topic_names;
 pub mod topics;

@@ -9,6 +9,7 @@ use crate::cluster::balancer::state::BalancerRecord;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress};
+use crate::cluster::remote::remote_log::RemoteRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityRecord;
 use crate::time::Instant;
@@ -206,6 +207,8 @@ pub enum MetadataRecord {
     },
     /// The state of the balancer has changed.
     Balancer(BalancerRecord),
+    /// The catalog of the remote storage has changed.
+    Remote(RemoteRecord),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

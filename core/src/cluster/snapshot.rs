@@ -13,6 +13,9 @@ use crate::cluster::registered_broker::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 
+/// Format 8, followed by the catalog of the remote storage. It is written only if there is one.
+const TIERED: u8 = 9;
+
 /// Format 7, followed by the state of the balancer and the added voters. It is written only if there
 /// are any.
 const BALANCED: u8 = 8;
@@ -45,7 +48,7 @@ const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The snapshot has this unknown format, or is empty.
-    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {BALANCED}")]
+    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {TIERED}")]
     UnknownFormat(Option<u8>),
     /// The bytes do not fit their format.
     #[error("the metadata snapshot cannot be read: {0}")]
@@ -56,9 +59,14 @@ impl MetadataImage {
     /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
         let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
+        let balanced = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
+
+        if self.remote.owner.is_some() {
+            return postcard::to_extend(&(balanced, &self.remote), vec![TIERED])
+                .expect("an image has a postcard form");
+        }
         if self.balancer != BalancerState::default() || !self.added_voters.is_empty() {
-            let parts = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
-            return postcard::to_extend(&parts, vec![BALANCED])
+            return postcard::to_extend(&balanced, vec![BALANCED])
                 .expect("an image has a postcard form");
         }
         if !self.client_metrics.is_empty() {
@@ -94,7 +102,10 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
-            Some((&BALANCED, body)) => decode_balanced(body),
+            Some((&TIERED, body)) => decode_balanced(body).and_then(|(image, rest)| {
+                Ok(MetadataImage { remote: postcard::from_bytes(rest)?, ..image })
+            }),
+            Some((&BALANCED, body)) => decode_balanced(body).map(|(image, _)| image),
             Some((&SUBSCRIBED, body)) => postcard::from_bytes(body).map(
                 |(rest, security, group_configs, compaction_watermarks, client_metrics)| {
                     MetadataImage {
@@ -133,7 +144,9 @@ impl MetadataImage {
     }
 }
 
-fn decode_balanced(body: &[u8]) -> Result<MetadataImage, postcard::Error> {
+/// Decodes the fields of format 8. Returns the bytes after them, too.
+fn decode_balanced(body: &[u8]) -> Result<(MetadataImage, &[u8]), postcard::Error> {
+    let (fields, unread) = postcard::take_from_bytes(body)?;
     let (
         rest,
         security,
@@ -142,9 +155,9 @@ fn decode_balanced(body: &[u8]) -> Result<MetadataImage, postcard::Error> {
         client_metrics,
         balancer,
         added_voters,
-    ) = postcard::from_bytes(body)?;
+    ) = fields;
 
-    Ok(MetadataImage {
+    let image = MetadataImage {
         security,
         group_configs,
         compaction_watermarks,
@@ -152,7 +165,8 @@ fn decode_balanced(body: &[u8]) -> Result<MetadataImage, postcard::Error> {
         balancer,
         added_voters,
         ..rest
-    })
+    };
+    Ok((image, unread))
 }
 
 /// The image in format 1.
@@ -350,8 +364,8 @@ mod tests {
 
     #[test]
     fn unknown_snapshot_format_is_refused() {
-        let told = MetadataImage::decode(&[9, 0]).unwrap_err().to_string();
-        assert!(told.contains("Some(9)"), "{told}");
+        let told = MetadataImage::decode(&[99, 0]).unwrap_err().to_string();
+        assert!(told.contains("Some(99)"), "{told}");
         assert!(
             MetadataImage::decode(&[]).is_err() && MetadataImage::decode(&[FORMAT, 200]).is_err()
         );

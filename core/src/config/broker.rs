@@ -8,6 +8,7 @@ use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
 use super::group_protocols::{ConsumerConfig, ShareConfig};
 use super::peers::{self, Peers, peer_address, voter};
+use super::remote::RemoteConfig;
 use super::security::SecurityConfig;
 use super::settings::Settings;
 use super::topic::{TopicConfig, Validation};
@@ -77,6 +78,8 @@ pub struct BrokerConfig {
     pub security: SecurityConfig,
     /// The configs of log compaction.
     pub cleaner: CleanerConfig,
+    /// The configs of the remote storage.
+    pub remote: RemoteConfig,
     /// The limits for connections and memory, which the shell enforces.
     pub limits: Limits,
     /// `quipu.durability`.
@@ -207,6 +210,7 @@ impl BrokerConfig {
             transactions: TransactionSettings::new(s),
             security: SecurityConfig::new(s),
             cleaner: CleanerConfig::new(s),
+            remote: RemoteConfig::new(s),
             limits: Limits::new(s),
             durability: Durability::of(&s.text("quipu.durability")),
             validation: Validation::of(&s.text("quipu.validate.records")),
@@ -243,6 +247,7 @@ impl BrokerConfig {
         }
 
         wrong.extend(self.cluster.check());
+        wrong.extend(self.remote.check());
         wrong.extend(peers::check(Peers {
             settings: &self.settings,
             node: self.node_id,

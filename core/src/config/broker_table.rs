@@ -4,6 +4,7 @@
 mod groups;
 mod logs;
 mod node;
+mod remote;
 mod replication;
 mod security;
 mod transactions;
@@ -33,6 +34,8 @@ const SECTIONS: &[&[ConfigDef]] = &[
     node::RESOURCES,
     replication::REPLICAS,
     replication::BALANCER,
+    remote::STORE,
+    remote::TIERING,
     node::ENDPOINTS,
     groups::STREAMS,
     groups::SHARE,

@@ -66,6 +66,37 @@ pub enum ConfigError {
         /// `max.compaction.lag.ms`.
         max_ms: i64,
     },
+    /// A topic would keep more on its disks than in all.
+    #[error("local.{total} must not be greater than {total}; lower it, or set it to -2")]
+    LocalRetention {
+        /// The name of the total limit.
+        total: &'static str,
+    },
+    /// A topic would delete records from its disks that it does not upload.
+    #[error(
+        "with remote.log.copy.disable=true, nothing leaves the disks before its total retention; \
+         set local.retention.ms and local.retention.bytes to -2 with it"
+    )]
+    LocalRetentionWithoutCopies,
+    /// A compacted topic would be tiered.
+    #[error(
+        "remote.storage.enable needs cleanup.policy=delete: compacted topics stay complete on the \
+         brokers' disks, and quipu.remote.upload.interval.ms copies them"
+    )]
+    TieredAndCompacted,
+    /// A topic would be tiered without a store.
+    #[error(
+        "remote.storage.enable needs a store; start the brokers with quipu.remote.storage.url, \
+         such as s3://bucket/prefix or file:///path"
+    )]
+    NoRemoteStorage,
+    /// Tiering would be switched off without the consent to lose the remote records.
+    #[error(
+        "switching remote.storage.enable off deletes the records that are only in the remote \
+         storage; set remote.log.delete.on.disable=true with it, or keep them with \
+         remote.log.copy.disable=true instead"
+    )]
+    TieringDisabled,
     /// `cordoned.log.dirs` names a directory that this broker does not have.
     #[error(
         "cordoned.log.dirs names '{}', which is not in log.dirs; set it to {own}, or to * alone",

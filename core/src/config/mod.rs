@@ -29,6 +29,7 @@ mod peers;
 mod precedence;
 #[cfg(test)]
 mod property_tests;
+pub mod remote;
 pub mod security;
 pub mod settings;
 pub mod throttled_replicas;
@@ -47,7 +48,7 @@ pub use error::ConfigError;
 pub use settings::{Settings, Source};
 pub use throttled_replicas::ThrottledReplicas;
 pub use topic::{TopicConfig, TopicOverrides, Validation, validate_topic};
-pub use topic_overrides::validate_overrides;
+pub use topic_overrides::{validate_overrides, validate_tiering_change};
 pub use transactions::TransactionSettings;
 
 /// The former name of [`value_validation`].

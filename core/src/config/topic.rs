@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::definition::ConfigDef;
 use super::error::ConfigError;
 use super::nearest::UnknownName;
+use super::remote::TopicTiering;
 use super::settings::Settings;
 use super::throttled_replicas::ThrottledReplicas;
 use super::topic_table::{TOPIC_CONFIGS, topic_def};
@@ -81,6 +82,8 @@ pub struct TopicConfig {
     pub leaders_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`.
     pub followers_throttled: ThrottledReplicas,
+    /// The configs of tiered storage.
+    pub tiering: TopicTiering,
 }
 
 /// The compression levels of all codecs. Only the level of the topic's codec is used.
@@ -117,6 +120,7 @@ const KAFKAS: TopicConfig = TopicConfig {
     min_cleanable_dirty_ratio: 0.5,
     leaders_throttled: ThrottledReplicas::NONE,
     followers_throttled: ThrottledReplicas::NONE,
+    tiering: TopicTiering::OFF,
 };
 
 impl TopicConfig {
@@ -188,6 +192,7 @@ impl TopicConfig {
         let level = || {
             i32::try_from(number()).unwrap_or_else(|_| panic!("{name}={value} passed its checks"))
         };
+        let flag = || boolean(value) == Some(true);
 
         match name {
             "cleanup.policy" => {
@@ -206,16 +211,12 @@ impl TopicConfig {
             "index.interval.bytes" => self.index_interval_bytes = bytes(),
             "max.message.bytes" => self.max_message_bytes = bytes(),
             "max.decompressed.message.bytes" => self.max_record_bytes = bytes(),
-            "errors.deadletterqueue.group.enable" => {
-                self.takes_dead_letters = boolean(value) == Some(true)
-            }
+            "errors.deadletterqueue.group.enable" => self.takes_dead_letters = flag(),
             "message.timestamp.type" => self.timestamp_type = timestamp_type(value),
             "message.timestamp.before.max.ms" => self.timestamp_before_max_ms = number(),
             "message.timestamp.after.max.ms" => self.timestamp_after_max_ms = number(),
             "min.insync.replicas" => self.min_insync_replicas = bytes(),
-            "unclean.leader.election.enable" => {
-                self.unclean_leader_election = boolean(value) == Some(true)
-            }
+            "unclean.leader.election.enable" => self.unclean_leader_election = flag(),
             "delete.retention.ms" => self.delete_retention_ms = number(),
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = number(),
             "max.compaction.lag.ms" => self.max_compaction_lag_ms = number(),
@@ -226,6 +227,13 @@ impl TopicConfig {
             "follower.replication.throttled.replicas" => {
                 self.followers_throttled = throttled(value)
             }
+            "remote.storage.enable" => self.tiering.is_enabled = flag(),
+            "remote.log.copy.disable" => self.tiering.is_copy_disabled = flag(),
+            "remote.log.delete.on.disable" => self.tiering.deletes_on_disable = flag(),
+            "local.retention.ms" => self.tiering.local_ms = number(),
+            "local.retention.bytes" => self.tiering.local_bytes = number(),
+            "remote.copy.lag.ms" => self.tiering.lag_ms = number(),
+            "remote.copy.lag.bytes" => self.tiering.lag_bytes = number(),
             _ => {}
         }
     }
@@ -238,7 +246,12 @@ impl TopicConfig {
                 max_ms: self.max_compaction_lag_ms,
             });
         }
-        Ok(())
+
+        match (self.tiering.is_enabled, self.compacts) {
+            (false, _) => Ok(()),
+            (true, true) => Err(ConfigError::TieredAndCompacted),
+            (true, false) => self.tiering.check(self.retention_ms, self.retention_bytes),
+        }
     }
 }
 

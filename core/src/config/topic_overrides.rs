@@ -22,3 +22,19 @@ pub fn validate_overrides(
     overrides.iter().try_for_each(|(name, value)| validate_topic(name, value))?;
     TopicConfig::resolve(broker, overrides).check()
 }
+
+/// Checks that a topic may switch tiering on or off, if its new overrides do that.
+pub fn validate_tiering_change(
+    broker: &BrokerConfig,
+    before: &TopicOverrides,
+    after: &TopicOverrides,
+) -> Result<(), ConfigError> {
+    let before = TopicConfig::resolve(broker, before).tiering;
+    let after = TopicConfig::resolve(broker, after).tiering;
+
+    match (before.is_enabled, after.is_enabled) {
+        (false, true) if !broker.remote.has_store => Err(ConfigError::NoRemoteStorage),
+        (true, false) if !after.deletes_on_disable => Err(ConfigError::TieringDisabled),
+        _ => Ok(()),
+    }
+}

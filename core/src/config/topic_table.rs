@@ -7,7 +7,6 @@ use super::definition::{ConfigDef, Valid, def, hours, minutes, same, unset};
 /// Values of `compression.type`.
 const COMPRESSION: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 const FOREVER: &str = "9223372036854775807";
-const NO_TIERS: &[(&str, &str)] = &[("true", "this broker has no tiered storage")];
 
 /// Every config of a topic, by name.
 pub const TOPIC_CONFIGS: &[ConfigDef] = &[
@@ -84,12 +83,10 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
     def("local.retention.bytes", Long, "-2")
         .at_least(-2)
         .from(&[same("log.local.retention.bytes")])
-        .ignored()
         .doc("Bytes kept on local disk with tiered storage; -2 is retention.bytes."),
     def("local.retention.ms", Long, "-2")
         .at_least(-2)
         .from(&[same("log.local.retention.ms")])
-        .ignored()
         .doc("Time kept on local disk with tiered storage; -2 is retention.ms."),
     def("max.compaction.lag.ms", Long, FOREVER)
         .at_least(1)
@@ -144,23 +141,17 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
     def("remote.copy.lag.bytes", Long, "-1")
         .at_least(-1)
         .from(&[same("log.remote.copy.lag.bytes")])
-        .ignored()
         .doc("With tiered storage: the bytes after a segment at which it is copied."),
     def("remote.copy.lag.ms", Long, "0")
         .at_least(-1)
         .from(&[same("log.remote.copy.lag.ms")])
-        .ignored()
         .doc("With tiered storage: the age of a segment at which it is copied."),
     def("remote.log.copy.disable", Boolean, "false")
-        .ignored()
-        .doc("With tiered storage: copy nothing more."),
+        .doc("Upload nothing more. A tiered topic keeps its objects, any other loses its copies."),
     def("remote.log.delete.on.disable", Boolean, "false")
-        .ignored()
-        .doc("With tiered storage: delete what was copied when it is switched off."),
+        .doc("Allows switching remote.storage.enable off, which deletes the remote records."),
     def("remote.storage.enable", Boolean, "false")
-        .refuse(NO_TIERS)
-        .ignored()
-        .doc("Tiered storage, which this broker does not have."),
+        .doc("Tiered storage: old records are only in quipu.remote.storage.url."),
     def("retention.bytes", Long, "-1").at_least(-1).from(&[same("log.retention.bytes")]).doc(
         "Bytes of a partition beyond which its oldest segments are deleted; -1 is without limit.",
     ),

@@ -173,7 +173,10 @@ mod tests {
 
     #[test]
     fn unsupported_value_is_refused_with_the_reason() {
-        assert!(check("remote.storage.enable", "True").contains("no tiered storage"));
-        assert_eq!(check("remote.storage.enable", "false"), "");
+        let durability = crate::config::broker_table::broker_def("quipu.durability").unwrap();
+        let refusal = validate(durability, "replicated").unwrap_err().to_string();
+
+        assert!(refusal.contains("use synced"), "{refusal}");
+        assert_eq!(validate(durability, "none"), Ok(()));
     }
 }

@@ -36,14 +36,30 @@ pub fn fill(answer: &mut Response, mut read: impl FnMut(LogRange) -> Result<Chun
 /// Adds the records that were read earlier to the response. `held` returns `None` for a range that
 /// stays on disk.
 pub fn fill_held(answer: &mut Response, mut held: impl FnMut(LogRange) -> Option<Chunks>) {
+    fill_some(answer, |range| held(range).map(Ok));
+}
+
+/// Does the same with results that may be errors.
+pub fn fill_some(
+    answer: &mut Response,
+    mut read: impl FnMut(LogRange) -> Option<Result<Chunks, ReadError>>,
+) {
     let Response::Fetch(fetch) = answer else { return };
     for partition in partitions_mut(fetch) {
         if let Some(Records::OnDisk(range)) = partition.records
-            && let Some(chunks) = held(range)
+            && let Some(result) = read(range)
         {
-            put(partition, Ok(chunks));
+            put(partition, result);
         }
     }
+}
+
+/// Returns true if a fetch response has records in memory already.
+pub fn has_held(answer: &Response) -> bool {
+    let Response::Fetch(fetch) = answer else { return false };
+    let mut partitions = fetch.responses.iter().flat_map(|topic| &topic.partitions);
+
+    partitions.any(|partition| partition.records.as_ref().is_some_and(|it| it.held_bytes() > 0))
 }
 
 fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
@@ -63,7 +79,9 @@ fn put(partition: &mut PartitionData, read: Result<Chunks, ReadError>) {
             partition.error_code = match error {
                 // Retention or a deletion has removed the records meanwhile.
                 ReadError::Gone(_) => ErrorCode::OFFSET_OUT_OF_RANGE,
-                ReadError::Damaged(_) | ReadError::Io(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+                ReadError::Damaged(_) | ReadError::Io(_) | ReadError::Remote(_) => {
+                    ErrorCode::KAFKA_STORAGE_ERROR
+                }
             };
         }
     }

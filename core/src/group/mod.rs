@@ -45,5 +45,6 @@ pub(crate) use error_responses::refusal;
 pub use error_responses::taken_back;
 pub use groups::{Groups, HISTORY};
 pub use metrics::{GroupCursor, GroupOffsets};
+pub(crate) use offsets::OffsetClamp;
 pub(crate) use share_heartbeat::MAX_SHARE_ID_BYTES;
 pub use view::{GroupView, MemberView};

@@ -470,6 +470,14 @@ impl Log {
         &self.producers
     }
 
+    /// Sets the producers of a log that has just restarted to those of the records before it.
+    pub fn inherit_producers(&mut self, mut producers: ProducerTable) {
+        if self.start == self.end {
+            producers.truncate(self.start);
+            self.producers = producers;
+        }
+    }
+
     /// Removes producers that were last active before `before`. Returns their number.
     pub fn expire_producers(&mut self, before: Timestamp) -> usize {
         self.producers.expire(before)

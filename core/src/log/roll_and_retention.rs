@@ -266,6 +266,11 @@ impl Segments {
         self.segments.iter().map(|s| s.span.bytes).sum()
     }
 
+    /// Returns the size of the segments that begin at or after `from`, in bytes.
+    pub fn bytes_from(&self, from: Offset) -> u64 {
+        self.segments.iter().filter(|s| s.span.base >= from).map(|s| s.span.bytes).sum()
+    }
+
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has a segment")
     }

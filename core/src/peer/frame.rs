@@ -123,7 +123,11 @@ fn append_window(message: &PeerMessage, head: Vec<u8>) -> postcard::Result<Vec<u
         PeerMessage::ReplicaFetch(ReplicaFetch { window: Some(window), .. }) => {
             postcard::to_extend(window, head)
         }
-        PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. }) => {
+        PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(number), partitions, .. })
+        | PeerMessage::AnswerWithProducers {
+            answer: ReplicaAnswer { number: Some(number), partitions, .. },
+            ..
+        } => {
             let ends: Vec<OffsetAndEpoch> =
                 partitions.iter().filter_map(|(_, partition)| partition.about).collect();
             postcard::to_extend(&(number, ends), head)
@@ -141,7 +145,7 @@ fn read_window(message: &mut PeerMessage, rest: &[u8]) -> Option<()> {
             fetch.window = Some(window);
             unread
         }
-        PeerMessage::ReplicaAnswer(answer) => {
+        PeerMessage::ReplicaAnswer(answer) | PeerMessage::AnswerWithProducers { answer, .. } => {
             let ((number, ends), unread): ((u64, Vec<OffsetAndEpoch>), _) =
                 postcard::take_from_bytes(rest).ok()?;
             if ends.len() != answer.partitions.len() {

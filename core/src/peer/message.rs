@@ -11,9 +11,12 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::cluster::registered_broker::DirectoryId;
+use crate::cluster::remote::changes::RemoteProposal;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
+use crate::producer_state::ProducerTable;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::record::Batch;
+use crate::record::commit_link::CommitLink;
 use crate::replica::isr::{NotChanged, Proposal};
 use crate::replica::messages::{
     FetchResult, Incarnation, ReplicaAnswer, ReplicaFetch, ReplicaFlushed,
@@ -132,6 +135,24 @@ pub enum PeerMessage {
         /// Its address for other brokers.
         address: String,
     },
+    /// `ReplicaAnswer` that restarts tiered logs, with the producers of the records that the follower
+    /// does not copy. Since version 14.
+    AnswerWithProducers {
+        /// The answer.
+        answer: ReplicaAnswer<Carried>,
+        /// The producers of those logs, at the offsets where they restart.
+        producers: Vec<(LogId, ProducerTable)>,
+    },
+    /// `Request` with the commit markers of a transaction that is copied for a restore. Since
+    /// version 14.
+    LinkedMarkers {
+        /// The id of the request.
+        id: RequestId,
+        /// The frame of WriteTxnMarkers, without its length.
+        frame: Vec<u8>,
+        /// What the marker of each partition names.
+        links: Vec<(LogId, CommitLink)>,
+    },
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -225,6 +246,9 @@ pub enum ToController {
     DeadLetterTopic(String, TopicShape),
     /// A part of the report that the balancer has asked for. Since version 13.
     Usage(UsageReport),
+    /// The broker proposes changes of remote logs that it leads. Without any, it asks only that the
+    /// cluster draws its id for the store. Since version 14.
+    Remote(Vec<RemoteProposal>),
 }
 
 /// The sizes of some logs that a broker leads.
@@ -313,7 +337,12 @@ impl PeerMessage {
     /// Returns the stream that carries this message.
     pub fn channel(&self) -> Channel {
         match self {
-            PeerMessage::ReplicaAnswer(ReplicaAnswer { number: Some(_), .. }) => Channel::Records,
+            PeerMessage::ReplicaAnswer(answer)
+            | PeerMessage::AnswerWithProducers { answer, .. }
+                if answer.number.is_some() =>
+            {
+                Channel::Records
+            }
             _ => Channel::Control,
         }
     }
@@ -321,6 +350,9 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
+            PeerMessage::AnswerWithProducers { .. }
+            | PeerMessage::LinkedMarkers { .. }
+            | PeerMessage::ToController(ToController::Remote(_)) => 14,
             PeerMessage::LeaderAddress { .. }
             | PeerMessage::ToController(ToController::Usage(_))
             | PeerMessage::FromController(FromController::ReportUsage(_)) => 13,
@@ -369,7 +401,8 @@ impl PeerMessage {
                 | Body::Question(_)
                 | Body::Flushed(_) => Vec::new(),
             },
-            PeerMessage::ReplicaAnswer(answer) => {
+            PeerMessage::ReplicaAnswer(answer)
+            | PeerMessage::AnswerWithProducers { answer, .. } => {
                 let lists =
                     answer.partitions.iter().filter_map(|(_, partition)| match &partition.news {
                         FetchResult::Records { records, .. } => Some(&records.batches),
@@ -394,6 +427,7 @@ impl PeerMessage {
             | PeerMessage::ForwardForRenamed { .. }
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
+            | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::Response { .. } => Vec::new(),
         }
     }
@@ -414,7 +448,8 @@ impl PeerMessage {
                 | Body::Question(_)
                 | Body::Flushed(_) => Vec::new(),
             },
-            PeerMessage::ReplicaAnswer(answer) => {
+            PeerMessage::ReplicaAnswer(answer)
+            | PeerMessage::AnswerWithProducers { answer, .. } => {
                 let lists =
                     answer.partitions.iter_mut().filter_map(|(_, partition)| match &mut partition
                         .news
@@ -441,6 +476,7 @@ impl PeerMessage {
             | PeerMessage::ForwardForRenamed { .. }
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
+            | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::Response { .. } => Vec::new(),
         }
     }

@@ -25,6 +25,11 @@ impl<W> Waiters<W> {
         self.queue.push_back((offset, waiter));
     }
 
+    /// Adds a request that may wait for a higher offset than it needs, behind the others.
+    pub fn push_behind(&mut self, offset: Offset, waiter: W) {
+        self.push(self.queue.back().map_or(offset, |(last, _)| offset.max(*last)), waiter);
+    }
+
     /// Takes the next request whose offset `high` has reached.
     pub fn pop(&mut self, high: Offset) -> Option<W> {
         self.queue.pop_front_if(|(offset, _)| *offset <= high).map(|(_, waiter)| waiter)

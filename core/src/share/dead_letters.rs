@@ -99,6 +99,14 @@ impl Reason {
 }
 
 impl DeadLetterOrder {
+    /// Returns the records that [`DeadLetterOrder::build`] reads, if any.
+    pub fn range(&self) -> Option<LogRange> {
+        match self.contents {
+            Contents::Copies(range) => Some(range),
+            Contents::Nothing | Contents::Deleted => None,
+        }
+    }
+
     /// Builds the batch. `read` reads committed batches, as for a consumer.
     pub fn build(
         &self,

@@ -2,6 +2,7 @@
 //! and woken by timers.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::config::TransactionConfig;
 use super::context::{Outcome, ShardContext};
@@ -12,7 +13,7 @@ use super::state::{Partitions, Status};
 use super::timers::resume;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::{ConnId, ProducerId};
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, Timestamp};
 use crate::wire::ErrorCode;
 
 /// The most timers to look at in one wake, over all shards. If more have expired, the next wake is
@@ -120,6 +121,16 @@ impl Transactions {
         }
         self.context(sent.shard, now, &mut out).markers_done(sent, failed);
         self.decided(out)
+    }
+
+    /// Returns the transaction that markers end: the time from its start to its decision, and all its
+    /// partitions.
+    pub fn ending(&self, markers: &Markers) -> Option<(Range<Timestamp>, &Partitions)> {
+        let shard =
+            (markers.shard < self.shards.count()).then(|| self.shards.state(markers.shard))?;
+        let known = shard.transactions.get(&markers.transactional_id)?;
+
+        Some((known.started.unwrap_or(known.updated)..known.updated, &known.partitions))
     }
 
     /// Returns when [`Transactions::on_wake`] must be called next.

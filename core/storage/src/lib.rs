@@ -27,6 +27,7 @@ mod options;
 pub mod placement;
 pub mod reader;
 mod recovery;
+pub mod remote;
 mod segment;
 mod writer;
 

@@ -17,6 +17,7 @@ use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::read_ahead::{Claim, Order};
 use crate::connection::read_allowance;
+use crate::connection::remote_reads;
 use crate::connection::state::Connection;
 use crate::rt;
 use crate::rt::Either;
@@ -44,9 +45,11 @@ pub(super) async fn read_records(
     ask: OpenRequest,
     mut answer: wire::Response,
 ) -> Result<(VecDeque<Bytes>, Vec<Taken>), End> {
+    let mut claimed = Claimed::default();
+    claimed.taken.extend(remote_reads::fill(conn, &mut answer).await?);
+
     let asked: Vec<LogRange> = records::ranges(&answer).copied().collect();
     let is_single = records::one_on_disk(&answer).is_some();
-    let mut claimed = Claimed::default();
     for range in &asked {
         claim_read_ahead(conn, range, &mut claimed).await?;
     }
@@ -115,6 +118,12 @@ async fn read_now(
             let result = shared.reader.stretch(range);
             match &result {
                 Ok(stretch) => bytes += stretch.chunks.bytes.iter().map(Bytes::len).sum::<usize>(),
+                // The local log was trimmed meanwhile. The next fetch gets the records from their object.
+                Err(ReadError::Gone(_))
+                    if !shared.downloads.remote_among(&[range]).0.is_empty() =>
+                {
+                    continue;
+                }
                 Err(error) => report(&shared, client, range, error),
             }
             results.push((index, range, result));
@@ -150,7 +159,7 @@ fn report(shell: &Shell, client: IpAddr, range: LogRange, error: &ReadError) {
         // The machine logs it.
         ReadError::Damaged(why) => return shell.damage.found(range.log, why),
         ReadError::Io(error) => shell.damage.unreadable(range.log, error.to_string()),
-        ReadError::Gone(_) => {}
+        ReadError::Gone(_) | ReadError::Remote(_) => {}
     }
 
     let what = format_args!("{:?} cannot be read from {} on: {error}", range.log, range.from);

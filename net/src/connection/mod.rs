@@ -9,6 +9,7 @@ pub(crate) mod outbox;
 mod quota_mute;
 mod read_ahead;
 mod read_allowance;
+mod remote_reads;
 pub(crate) mod request_reader;
 pub(crate) mod response_writer;
 pub(crate) mod state;

@@ -32,6 +32,8 @@ pub(crate) struct Outbox {
     pub(crate) ahead: Ahead,
     /// The log that was last read from disk for a response.
     pub(crate) last_read: Option<LogId>,
+    /// The same for records from the remote storage.
+    pub(super) last_downloaded: Option<LogId>,
 }
 
 /// What comes after the responses that [`Outbox::gather`] has encoded.
@@ -77,6 +79,7 @@ impl Outbox {
             reader_waits: false,
             ahead: Ahead::default(),
             last_read: None,
+            last_downloaded: None,
         }
     }
 

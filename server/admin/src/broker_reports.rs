@@ -28,13 +28,14 @@ const DISK_FREE: &str = "quipu.disk.free.bytes";
 const DISK_RESERVE: &str = "quipu.disk.reserve.bytes";
 const STALLED: &str = "quipu.disk.stalled";
 const OFFLINE_DIRS: &str = "quipu.offline.log.dirs";
+const REMOTE_PROBLEMS: &str = "quipu.remote.problems";
 const FAILING: &str = "quipu.failing.partitions";
 const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 17] = [
+const REPORTED_CONFIGS: [&str; 18] = [
     DECOMMISSIONING,
     EXPECTED_VOTERS,
     MAINTENANCE,
@@ -46,6 +47,7 @@ const REPORTED_CONFIGS: [&str; 17] = [
     DISK_RESERVE,
     STALLED,
     OFFLINE_DIRS,
+    REMOTE_PROBLEMS,
     FAILING,
     DAMAGED,
     LOSSES,
@@ -78,6 +80,8 @@ pub struct BrokerReport {
     pub is_stalled: bool,
     /// Descriptions of its log directories that are offline.
     pub offline_dirs: Vec<String>,
+    /// What keeps its remote storage from working.
+    pub remote_problems: Vec<String>,
     /// The partitions that it keeps failing to read or write, by topic and number.
     pub failing: BTreeSet<(String, i32)>,
     /// The partitions whose logs are damaged on this broker, by topic and number.
@@ -137,6 +141,7 @@ impl BrokerReport {
                 .and_then(number)
                 .zip(values.get(DISK_RESERVE).and_then(number)),
             is_stalled: words(STALLED) == "true",
+            remote_problems: words(REMOTE_PROBLEMS).lines().map(str::to_string).collect(),
             offline_dirs: words(OFFLINE_DIRS).lines().map(str::to_string).collect(),
             failing: words(FAILING).split(',').filter_map(partition).collect(),
             losses: descriptions(LOSSES),

@@ -14,6 +14,7 @@ mod group_metrics;
 mod health;
 mod http;
 mod offset_ranges;
+mod remote_metrics;
 mod sampler;
 mod share_group_metrics;
 mod topic_metrics;

@@ -15,7 +15,10 @@ use tokio::time::timeout;
 use super::broker_metrics::{self, RecentRequests};
 use super::exposition::{Page, label};
 use super::health::Health;
-use super::{client_metrics, group_metrics, offset_ranges, share_group_metrics, topic_metrics};
+use super::{
+    client_metrics, group_metrics, offset_ranges, remote_metrics, share_group_metrics,
+    topic_metrics,
+};
 
 /// A request for the metrics page.
 pub(super) type Scrape = oneshot::Sender<Bytes>;
@@ -103,6 +106,7 @@ impl Sampler {
         client_metrics::write_totals(&mut page, &pushes, summary.refused_pushes);
         share_group_metrics::write_totals(&mut page, &summary);
         page.allow_only(self.max_series);
+        remote_metrics::write(&mut page, &summary, &partitions);
         topic_metrics::write_topics(&mut page, &self.node, &summary, &partitions);
         self.write_groups(&mut page, &partitions).await;
         topic_metrics::write_partitions(&mut page, &summary, &partitions);

@@ -28,6 +28,7 @@ mod trust;
 mod unsupported;
 pub(crate) mod used_settings;
 mod verifiers;
+pub(crate) mod web_client;
 mod x509_fields;
 
 pub(crate) use client::of_client;

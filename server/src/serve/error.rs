@@ -13,6 +13,7 @@ use crate::entropy::EntropyError;
 use crate::logs::LogError;
 use crate::monitoring::MonitoringError;
 use crate::plan::error::PlanError;
+use crate::remote_storage::error::StoreError;
 use crate::signals::SignalError;
 
 /// The reason why a broker does not start, or has not stopped cleanly.
@@ -56,6 +57,8 @@ pub(super) enum ServeError {
     Refused { reason: String },
     #[error(transparent)]
     Console(#[from] ConsoleError),
+    #[error(transparent)]
+    RemoteStorage(#[from] StoreError),
     #[error(transparent)]
     Listen(io::Error),
     #[error(transparent)]

@@ -25,10 +25,15 @@ impl Broker {
     }
 
     pub(crate) fn start_with(set: &str) -> Broker {
-        let parent = tempfile::tempdir().unwrap();
+        Broker::start_in(tempfile::tempdir().unwrap(), &[set])
+    }
+
+    /// Starts a broker on the directory `data` of a parent.
+    pub(crate) fn start_in(parent: tempfile::TempDir, settings: &[&str]) -> Broker {
         let dir = parent.path().join("data");
         let mut command = quipu();
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", set]);
+        command.args(["serve", "--listen", "127.0.0.1:0"]);
+        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
         command.arg("--data-dir").arg(&dir).stdin(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap());

@@ -7,6 +7,7 @@ pub(crate) mod connections;
 pub mod history;
 pub(crate) mod load;
 pub mod state;
+pub(crate) mod tiering;
 
 use std::collections::BTreeSet;
 
@@ -137,6 +138,7 @@ pub fn names() -> BTreeSet<&'static str> {
         .chain(ELSEWHERE)
         .chain(OF_LOAD)
         .chain(balancing::IDS)
+        .chain(tiering::IDS)
         .collect()
 }
 

@@ -34,6 +34,7 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
 /// Returns the command that runs the seed of a plan again and prints its story.
 pub(super) fn again(plan: &Plan) -> String {
     let among = match plan.servers.len() {
+        _ if plan.bucket.is_some() => " --brokers tiered".to_owned(),
         1 => String::new(),
         _ if plan.expectations.is_some() => " --brokers loaded".to_owned(),
         brokers => format!(" --brokers {brokers}"),

@@ -30,7 +30,7 @@ pub enum Command {
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
         /// How many brokers the plan has: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, as `shrink` writes it.
@@ -52,7 +52,7 @@ pub enum Command {
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
         /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].
@@ -75,7 +75,7 @@ pub enum Command {
         #[arg(long, required_unless_present = "plan")]
         seed: Option<u64>,
         /// How many brokers the plan has: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// A plan in a file, instead of a seed.
@@ -91,7 +91,7 @@ pub enum Command {
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
         /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -102,7 +102,7 @@ pub enum Command {
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
         /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
     },
@@ -161,7 +161,7 @@ pub enum Command {
         #[arg(long, value_name = "A..B")]
         seeds: Seeds,
         /// How many brokers the plans have: 1, 3, 5, mixed, loaded for three under heavy load, 6 to 50
-        /// with a balancer, or racks for 20 to 50.
+        /// with a balancer, racks for 20 to 50, or tiered for a remote storage.
         #[arg(long, value_name = "N", default_value = "1")]
         brokers: Brokers,
         /// How many seeds to run at once [default: as many as there are processors].

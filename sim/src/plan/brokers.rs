@@ -30,12 +30,16 @@ pub enum Brokers {
     Balanced(usize),
     /// The same with 20 to 50, depending on the seed.
     Racks,
+    /// One, three or five as in `Mixed`, with a remote storage.
+    Tiered,
 }
 
 impl Brokers {
     /// Returns the plan of a seed.
     pub fn plan(self, seed: u64) -> Plan {
         match self.count(seed) {
+            1 if self == Brokers::Tiered => Plan::draw(seed).with_tiering(),
+            count if self == Brokers::Tiered => Plan::draw_cluster(seed, count).with_tiering(),
             1 => Plan::draw(seed),
             3 if self == Brokers::Loaded || seed % 10 == 9 => Plan::draw_heavy_load(seed),
             count if BALANCED.contains(&count) => Plan::draw_balanced(seed, count),
@@ -48,7 +52,9 @@ impl Brokers {
             Brokers::One => 1,
             Brokers::Three | Brokers::Loaded => 3,
             Brokers::Five => 5,
-            Brokers::Mixed => [1, 3, 3, 5][Rng::new(seed ^ 0x006d_6978_6564).below(4) as usize],
+            Brokers::Mixed | Brokers::Tiered => {
+                [1, 3, 3, 5][Rng::new(seed ^ 0x006d_6978_6564).below(4) as usize]
+            }
             Brokers::Balanced(count) => count,
             Brokers::Racks => {
                 let sizes = BALANCED.end() + 1 - FEWEST_IN_RACKS;
@@ -65,6 +71,7 @@ impl Brokers {
             Brokers::Five => "5",
             Brokers::Mixed => "mixed",
             Brokers::Loaded => "loaded",
+            Brokers::Tiered => "tiered",
             Brokers::Balanced(_) | Brokers::Racks => "racks",
         }
     }
@@ -90,11 +97,12 @@ impl FromStr for Brokers {
             Brokers::Mixed,
             Brokers::Loaded,
             Brokers::Racks,
+            Brokers::Tiered,
         ];
         let mut all = named.into_iter().chain(BALANCED.map(Brokers::Balanced));
 
         all.find(|brokers| brokers.to_string() == text).ok_or_else(|| {
-            format!("{text} brokers: there are plans for 1, 3, 5, 6 to 50, mixed, loaded and racks")
+            format!("{text} brokers: there are plans for 1, 3, 5, 6 to 50, mixed, loaded, racks and tiered")
         })
     }
 }

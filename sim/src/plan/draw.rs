@@ -20,6 +20,7 @@ mod roles;
 mod share_workers;
 mod strict_limits;
 mod throttles;
+mod tiering;
 mod transactions;
 mod tuning;
 
@@ -72,6 +73,7 @@ impl Plan {
             first_record_due_ms: None,
             costs: None,
             expectations: None,
+            bucket: None,
         }
         .tuned()
         .with_strict_limits()

@@ -113,6 +113,7 @@ impl Conditions {
             first_record_due_ms: None,
             costs: Some(costs),
             expectations: Some(self.expectations),
+            bucket: None,
         }
     }
 

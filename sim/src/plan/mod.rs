@@ -16,6 +16,7 @@ use quipu_core::config::balancer::BALANCER;
 use quipu_core::storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
+use crate::bucket::BucketFaults;
 use crate::workload::Workload;
 use crate::workload::assigned_consumer::{AssignedConsumer, AssignedConsumerPlan};
 use crate::workload::balancer_operator::{BalancerOperator, BalancerOperatorPlan};
@@ -34,6 +35,7 @@ use crate::workload::replica_mover::{ReplicaMover, ReplicaMoverPlan};
 use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan};
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
+use crate::workload::topic_plan::TopicPlan;
 use crate::workload::transactional_processor::{
     TransactionalProcessor, TransactionalProcessorPlan,
 };
@@ -82,6 +84,18 @@ pub struct Plan {
     /// Set if the plan is about a heavy load. The claims B1 to B7 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expectations: Option<Expectations>,
+    /// Set if the brokers have a remote storage. The claims T1 to T7 apply then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<BucketPlan>,
+}
+
+/// The remote storage of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BucketPlan {
+    /// Its faults.
+    pub faults: BucketFaults,
+    /// The times at which a restore is rehearsed, in milliseconds of true time.
+    pub restores_at_ms: Vec<u64>,
 }
 
 fn is_none(number: &u64) -> bool {
@@ -285,13 +299,17 @@ impl Plan {
         self.servers.iter().any(|server| configures_balancer(&server.configs))
     }
 
-    /// Returns the partitions of the topics of the load.
+    /// Returns the topics of the load.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &TopicPlan> {
+        self.users.iter().flat_map(|user| match &user.does {
+            Deeds::Operate(plan) => &plan.topics[..],
+            _ => &[],
+        })
+    }
+
+    /// Returns their partitions.
     pub fn partitions(&self) -> Vec<(String, i32)> {
-        let topics = self.users.iter().filter_map(|user| match &user.does {
-            Deeds::Operate(plan) => Some(&plan.topics),
-            _ => None,
-        });
-        topics.flatten().flat_map(|t| (0..t.partitions).map(|p| (t.name.clone(), p))).collect()
+        self.topics().flat_map(|t| (0..t.partitions).map(|p| (t.name.clone(), p))).collect()
     }
 
     /// Returns the first value of a numeric config that a broker has, or `default`.

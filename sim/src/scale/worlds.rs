@@ -62,6 +62,7 @@ impl Size {
 
             costs: Some(costs),
             expectations: None,
+            bucket: None,
             ..USUAL.plan()
         }
     }

@@ -214,6 +214,7 @@ impl Process {
                 let result = reader.look(log, what, below);
                 self.inputs.push_back(Input::Looked { lookup, result });
             }
+            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
             Effect::Clean(order) => {
                 let result = self.cleaner.run(order);
                 self.inputs.push_back(Input::Cleaned { result });

@@ -77,6 +77,7 @@ async fn start(stage: &Stage, id: usize) -> Result<Node, String> {
     let options = NodeOptions {
         peer_security: Default::default(),
         log_filter: None,
+        remote_storage: None,
         seed: madsim::rand::random(),
         listeners: vec![listener],
         limits: Limits::of(&config),

@@ -6,6 +6,9 @@ use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
 use quipu_core::peer::message::Channel;
 use quipu_core::share::dead_letters::DeadLetterOrder;
 use quipu_core::storage::ops::Lookup;
+use quipu_core::storage::remote::orders::{RemoteOrder, RemoteOutcome};
+use quipu_core::storage::remote::read::RemoteLookup;
+use quipu_core::storage::remote::store::RemoteResult;
 
 use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
@@ -101,6 +104,8 @@ pub enum Event {
     FaultEnds(usize),
     /// The load gets denser or quieter, by the change with this index in the plan.
     Tide(usize),
+    /// An operator rehearses a restore.
+    Restore,
     /// The load ends, and all faults are healed.
     Heal,
     /// The world checks whether the cluster has settled.
@@ -122,6 +127,19 @@ pub enum ServerEvent {
     Dial(usize, Channel),
     /// A client's connection has waited for its quota, or for the broker's start.
     Resume(ConnId),
+    /// Work in the bucket goes on.
+    Remote(RemoteEvent),
+}
+
+/// A stage of work in the bucket.
+#[derive(Debug)]
+pub enum RemoteEvent {
+    /// An order reaches the bucket.
+    Runs(LoadId, Box<RemoteOrder>),
+    /// Its result reaches the broker.
+    Ends(LoadId, Box<RemoteResult<RemoteOutcome>>),
+    /// An object is searched by time.
+    Searches(LookupId, Box<RemoteLookup>),
 }
 
 /// A read from disk.

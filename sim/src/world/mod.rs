@@ -36,6 +36,7 @@ pub mod server;
 mod servers;
 mod settling;
 mod shards;
+mod tiering;
 mod tombstone_retention;
 mod volume_faults;
 mod volumes;
@@ -264,6 +265,7 @@ impl World {
 
     fn begin(&mut self) {
         self.load_checks = LoadChecks::begin(&self.plan, &mut self.servers, &mut self.watch);
+        tiering::begin(&self.plan, &mut self.servers, &mut self.watch, &mut self.queue);
 
         for server in 0..self.servers.len() {
             let at_ms = self.plan.servers[server].starts_at_ms;
@@ -326,6 +328,7 @@ impl World {
             Event::Fault(_) | Event::Tide(_) => {}
             Event::Heal if self.phase == Phase::Load => self.heal(),
             Event::Heal => {}
+            Event::Restore => self.rehearse_restore(),
             Event::Look => self.look(),
         }
     }
@@ -470,6 +473,7 @@ impl World {
         for server in self.servers.iter_mut() {
             server.disk.set_room(None);
             server.disk.calm();
+            server.bucket.heal();
             server.disk_speed = disk_speed::DiskSpeed::FAIR;
             server.paused_until = 0;
             server.stalled_until = 0;

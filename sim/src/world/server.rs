@@ -7,6 +7,8 @@ pub(super) mod cleaner;
 pub mod crash_in_load;
 mod disk_rounds;
 mod peers;
+mod reads;
+mod remote_storage;
 mod requests;
 mod start;
 
@@ -18,7 +20,6 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input, Note};
 use quipu_core::exchange::sasl;
 use quipu_core::ids::ConnId;
-use quipu_core::ids::LogRange;
 use quipu_core::peer::handshake::PeerIdentity;
 
 use self::cleaner::CleanerDelays;
@@ -34,6 +35,7 @@ use super::network::{Network, Packet};
 use super::process::Process;
 use super::volumes::Volumes;
 use crate::accounts::SimRealm;
+use crate::bucket::{BucketFaults, SimBucket};
 use crate::claims::connections::Traffic;
 use crate::claims::load::work_per_step::{self, WorkAccount};
 use crate::disk::SimDisk;
@@ -59,6 +61,8 @@ pub struct Server {
     pub id: usize,
     /// Its disk.
     pub disk: SimDisk,
+    /// The remote storage of its cluster.
+    pub(super) bucket: SimBucket,
     /// Its clocks.
     pub clock: Clock,
     /// How often its process has ended.
@@ -157,6 +161,7 @@ impl Server {
         Server {
             id,
             disk,
+            bucket: SimBucket::new(seed, BucketFaults::default()),
             clock,
             life: 0,
             configs: plan.configs.clone(),
@@ -200,7 +205,10 @@ impl Server {
     /// Returns the moment before which this event cannot happen in the process.
     pub fn waits_until(&self, what: &ServerEvent) -> Moment {
         match what {
-            ServerEvent::Wake | ServerEvent::Dial(..) | ServerEvent::Resume(_) => self.paused_until,
+            ServerEvent::Wake
+            | ServerEvent::Dial(..)
+            | ServerEvent::Resume(_)
+            | ServerEvent::Remote(_) => self.paused_until,
             ServerEvent::RoundDone(lane)
                 if self
                     .broker()
@@ -261,6 +269,7 @@ impl Server {
             ServerEvent::Cleaned => self.cleaned(around),
             ServerEvent::Dial(to, channel) => self.dial(around, to, channel),
             ServerEvent::Resume(conn) => self.resume(around, conn),
+            ServerEvent::Remote(event) => self.remote(around, event),
         }
     }
 
@@ -344,30 +353,6 @@ impl Server {
         }
     }
 
-    fn read(&mut self, around: &mut Around<'_>, read: Read) {
-        let Some(process) = &mut self.process else { return };
-        let readers = process.reader.clone();
-        let records = |range: LogRange| readers.of(range.log, |reader| reader.read(range));
-
-        let input = match read {
-            Read::Load(load, range) => Input::Loaded {
-                load,
-                result: readers.of(range.log, |reader| reader.batches(range)),
-            },
-            Read::Share(load, range) => Input::Read { load, result: records(range) },
-            Read::DeadLetters(load, order) => {
-                Input::DeadLettersBuilt { load, result: order.build(records) }
-            }
-            Read::Look(lookup, log, what, below) => Input::Looked {
-                lookup,
-                result: readers.of(log, |reader| reader.look(log, what, below)),
-            },
-            Read::Answer(conn) => return self.answer_read(around, conn, records),
-        };
-
-        self.step(around, [input]);
-    }
-
     /// Steps the state machine and carries out its effects.
     fn step(&mut self, around: &mut Around<'_>, inputs: impl IntoIterator<Item = Input>) {
         let now = self.clock.at(around.queue.now());
@@ -445,6 +430,8 @@ impl Server {
             Effect::Look { lookup, log, what, below } => {
                 self.plan_read(around.queue, Read::Look(lookup, log, what, below));
             }
+            Effect::RemoteLook { lookup, search } => self.plan_search(around.queue, lookup, search),
+            Effect::Remote { job, order } => self.plan_order(around.queue, job, order),
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
@@ -479,11 +466,6 @@ impl Server {
         };
         let now = around.queue.now();
         around.watch.trace.say(now, || format!("broker {}: {text}", self.id + 1));
-    }
-
-    fn plan_read(&mut self, queue: &mut EventQueue<Event>, read: Read) {
-        let takes = self.disk_speed.read_us / 2 + self.rng.below(self.disk_speed.read_us);
-        self.plan(queue, takes, ServerEvent::Read(read));
     }
 
     fn plan(&self, queue: &mut EventQueue<Event>, wait: u64, what: ServerEvent) {

@@ -11,6 +11,7 @@ use super::healed_cluster::HealedCluster;
 use super::quorum_convergence::{QuorumConvergence, describe_views};
 use super::replica_convergence::{ReplicaConvergence, throttled_for};
 use super::server::Server;
+use super::tiering::{self, BucketChecks};
 use super::{LOOK, Phase, World, tombstone_retention};
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
@@ -38,7 +39,8 @@ impl World {
         let at_rest = are_up
             && (are_done || self.gives_up_clients())
             && self.have_moves_ended()
-            && self.has_converged();
+            && self.has_converged()
+            && self.is_bucket_in_order();
         let is_hopeless =
             self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
 
@@ -59,6 +61,7 @@ impl World {
                     self.since,
                     now,
                 );
+                self.rehearse_restore();
                 self.phase = Phase::Over;
             }
             Phase::Rest | Phase::Drain if self.queue.now() > self.since + self.patience() => {
@@ -70,6 +73,31 @@ impl World {
             _ => {}
         }
         self.queue.plan_in(LOOK, Event::Look);
+    }
+
+    /// Restores the cluster from its bucket, if it has one, and checks the result.
+    pub(super) fn rehearse_restore(&mut self) {
+        if self.plan.bucket.is_some() {
+            self.excuse_what_is_lost();
+            self.bucket_checks().rehearse_restore();
+        }
+    }
+
+    /// Clients may write until the final reader begins.
+    fn is_bucket_in_order(&mut self) -> bool {
+        let since = self.since.max(self.last_start);
+
+        self.phase != Phase::Drain || self.bucket_checks().is_in_order(since)
+    }
+
+    fn bucket_checks(&mut self) -> BucketChecks<'_> {
+        BucketChecks {
+            now: self.queue.now(),
+            plan: &self.plan,
+            servers: &self.servers,
+            history: &self.history,
+            watch: &mut self.watch,
+        }
     }
 
     /// Returns whether the quorum and all replicas have been stable for long enough. Checks claims
@@ -151,7 +179,7 @@ impl World {
             _ => None,
         });
         let more = sessions.max().unwrap_or(0) * 10_000 + waits.max().unwrap_or(0) * 8_000;
-        PATIENCE + more + throttled_for(&self.plan)
+        PATIENCE + more + throttled_for(&self.plan) + tiering::patience(&self.plan, &self.watch)
     }
 
     /// Returns whether clients may still be started.

@@ -124,6 +124,7 @@ impl History {
             now: Timestamp(self.now),
             delete_retention_ms: [0, 50, 1000][rng.below(3) as usize],
             removable_below: Offset(i64::MAX),
+            links_kept_after: Timestamp(i64::MAX),
             segment_bytes: [1, 2000, 1 << 20][rng.below(3) as usize],
             // Sometimes there is room for three keys only, and the log is compacted in many turns.
             keys_bytes: [100, 1 << 20, 1 << 20][rng.below(3) as usize],

@@ -77,6 +77,7 @@ impl Site {
         let options = NodeOptions {
             peer_security: Default::default(),
             log_filter: None,
+            remote_storage: None,
             limits: Limits::of(&config),
             config,
             start: StartOptions::default(),

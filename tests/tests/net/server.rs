@@ -57,6 +57,7 @@ impl Server {
         let options = NodeOptions {
             peer_security: Default::default(),
             log_filter: None,
+            remote_storage: None,
             config,
             start: StartOptions::default(),
             seed: 1,

@@ -6,9 +6,12 @@
 //! listed from its markers alone, whatever has become of earlier segments. The headers are for
 //! brokers: consumers get markers without them ([`without_headers`]).
 
+use serde::{Deserialize, Serialize};
+
 use crate::ids::{Offset, ProducerId};
 use crate::record::batch::{Batch, BatchHeader};
 use crate::record::build::BatchBuilder;
+use crate::record::commit_link::{self, CommitLink};
 use crate::record::filter::Unpacked;
 use crate::record::iter::{Record, Records};
 use crate::time::Timestamp;
@@ -55,7 +58,7 @@ pub struct Ends {
 }
 
 /// An aborted transaction in a partition (Kafka: `AbortedTxn`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortedTransaction {
     /// The producer.
     pub producer_id: ProducerId,
@@ -70,8 +73,6 @@ pub struct AbortedTransaction {
 impl Marker {
     /// Returns the marker as a batch to append. `at` is the time on the coordinator's clock.
     pub fn build(&self, at: Timestamp) -> Batch {
-        let key = [0, 0, 0, self.outcome as u8];
-        let value = [&[0; 2][..], &self.coordinator_epoch.to_be_bytes()].concat();
         let ends = self
             .ends
             .map(|e| (e.first_offset.0.to_be_bytes(), e.last_stable_offset.0.to_be_bytes()));
@@ -79,10 +80,22 @@ impl Marker {
             .iter()
             .flat_map(|(first, stable)| [(FIRST, Some(&first[..])), (STABLE, Some(&stable[..]))])
             .collect();
+
+        self.build_with(at, &headers)
+    }
+
+    /// Returns a commit marker that names the next partition of its transaction.
+    pub fn build_linked(&self, at: Timestamp, link: &CommitLink) -> Batch {
+        self.build_with(at, &[(commit_link::HEADER, Some(&link.encode()))])
+    }
+
+    fn build_with(&self, at: Timestamp, headers: &[(&[u8], Option<&[u8]>)]) -> Batch {
+        let key = [0, 0, 0, self.outcome as u8];
+        let value = [&[0; 2][..], &self.coordinator_epoch.to_be_bytes()].concat();
         let builder = BatchBuilder::new().producer(self.producer_id, self.producer_epoch, -1);
         let mut builder = builder.transactional().control();
 
-        builder.push_with_headers(at, Some(&key), Some(&value), &headers);
+        builder.push_with_headers(at, Some(&key), Some(&value), headers);
         builder.build()
     }
 

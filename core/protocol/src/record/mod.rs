@@ -3,6 +3,7 @@
 pub mod batch;
 pub mod build;
 pub mod check;
+pub mod commit_link;
 pub mod compress;
 pub mod control;
 pub mod filter;

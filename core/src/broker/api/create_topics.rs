@@ -13,7 +13,7 @@ use crate::cluster::image::Configs;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topic_names::{SHARE_STATE, SHARE_STATE_CONFIGS};
 use crate::cluster::topics::NewTopic;
-use crate::config::{describe_topic, validate_overrides};
+use crate::config::{describe_topic, validate_overrides, validate_tiering_change};
 use crate::ids::TopicId;
 use crate::wire::ErrorCode;
 use crate::wire::messages::create_topics::{
@@ -72,6 +72,7 @@ fn decide_topic<'a>(
     }
 
     validate_overrides(metadata.config(), &configs)
+        .and_then(|()| validate_tiering_change(metadata.config(), &Configs::new(), &configs))
         .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
 
     // Defaults apply in every version, as in Kafka: KIP-464 begins with version 4, but clients

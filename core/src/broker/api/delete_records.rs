@@ -3,10 +3,12 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
+use crate::broker::remote::purpose;
+use crate::broker::remote::state::Remote;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
-use crate::broker::waiting::state::DelayedRequests;
 use crate::ids::{LogId, Offset};
 use crate::replica::Role;
 use crate::wire::ErrorCode;
@@ -21,13 +23,9 @@ const HIGH_WATERMARK: i64 = -1;
 /// Handles DeleteRecords. The answer waits until the new log start offsets are durable on this
 /// broker and on every other in-sync replica, so that deleted records do not come back with
 /// another leader (Kafka: `DelayedDeleteRecords`).
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &Metadata,
-    logs: &mut Logs,
-    waiting: &mut DelayedRequests,
-    request: DeleteRecordsRequest,
-) {
+pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: DeleteRecordsRequest) {
+    let Parts { metadata, logs, waiting, remote, .. } = parts;
+
     let answer = waiting.answers.reserve();
     let mut trimmed = false;
     let mut others = 0;
@@ -39,6 +37,7 @@ pub(crate) fn handle(
             let done = delete_before(
                 metadata,
                 logs,
+                remote,
                 context.step,
                 &topic.name,
                 asked.partition_index,
@@ -48,7 +47,7 @@ pub(crate) fn handle(
             trimmed |= done.is_ok();
             let part = AnswerPart { answer, topic: t, partition: p };
             others += usize::from(
-                done.is_ok_and(|(log, start)| waits_for_others(logs, log, start, part)),
+                done.is_ok_and(|(log, start)| waits_for_others(metadata, logs, log, start, part)),
             );
 
             let (error_code, low_watermark) =
@@ -74,12 +73,20 @@ pub(crate) fn handle(
 }
 
 /// Lets a part of an answer wait until the other replicas have advanced their log start offsets
-/// too. Returns whether there are other replicas.
-fn waits_for_others(logs: &mut Logs, log: LogId, start: Offset, part: AnswerPart) -> bool {
+/// too, or the metadata has that of a tiered partition. Returns whether it waits.
+fn waits_for_others(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    log: LogId,
+    start: Offset,
+    part: AnswerPart,
+) -> bool {
     let Some(partition) = logs.partitions.get_mut(&log) else { return false };
-    let waits = matches!(&partition.role, Role::Leads(leading) if leading.is_shared());
+    let waits = matches!(&partition.role, Role::Leads(leading) if leading.is_shared())
+        || metadata.image().remote().tier(log).is_some();
+
     if waits {
-        partition.deleting.push(start, part);
+        partition.deleting.push_behind(start, part);
         logs.touched.insert(log);
     }
     waits
@@ -88,6 +95,7 @@ fn waits_for_others(logs: &mut Logs, log: LogId, start: Offset, part: AnswerPart
 fn delete_before(
     metadata: &Metadata,
     logs: &mut Logs,
+    remote: &mut Remote,
     step: &mut StepContext,
     topic: &str,
     partition: i32,
@@ -102,6 +110,15 @@ fn delete_before(
     let to = if offset == HIGH_WATERMARK { high } else { Offset(offset) };
     if to < Offset(0) || to > high {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+    }
+
+    if let Some(tier) = metadata.image().remote().tier(log) {
+        remote.delete_below(log, to);
+        return Ok((log, to.max(tier.start)));
+    }
+    // The client tries again, and the remote log has begun by then.
+    if purpose::deletes_by_metadata(metadata, log) {
+        return Err(ErrorCode::LEADER_NOT_AVAILABLE);
     }
 
     logs.trim(step, log, to);

@@ -138,6 +138,7 @@ fn described(
                     logs,
                     is_wanted,
                 ));
+                entries.extend(status_configs::remote_entry(&parts.remote));
                 let named = configuration_keys.as_deref().unwrap_or_default();
                 entries.extend(status_configs::named_entries(metadata, history, named));
 

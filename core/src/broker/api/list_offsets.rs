@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::interface::Effect;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::fetch_reads::READ_COMMITTED;
 use crate::broker::partitions::leader_epoch_check;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
+use crate::broker::remote::time_search::{self, Wanted};
 use crate::broker::repeated_names;
 use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
@@ -91,7 +91,16 @@ pub(crate) fn handle(
                 let part = AnswerPart { answer, topic: t, partition: p };
                 let lookup =
                     waiting.lookups.begin(OffsetLookup { to: context.to, part, log, epoch });
-                context.step.emit(Effect::Look { lookup, log, what, below });
+                let wanted = Wanted { log, what, below };
+
+                time_search::begin(
+                    metadata,
+                    logs,
+                    &mut waiting.lookups,
+                    context.step,
+                    lookup,
+                    wanted,
+                );
                 looks += 1;
             }
 
@@ -135,6 +144,8 @@ pub(crate) fn offset_found(
                     (found.timestamp.0, found.offset.0, found.epoch.0);
             }
             Ok(Ok(None)) => {}
+            // The download has reported its failure.
+            Ok(Err(ReadError::Remote(_))) => slot.error_code = ErrorCode::KAFKA_STORAGE_ERROR,
             Ok(Err(why)) => {
                 step.warn(format!("a time index cannot be read: {why}"));
                 slot.error_code = ErrorCode::KAFKA_STORAGE_ERROR;
@@ -201,17 +212,26 @@ fn list_one(
 
     let epoch = |offset| epoch_at(partition, offset);
     let at = |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
+    let catalog = metadata.image().remote();
+    let start = catalog.log_start(&partition.log);
+
     let answer = match asked.timestamp {
         LATEST => at(end),
-        EARLIEST => at(partition.log.start()),
+        EARLIEST => at(start),
         special if special < 0 && special < version_flags.list_offsets_lowest => {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
-        EARLIEST_LOCAL => at(partition.log.start()),
-        // There is no tiered storage, so nothing matches (Kafka:
-        // `UnifiedLog.fetchOffsetByTimestamp`).
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => NO_MATCH,
+        EARLIEST_LOCAL => at(partition.log.start().max(start)),
+        LATEST_TIERED => {
+            let tier = catalog.tier(log).filter(|tier| !tier.segments.is_empty());
+            tier.map_or(NO_MATCH, |tier| Answer::Now {
+                timestamp: -1,
+                offset: tier.end.0 - 1,
+                epoch: tier.last_epoch.map_or(-1, |epoch| epoch.0),
+            })
+        }
+        EARLIEST_PENDING_UPLOAD => catalog.tier(log).map_or(NO_MATCH, |tier| at(tier.end)),
         unknown if unknown < 0 => return Err(ErrorCode::UNSUPPORTED_VERSION),
         timestamp => Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch),
     };
@@ -250,8 +270,11 @@ fn listed(partition_index: i32, result: Result<Answer, ErrorCode>) -> ListOffset
 
 /// Returns the epoch of the record at an offset, not the leader's: a consumer commits it with the
 /// offset, and must find the same record by it. At the log end offset, where there is no record
-/// yet, returns the leader's epoch.
+/// yet, returns the leader's epoch. That of a record in the remote storage is not known.
 fn epoch_at(partition: &Replica, offset: Offset) -> i32 {
+    if offset < partition.log.start() {
+        return -1;
+    }
     if offset >= partition.log.end() {
         return partition.epoch.0;
     }

@@ -1,6 +1,8 @@
 //! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from
 //! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
 
+use std::collections::BTreeMap;
+
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::parts::Parts;
 use crate::broker::peers::pending_requests::PATIENCE_MS;
@@ -10,6 +12,7 @@ use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::producer_state::transactions::MarkerCheck;
+use crate::record::commit_link::CommitLink;
 use crate::record::control::{Marker, Outcome};
 use crate::replica::Role;
 use crate::wire::ErrorCode;
@@ -19,7 +22,13 @@ use crate::wire::messages::write_txn_markers::{
 };
 
 /// Handles WriteTxnMarkers. The response waits until the markers are committed.
-pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: WriteTxnMarkersRequest) {
+pub(crate) fn handle(
+    context: RequestContext,
+    parts: &mut Parts,
+    request: WriteTxnMarkersRequest,
+    links: &[(LogId, CommitLink)],
+) {
+    let links = BTreeMap::from_iter(links.iter().copied());
     let answer = parts.waiting.answers.reserve();
     let mut response = WriteTxnMarkersResponse::default();
     let mut waits = Vec::new();
@@ -31,8 +40,15 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: WriteT
 
         for topic in marker.topics {
             let write = |index: i32| {
-                let written =
-                    write_marker(parts, context.step, &topic.name, index, parsed, raises_epoch);
+                let written = write_marker(
+                    parts,
+                    context.step,
+                    &topic.name,
+                    index,
+                    parsed,
+                    raises_epoch,
+                    &links,
+                );
                 waits.extend(written.ok());
                 let error_code = written.err().unwrap_or(ErrorCode::NONE);
                 WritableTxnMarkerPartitionResult { partition_index: index, error_code }
@@ -66,6 +82,7 @@ fn write_marker(
     index: i32,
     marker: Marker,
     raises_epoch: bool,
+    links: &BTreeMap<LogId, CommitLink>,
 ) -> Result<(LogId, Offset), ErrorCode> {
     let Parts { metadata, logs, coordinators, .. } = parts;
 
@@ -99,10 +116,10 @@ fn write_marker(
     // Only the index of aborted transactions is built from the headers of markers.
     let is_plain =
         marker.outcome == Outcome::Commit && metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
-    let batch = if is_plain {
-        marker.build(step.now.wall)
-    } else {
-        partition.log.marker(marker, step.now.wall)
+    let batch = match links.get(&log) {
+        Some(link) => marker.build_linked(step.now.wall, link),
+        None if is_plain => marker.build(step.now.wall),
+        None => partition.log.marker(marker, step.now.wall),
     };
 
     let end = logs.append(metadata, step, log, batch).end;

@@ -12,7 +12,9 @@ use crate::cluster::image::Configs;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
 use crate::config::group_table::DEAD_LETTER_TOPIC;
-use crate::config::{AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides};
+use crate::config::{
+    AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides, validate_tiering_change,
+};
 use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::resource_type::{CLIENT_METRICS, GROUP, TOPIC};
@@ -148,9 +150,9 @@ fn decide_alterations(
     }
 
     match owner {
-        ConfigOwner::Topic(_) => {
-            validate_overrides(metadata.config(), &after).map_err(|why| invalid(why.to_string()))?
-        }
+        ConfigOwner::Topic(_) => validate_overrides(metadata.config(), &after)
+            .and_then(|()| validate_tiering_change(metadata.config(), &before, &after))
+            .map_err(|why| invalid(why.to_string()))?,
         // The active controller uses this value to decide who may lead, so leaders must not
         // commit by another one (KIP-966).
         ConfigOwner::Broker(_) if !metadata.is_alone() && after.contains_key(MIN_ISR) => {

@@ -4,7 +4,7 @@ use crate::broker::controller::decide::decide;
 use crate::broker::controller::failing_leaders::hand_over;
 use crate::broker::controller::{
     balancer, compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations,
-    topic_creation,
+    remote_logs, topic_creation,
 };
 use crate::broker::coordinators;
 use crate::broker::metadata::state::Metadata;
@@ -75,6 +75,9 @@ pub(crate) fn handle(
         ),
         ToController::Usage(report) => {
             balancer::reports::usage_reported(metadata, controller, step.now.mono, from, report)
+        }
+        ToController::Remote(proposals) => {
+            remote_logs::decide_changes(metadata, logs, step, &proposals)
         }
         ToController::Damaged(run, damaged) => {
             isr_changes::replace_damaged(metadata, controller, logs, step, from, run, damaged)

@@ -22,6 +22,7 @@ pub(super) mod messages;
 pub(super) mod mutation_quota;
 pub(super) mod pending_fences;
 pub(super) mod registrations;
+pub(super) mod remote_logs;
 pub(super) mod replication_factor;
 pub(super) mod security_changes;
 pub(super) mod state;

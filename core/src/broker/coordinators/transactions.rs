@@ -10,10 +10,14 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::peers::broker_requests;
 use crate::broker::peers::pending_requests::RequestPurpose;
+use crate::broker::remote::commit_links;
 use crate::broker::reply::reply;
 use crate::broker::step_context::StepContext;
 use crate::cluster::topic_names;
+use crate::ids::BrokerId;
 use crate::ids::{LogId, Offset, ProducerId};
+use crate::peer::message::PeerMessage;
+use crate::record::commit_link::CommitLink;
 use crate::transaction::{Id, Markers, Outcome, Partitions};
 use crate::wire::{ErrorCode, Request, Response};
 
@@ -223,26 +227,41 @@ fn send_markers(parts: &mut Parts, step: &mut StepContext, log: LogId, markers: 
         markers_written(parts, step, &part, &Partitions::new());
     }
 
+    let links = commit_links::of(&parts.metadata, &parts.coordinators.transactions, markers);
     for (leader, partitions) in by_leader {
+        let links = commit_links::among(&parts.metadata, &links, &partitions);
         let part = Markers { partitions, ..markers.clone() };
-        let request = undecided_markers::request(&part, coordinator_epoch).into();
-        let is_sent = leader.is_some_and(|leader| {
-            broker_requests::ask_broker(
-                &parts.metadata,
-                &parts.lifecycle,
-                &mut parts.broker_requests,
-                step,
-                leader,
-                &request,
-                RequestPurpose::Markers(part.clone()),
-            )
-            .is_ok()
-        });
+        let sent = leader.and_then(|to| send_to(parts, step, to, &part, coordinator_epoch, links));
 
-        if !is_sent {
+        if sent.is_none() {
             markers_written(parts, step, &part, &part.partitions);
         }
     }
+}
+
+/// Sends markers to the leader of their partitions. Returns `None` if too many requests wait.
+fn send_to(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    leader: BrokerId,
+    markers: &Markers,
+    coordinator_epoch: i32,
+    links: Vec<(LogId, CommitLink)>,
+) -> Option<()> {
+    let Parts { metadata, lifecycle, broker_requests: requests, .. } = parts;
+
+    let request = undecided_markers::request(markers, coordinator_epoch).into();
+    let frame = broker_requests::encode(metadata, &request)?;
+    let purpose = RequestPurpose::Markers(markers.clone());
+    let id = broker_requests::await_response(metadata, lifecycle, requests, step, leader, purpose)
+        .ok()?;
+
+    let message = match links.is_empty() {
+        true => PeerMessage::Request { id, frame },
+        false => PeerMessage::LinkedMarkers { id, frame, links },
+    };
+    step.send(leader, message);
+    Some(())
 }
 
 fn markers_written(parts: &mut Parts, step: &mut StepContext, sent: &Markers, failed: &Partitions) {

@@ -35,6 +35,7 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
         .into_iter()
         .for_each(|topic| shard_loading::count_shards(metadata, coordinators, topic));
     log_placement::open_dirs(&parts.metadata, &mut parts.logs, step);
+    parts.remote.begin(&parts.metadata, step.now.mono);
     open_partitions(parts, step, logs);
     log_placement::partitions_opened(&mut parts.logs, step);
     parts.metadata_log.quorum_mut().into_iter().for_each(Quorum::trust_log);

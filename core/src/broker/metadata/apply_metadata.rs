@@ -75,6 +75,8 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
         shard_loading::share_state_topic_changed(parts, step, id);
     }
 
+    parts.remote.begin(&parts.metadata, step.now.mono);
+
     let all = parts.metadata.image().partitions();
     let all: Vec<LogId> =
         all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
@@ -197,6 +199,9 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         | MetadataRecord::GroupConfigured { .. }
         | MetadataRecord::ClientMetricsConfigured { .. } => {}
         MetadataRecord::CompactionWatermarkRaised { .. } | MetadataRecord::Balancer(_) => {}
+        MetadataRecord::Remote(record) => {
+            parts.remote.applied(&parts.metadata, step.now.mono, record)
+        }
         MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
             begin_topic(parts, step, *id, name, r.len())
         }
@@ -239,6 +244,10 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
 
 fn topic_configured(parts: &mut Parts, step: &mut StepContext, id: TopicId, config: &str) {
     configs::reconfigure_topic(&mut parts.metadata, &mut parts.logs, &mut parts.replication, id);
+
+    if parts.remote.is_in_use() {
+        parts.logs.logs_of(id).into_iter().for_each(|log| parts.remote.touch(log));
+    }
 
     let marks_state = SHARE_STATE_CONFIGS.iter().any(|(name, _)| *name == config);
     if marks_state && is_share_state(&parts.metadata, id) {

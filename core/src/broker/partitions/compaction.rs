@@ -22,6 +22,7 @@ use crate::broker::partitions::{compaction_reports, write_completions};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
+use crate::config::remote::compaction_lag_ms;
 use crate::ids::{LogId, Offset};
 use crate::log::cleanable_range::CompactionRules;
 use crate::storage::compaction::progress::{
@@ -58,7 +59,9 @@ impl Logs {
 
         let rules = CompactionRules {
             min_dirty_ratio: config.min_cleanable_dirty_ratio,
-            min_lag_ms: config.min_compaction_lag_ms,
+            min_lag_ms: config
+                .min_compaction_lag_ms
+                .max(metadata.config().remote.upload_interval_ms.map_or(0, compaction_lag_ms)),
             max_lag_ms: config.max_compaction_lag_ms,
         };
 
@@ -106,6 +109,7 @@ impl Logs {
             now: step.now.wall,
             delete_retention_ms: config.delete_retention_ms,
             removable_below: compaction_reports::removable_below(metadata, log),
+            links_kept_after: metadata.config().remote.links_kept_after(step.now.wall),
             segment_bytes: u64::from(config.segment_bytes),
             keys_bytes: metadata.config().cleaner.keys_bytes,
             step_bytes: metadata.config().cleaner.step_bytes,

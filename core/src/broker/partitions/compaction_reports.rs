@@ -15,7 +15,11 @@ use crate::peer::message::ToController;
 /// Returns the offset below which compaction may remove tombstones and markers. While some
 /// brokers have a release without watermarks, it removes none.
 pub(crate) fn removable_below(metadata: &Metadata, log: LogId) -> Offset {
-    if metadata.is_alone() { Offset(i64::MAX) } else { metadata.image().compaction_watermark(log) }
+    let image = metadata.image();
+    let replicated =
+        if metadata.is_alone() { Offset(i64::MAX) } else { image.compaction_watermark(log) };
+
+    image.remote().log(log).map_or(replicated, |copy| copy.removable_below().min(replicated))
 }
 
 /// Reports those of `slice` that are compacted beyond their watermarks. This is repeated until

@@ -86,13 +86,14 @@ struct Read {
 impl Read {
     pub(crate) fn of(
         partition: &Replica,
+        start: Offset,
         slice: Slice,
         diverging: Option<(LeaderEpoch, Offset)>,
     ) -> Read {
         let log = &partition.log;
         // A consumer would take a high watermark that is too low for the end of the log.
         let marks = partition.knows_end().then(|| (log.high_watermark(), log.last_stable_offset()));
-        Read { marks, start: log.start(), slice, aborted: Vec::new(), diverging, preferred: None }
+        Read { marks, start, slice, aborted: Vec::new(), diverging, preferred: None }
     }
 }
 
@@ -262,18 +263,21 @@ fn read(
     let partition = found(metadata, logs, log, reader)?;
     check_epoch(partition, asked.current_leader_epoch)?;
     let from = Offset(asked.fetch_offset);
+    let start = metadata.image().remote().log_start(&partition.log);
     if let Some(diverging) = diverges(partition, asked.last_fetched_epoch, from) {
-        return Ok(Read::of(partition, Slice::Empty, Some(diverging)));
+        return Ok(Read::of(partition, start, Slice::Empty, Some(diverging)));
     }
     if let Some(nearer) =
         preferred_read_replica::nearer_replica(metadata, partition, reader.rack, from)
     {
-        return Ok(Read { preferred: Some(nearer), ..Read::of(partition, Slice::Empty, None) });
+        return Ok(Read {
+            preferred: Some(nearer),
+            ..Read::of(partition, start, Slice::Empty, None)
+        });
     }
 
     // A log that was just restarted is committed up to its start offset, but nothing of it is
     // on disk yet.
-    let start = partition.log.start();
     let end = partition.log.high_watermark().min(partition.log.flushed());
 
     // An offset between the high watermark and the log end offset is valid: its records are not
@@ -305,7 +309,7 @@ fn read(
 
     let aborted =
         if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
-    Ok(Read { aborted, ..Read::of(partition, slice, None) })
+    Ok(Read { aborted, ..Read::of(partition, start, slice, None) })
 }
 
 /// Returns the partition, if this broker may serve it to this reader.

@@ -5,6 +5,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::remote::purpose;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
@@ -51,7 +52,7 @@ impl Logs {
         }
     }
 
-    /// Applies the retention of one log.
+    /// Applies the retention of one log, unless it is tiered.
     pub(crate) fn retain(
         &mut self,
         metadata: &Metadata,
@@ -61,6 +62,9 @@ impl Logs {
     ) {
         let config = metadata.topic_config(log.topic);
         if !config.deletes || log == LogId::METADATA || self.usable(metadata, log).is_err() {
+            return;
+        }
+        if purpose::deletes_by_metadata(metadata, log) {
             return;
         }
 

@@ -110,7 +110,7 @@ pub(crate) fn append_records(
 
             let by_id = |refusal| topic_ids::error_by_id(topic.id, &topic.name, refusal);
             results.push(match verdict {
-                Ok(verdict) => partition_result(logs, index, verdict.map_err(by_id)),
+                Ok(verdict) => partition_result(metadata, logs, index, verdict.map_err(by_id)),
                 Err(refused) => refused_batch(index, refused),
             });
         }
@@ -177,13 +177,18 @@ fn known_already(
     }
 }
 
-fn partition_result(logs: &Logs, index: i32, verdict: Verdict) -> PartitionProduceResponse {
+fn partition_result(
+    metadata: &Metadata,
+    logs: &Logs,
+    index: i32,
+    verdict: Verdict,
+) -> PartitionProduceResponse {
     match verdict {
         Ok((log, placed)) => PartitionProduceResponse {
             index,
             base_offset: placed.base.0,
             log_append_time_ms: placed.appended_at,
-            log_start_offset: logs.partitions[&log].log.start().0,
+            log_start_offset: metadata.image().remote().log_start(&logs.partitions[&log].log).0,
             ..Default::default()
         },
         Err((error_code, why)) => PartitionProduceResponse {

@@ -10,6 +10,7 @@ use crate::broker::partitions::log_placement;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
+use crate::broker::remote::lost_history;
 use crate::broker::replication;
 use crate::broker::replication::state::Replication;
 use crate::broker::replication::{leader_updates, throttled_replicas};
@@ -165,7 +166,12 @@ pub(crate) fn take_role(
         None => {}
         Some(leader) if leader == parts.metadata.me() => {
             parts.logs.prepare_to_lead(step, log);
+            lost_history::continue_objects(&parts.metadata, &mut parts.logs, step, log);
             lead_partition(parts, step, log, state);
+
+            if parts.remote.is_in_use() {
+                parts.remote.touch(log);
+            }
         }
         Some(leader) => {
             parts.logs.prepare_to_follow(&parts.metadata, step, log, state);

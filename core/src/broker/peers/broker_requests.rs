@@ -24,6 +24,15 @@ pub(crate) fn ask_broker(
     api: &Api,
     purpose: RequestPurpose,
 ) -> Result<(), RequestPurpose> {
+    let Some(frame) = encode(metadata, api) else { return Err(purpose) };
+
+    let id = await_response(metadata, lifecycle, broker_requests, step, to, purpose)?;
+    step.send(to, PeerMessage::Request { id, frame });
+    Ok(())
+}
+
+/// Returns the frame of a request to a broker, if the request can be encoded.
+pub(crate) fn encode(metadata: &Metadata, api: &Api) -> Option<Vec<u8>> {
     let key = api.key();
     let mut out = Out::new();
     let header = RequestHeader {
@@ -32,13 +41,9 @@ pub(crate) fn ask_broker(
         correlation_id: 0,
         client_id: Some(format!("broker-{}", metadata.me())),
     };
-    if encode_request(&mut out, &header, api).is_err() {
-        return Err(purpose);
-    }
 
-    let id = await_response(metadata, lifecycle, broker_requests, step, to, purpose)?;
-    step.send(to, PeerMessage::Request { id, frame: frames::joined(out) });
-    Ok(())
+    encode_request(&mut out, &header, api).ok()?;
+    Some(frames::joined(out))
 }
 
 /// Returns the id for a request that is about to be sent. Fails if too many requests wait.

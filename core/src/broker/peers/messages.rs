@@ -17,6 +17,7 @@ use crate::broker::{controller, replication};
 use crate::ids::BrokerId;
 use crate::peer::message::{Origin, PeerMessage};
 use crate::quorum::messages::{Body, Message, QuorumRequest};
+use crate::replica::messages::ReplicaFlushed;
 
 /// Routes a message from another broker, or from this one to itself.
 pub(crate) fn dispatch(
@@ -43,21 +44,15 @@ pub(crate) fn dispatch(
             &fetch,
         ),
         // The records would pile up in memory. They are fetched again once the disk responds.
-        PeerMessage::ReplicaAnswer(_)
-            if disk_timing::disk_hangs(
-                &parts.metadata,
-                &parts.logs,
-                &parts.loads,
-                step.now.mono,
-            ) => {}
+        PeerMessage::ReplicaAnswer(_) | PeerMessage::AnswerWithProducers { .. }
+            if disk_hangs(parts, step) => {}
         PeerMessage::ReplicaAnswer(answer) => {
-            replication::follower::leader_answers(parts, step, from, answer)
+            replication::follower::leader_answers(parts, step, from, answer, Vec::new())
         }
-        PeerMessage::ReplicaFlushed(flushed) => {
-            let ends = flushed.logs.iter().map(|on_disk| (on_disk.log, on_disk.flushed));
-            parts.replication.paces.flushed(step.now.mono, from, ends);
-            leader_updates::follower_flushed(&mut parts.logs, step, from, &flushed)
+        PeerMessage::AnswerWithProducers { answer, producers } => {
+            replication::follower::leader_answers(parts, step, from, answer, producers)
         }
+        PeerMessage::ReplicaFlushed(flushed) => receive_flushed(parts, step, from, &flushed),
         PeerMessage::Forward { id, frame } => {
             received_requests::serve_forwarded(parts, step, from, id, frame, Origin::default())
         }
@@ -89,12 +84,31 @@ pub(crate) fn dispatch(
             dead_letter_reminders::reminded(parts, step, &group, log)
         }
         PeerMessage::Request { id, frame } => {
-            received_requests::serve_broker(parts, step, from, id, frame)
+            received_requests::serve_broker(parts, step, from, id, frame, &[])
+        }
+        PeerMessage::LinkedMarkers { id, frame, links } => {
+            received_requests::serve_broker(parts, step, from, id, frame, &links)
         }
         PeerMessage::Response { run, number, frame } => {
             broker_responses::broker_responded(parts, step, run, number, frame)
         }
     }
+}
+
+fn disk_hangs(parts: &Parts, step: &StepContext) -> bool {
+    disk_timing::disk_hangs(&parts.metadata, &parts.logs, &parts.loads, step.now.mono)
+}
+
+fn receive_flushed(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    flushed: &ReplicaFlushed,
+) {
+    let ends = flushed.logs.iter().map(|on_disk| (on_disk.log, on_disk.flushed));
+
+    parts.replication.paces.flushed(step.now.mono, from, ends);
+    leader_updates::follower_flushed(&mut parts.logs, step, from, flushed)
 }
 
 fn receive_quorum(parts: &mut Parts, step: &mut StepContext, from: BrokerId, message: Message) {

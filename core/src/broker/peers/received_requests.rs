@@ -20,8 +20,9 @@ use crate::broker::step_context::StepContext;
 use crate::broker::waiting::held_request::HeldRequest;
 use crate::broker::{api, requests};
 use crate::caller::Client;
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage, RequestId};
+use crate::record::commit_link::CommitLink;
 use crate::wire::Request as Api;
 use crate::wire::frame::{RequestHeader, decode_request};
 use crate::wire::version_flags::VersionFlags;
@@ -36,13 +37,14 @@ enum BadForward {
     Unreadable(Unreadable),
 }
 
-/// Handles a request of another broker, or of this one to itself.
+/// Handles a request of another broker, or of this one to itself. `links` are for commit markers.
 pub(crate) fn serve_broker(
     parts: &mut Parts,
     step: &mut StepContext,
     from: BrokerId,
     id: RequestId,
     frame: Vec<u8>,
+    links: &[(LogId, CommitLink)],
 ) {
     if !parts.logs.is_ready()
         || !broker_requests::is_new_request(
@@ -73,7 +75,9 @@ pub(crate) fn serve_broker(
         Api::AddPartitionsToTxn(request) => {
             api::add_partitions_to_txn::handle(context, parts, request)
         }
-        Api::WriteTxnMarkers(markers) => api::write_txn_markers::handle(context, parts, markers),
+        Api::WriteTxnMarkers(markers) => {
+            api::write_txn_markers::handle(context, parts, markers, links)
+        }
         Api::ListOffsets(request) => api::list_offsets::handle(
             context,
             &parts.metadata,

@@ -1,18 +1,22 @@
 //! The follower's end of replication: it fetches from leaders, appends their batches, truncates its
 //! logs, and reports what is on disk.
 
+use std::collections::BTreeMap;
+
 use crate::broker::interface::Note;
 use crate::broker::log_line::{LogLine, Subject};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::backpressure;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
+use crate::broker::remote;
 use crate::broker::replication::state::Replication;
 use crate::broker::replication::{apply_truncation, follower_log, old_records, throttled_replicas};
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::peer::message::{Carried, PeerMessage};
+use crate::producer_state::ProducerTable;
 use crate::record::Batch;
 use crate::replica::Role;
 use crate::replica::follower::FollowerStep;
@@ -20,13 +24,15 @@ use crate::replica::messages::{
     FetchResult, PartitionAnswer, Position, ReplicaAnswer, ReplicaRefusal,
 };
 
-/// Handles a leader's answer.
+/// Handles a leader's answer. `producers` are those of the tiered logs that it restarts.
 pub(crate) fn leader_answers(
     parts: &mut Parts,
     step: &mut StepContext,
     from: BrokerId,
     answer: ReplicaAnswer<Carried>,
+    producers: Vec<(LogId, ProducerTable)>,
 ) {
+    let mut producers = BTreeMap::from_iter(producers);
     let now = step.now.mono;
     let Some(asking) = parts.replication.asking.get_mut(&from) else { return };
     for (log, answer) in asking.take(now, from, answer) {
@@ -46,9 +52,15 @@ pub(crate) fn leader_answers(
             _ => None,
         };
 
+        let truncations = partition.log.truncations();
         let answer = PartitionAnswer { epoch, news: news.map(|carried| carried.batches), about };
         for action in following.answered(answer, &partition.log) {
             follow_step(parts, step, log, action);
+        }
+        if let Some(table) = producers.remove(&log)
+            && parts.logs.partitions[&log].log.truncations() > truncations
+        {
+            remote::producers::inherit(&mut parts.logs, step, log, table);
         }
         if let Some(high) = high {
             parts.logs.copy_fetched(&parts.metadata, step, log, high);

@@ -9,6 +9,7 @@ use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::{damaged_logs, disk_errors, unreadable_tails};
 use crate::broker::parts::Parts;
 use crate::broker::peers::to_controller;
+use crate::broker::remote::producers;
 use crate::broker::replication::disk_reads::{EXPECTED_BYTES, LONGEST, PlannedRead, Reading};
 use crate::broker::replication::paced_copies::AddedReplica;
 use crate::broker::replication::state::Replication;
@@ -123,7 +124,14 @@ pub(crate) fn follower_read(
                 );
             }
 
-            continue_reading(&parts.logs, &mut parts.loads, &mut parts.replication, step, id);
+            continue_reading(
+                &parts.metadata,
+                &parts.logs,
+                &mut parts.loads,
+                &mut parts.replication,
+                step,
+                id,
+            );
         }
         Err(error) => {
             reading.slot(log).news = FetchResult::Refused(ReplicaRefusal::Offline);
@@ -134,7 +142,14 @@ pub(crate) fn follower_read(
                 ));
             }
 
-            continue_reading(&parts.logs, &mut parts.loads, &mut parts.replication, step, id);
+            continue_reading(
+                &parts.metadata,
+                &parts.logs,
+                &mut parts.loads,
+                &mut parts.replication,
+                step,
+                id,
+            );
             parts.replication.serving.withheld(follower, log);
             if matches!(error, ReadError::Damaged(_)) {
                 disk_errors::follower_blocked(parts, step, log, follower);
@@ -213,16 +228,17 @@ fn serve_follower(
     });
     let Some(answer) = answer else { return };
     if reads.is_empty() {
-        return send_answer(replication, step, to, answer);
+        return send_answer(metadata, logs, replication, step, to, answer);
     }
 
     let until = now + LONGEST.min(metadata.config().cluster.fetch_patience / 4);
     let id = replication.begin_reading(Reading::new(to, answer, &reads, max_bytes, until));
-    continue_reading(logs, loads, replication, step, id);
+    continue_reading(metadata, logs, loads, replication, step, id);
 }
 
 /// Begins the next reads of an answer, or sends it if it is complete.
 fn continue_reading(
+    metadata: &Metadata,
     logs: &Logs,
     loads: &mut Loads,
     replication: &mut Replication,
@@ -251,11 +267,13 @@ fn continue_reading(
     {
         reserved.values().for_each(|bytes| replication.throttle.leader.settle(now, *bytes, 0));
         replication.serving.serve_first(to, &unserved);
-        send_answer(replication, step, to, answer);
+        send_answer(metadata, logs, replication, step, to, answer);
     }
 }
 
 fn send_answer(
+    metadata: &Metadata,
+    logs: &Logs,
     replication: &mut Replication,
     step: &mut StepContext,
     to: BrokerId,
@@ -263,7 +281,7 @@ fn send_answer(
 ) {
     replication.serving.sent(step.now.mono, to, &answer);
     replication.paces.sent(to, &answer);
-    step.send(to, PeerMessage::ReplicaAnswer(answer));
+    step.send(to, producers::with_producers(metadata, logs, answer));
 }
 
 fn add_records(

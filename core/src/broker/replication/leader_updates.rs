@@ -122,6 +122,8 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext, log: LogId) {
         );
         replication.proposals.push((log, proposal));
     }
+
+    let low = metadata.image().remote().tier(log).map_or(low, |tier| tier.start);
     completion::deleted(metadata, logs, waiting, step, log, low);
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn old_records_read(
             )));
         }
         // The disk has not set the old log aside yet. The next refused fetch reads it again.
-        Err(ReadError::Gone(_)) => return,
+        Err(ReadError::Gone(_) | ReadError::Remote(_)) => return,
     };
 
     let mut tip = OffsetAndEpoch::of(&partition.log);

@@ -152,12 +152,18 @@ impl Shares {
     }
 
     /// Takes what is in memory. Returns the range that must be read from disk to go on.
-    fn take(&mut self, key: &Key, log: &Log, taking: &mut Taking<'_>) -> Option<LogRange> {
+    fn take(
+        &mut self,
+        key: &Key,
+        log: &Log,
+        start: Offset,
+        taking: &mut Taking<'_>,
+    ) -> Option<LogRange> {
         let records = self.partitions.get_mut(key)?.records.as_mut()?;
         let before = records.version;
         let rules = taking.rules;
         let mut on_disk = None;
-        records.skip(0..log.start().0);
+        records.skip(0..start.0);
 
         for _ in 0..MAX_PIECES {
             let Some(range) = next_range(records, log, &rules).filter(|_| taking.wants.records > 0)
@@ -233,7 +239,9 @@ pub(crate) fn acquire(
 
         let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
         if checked.is_ok() {
-            let range = shares.take(&key, &logs.partitions[&log].log, &mut taking);
+            let local = &logs.partitions[&log].log;
+            let start = metadata.image().remote().log_start(local);
+            let range = shares.take(&key, local, start, &mut taking);
             on_disk = on_disk.or(range.filter(|_| shares.may_read(step, &key)));
         }
 

@@ -1,7 +1,8 @@
 //! Where a share group begins in a partition that is new to it (`share.auto.offset.reset`).
 
-use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::remote::time_search::{self, Wanted};
 use crate::broker::shares::state::{Key, Shares};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
@@ -12,6 +13,7 @@ use crate::time::Timestamp;
 
 /// Applies `share.auto.offset.reset` to a group that has no place in a partition yet.
 pub(crate) fn find_share_start(
+    metadata: &Metadata,
     logs: &Logs,
     waiting: &mut DelayedRequests,
     shares: &mut Shares,
@@ -27,7 +29,7 @@ pub(crate) fn find_share_start(
     };
 
     let start = match rules.reset {
-        OffsetReset::Earliest => replica.log.start(),
+        OffsetReset::Earliest => metadata.image().remote().log_start(&replica.log),
         _ if !replica.knows_end() || shares.lookups.values().any(|(of, _)| of == key) => {
             return;
         }
@@ -36,12 +38,9 @@ pub(crate) fn find_share_start(
             let lookup = waiting.lookups.next_id();
             let since = Timestamp(step.now.wall.0.saturating_sub(ms).max(0));
             shares.lookups.insert(lookup, (key.clone(), below));
-            return step.emit(Effect::Look {
-                lookup,
-                log: key.0,
-                what: Lookup::AtOrAfter(since),
-                below,
-            });
+
+            let wanted = Wanted { log: key.0, what: Lookup::AtOrAfter(since), below };
+            return time_search::begin(metadata, logs, &mut waiting.lookups, step, lookup, wanted);
         }
     };
 

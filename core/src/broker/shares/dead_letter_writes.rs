@@ -147,8 +147,9 @@ fn contents(
         return Some(Contents::Nothing);
     }
 
-    let is_deleted = from < log.start();
-    let end = if is_deleted { log.start() } else { log.high_watermark().min(log.flushed()) };
+    let start = metadata.image().remote().log_start(log);
+    let is_deleted = from < start;
+    let end = if is_deleted { start } else { log.high_watermark().min(log.flushed()) };
     spans.retain(|span| span.from < end.0);
 
     let last = spans.last_mut()?;

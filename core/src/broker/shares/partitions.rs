@@ -58,7 +58,7 @@ pub(crate) fn settle_share(parts: &mut Parts, step: &mut StepContext, key: &Key)
         }
 
         if !records.has_begun() && partition.pause.1 <= now {
-            auto_offset_reset::find_share_start(logs, waiting, shares, step, key, &rules);
+            auto_offset_reset::find_share_start(metadata, logs, waiting, shares, step, key, &rules);
         }
     }
 

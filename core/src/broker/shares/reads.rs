@@ -63,7 +63,7 @@ pub(crate) fn share_read_failed(
             );
             logs.read_failed(metadata, step, key.0, &error.to_string());
         }
-        Some(ReadError::Gone(_)) | None => {}
+        Some(ReadError::Gone(_) | ReadError::Remote(_)) | None => {}
     }
 
     shares

@@ -249,6 +249,7 @@ impl Rig {
             Effect::Read { load, range } => self.read(load, range),
             Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, &order),
             Effect::Look { lookup, what, .. } => self.looks.push((lookup, what)),
+            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
             Effect::Clean(order) => self.cleans.push(order),
             Effect::Send { to, message } => self.sent.push((to, message)),
             Effect::Cluster(id) => self.cluster = Some(id),

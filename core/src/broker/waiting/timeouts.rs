@@ -19,7 +19,9 @@ fn deletion_timed_out(metadata: &Metadata, logs: &Logs, response: &mut DeleteRec
         for slot in topic.partitions.iter_mut().filter(|slot| slot.error_code.is_none()) {
             let log = metadata.log_of(&topic.name, slot.partition_index).ok();
             let low = log.and_then(|log| match &logs.partitions.get(&log)?.role {
-                Role::Leads(leading) => Some(leading.low().0),
+                Role::Leads(leading) => {
+                    Some(metadata.image().remote().tier(log).map_or(leading.low(), |it| it.start).0)
+                }
                 Role::Follows(_) | Role::Idle => None,
             });
 

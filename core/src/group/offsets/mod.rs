@@ -4,6 +4,7 @@
 //! The rules that depend on members are decided by the group: whether a commit is allowed, and
 //! which topics are in use.
 
+mod clamp;
 mod commit;
 mod delete;
 mod expiry;
@@ -23,6 +24,7 @@ use crate::coordinator::TopicView;
 use crate::coordinator::uncommitted::Uncommitted;
 use crate::ids::ProducerId;
 
+pub(crate) use clamp::OffsetClamp;
 pub(crate) use commit::commit;
 pub(crate) use delete::{InUse, delete, forget_missing, remove_all};
 pub(crate) use expiry::{Since, expire};

@@ -26,6 +26,9 @@ pub struct Compaction {
     /// The compaction watermark: tombstones and markers from this offset on stay, however old they
     /// are.
     pub removable_below: Offset,
+    /// The linked commit markers of transactions that were decided after this time stay, too. A restore
+    /// needs them.
+    pub links_kept_after: Timestamp,
     /// `segment.bytes`: small segments are merged up to this size.
     pub segment_bytes: u64,
     /// `log.cleaner.dedupe.buffer.size`: the memory for keys.

@@ -156,7 +156,9 @@ impl RecordFilter {
         }
 
         let ends_records = self.with_records.remove(&header.producer_id);
-        if ends_records || self.remembered.contains(&header.base_offset) {
+        let is_needed =
+            self.remembered.contains(&header.base_offset) || self.tombstones.is_linked(batch);
+        if ends_records || is_needed {
             return Ok(Rest::Whole);
         }
         if header.count == 0 || self.tombstones.is_removable(header, header.base_offset) {
@@ -212,6 +214,7 @@ mod tests {
             now: Timestamp(now),
             delete_retention_ms: 50,
             removable_below: Offset(50),
+            links_kept_after: Timestamp(i64::MAX),
             segment_bytes: 0,
             keys_bytes: 0,
             step_bytes: 0,

@@ -69,6 +69,7 @@ impl Source {
                 scanner.next().map_err(|error| match read_error(&self.view, at.next, error) {
                     ReadError::Gone(why) | ReadError::Damaged(why) => self.gone(shared, why),
                     ReadError::Io(e) => CleanerError::Failed(e.to_string()),
+                    ReadError::Remote(why) => CleanerError::Failed(why),
                 })?;
             let Some(step) = step else { break };
 

@@ -6,7 +6,8 @@
 //! watermark.
 
 use quipu_protocol::ids::Offset;
-use quipu_protocol::record::BatchHeader;
+use quipu_protocol::record::commit_link::CommitLink;
+use quipu_protocol::record::{Batch, BatchHeader};
 use quipu_protocol::time::Timestamp;
 
 use crate::compaction::progress::Compaction;
@@ -18,6 +19,7 @@ pub(super) struct TombstoneExpiry {
     pub(super) horizon: Timestamp,
     /// The compaction watermark.
     removable_below: Offset,
+    links_kept_after: Timestamp,
 }
 
 impl TombstoneExpiry {
@@ -26,7 +28,13 @@ impl TombstoneExpiry {
             now: order.now,
             horizon: Timestamp(order.now.0.saturating_add(order.delete_retention_ms)),
             removable_below: order.removable_below,
+            links_kept_after: order.links_kept_after,
         }
+    }
+
+    /// Returns whether a restore may still follow the link in a marker.
+    pub(super) fn is_linked(&self, marker: &Batch) -> bool {
+        CommitLink::read(marker).is_some_and(|link| link.decided > self.links_kept_after)
     }
 
     /// Returns whether neither consumers nor replicas need the tombstone or marker at this offset

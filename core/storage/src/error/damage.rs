@@ -181,4 +181,7 @@ pub enum ReadError {
     /// The disk failed.
     #[error("the disk failed: {0}")]
     Io(DiskError),
+    /// The records are in the remote storage, and cannot be read now. The local log is intact.
+    #[error("{0}")]
+    Remote(String),
 }

@@ -19,7 +19,7 @@ fn is_sent(batch: &Batch, from: Offset) -> bool {
 /// Returns the bytes that a consumer gets of `batches`, and the offset after the last batch among
 /// them. `runs` has the same batches in contiguous pieces. Only markers with headers are copied.
 /// Returns `None` if the consumer gets no batch.
-pub(super) fn sent(
+pub(crate) fn sent(
     batches: &[Batch],
     runs: &[Bytes],
     from: Offset,

@@ -2,7 +2,7 @@
 
 mod aborted_lookup;
 pub(crate) mod batches;
-mod consumer_view;
+pub(crate) mod consumer_view;
 mod time_lookup;
 
 pub use batches::{Chunks, Reader, Sources, Stretch};

@@ -36,7 +36,9 @@ impl From<ReadError> for RecoveryError {
         match error {
             // A disk error says nothing about the log.
             ReadError::Io(error) => error.into(),
-            ReadError::Gone(_) | ReadError::Damaged(_) => LogDamage::Unreadable(error).into(),
+            ReadError::Gone(_) | ReadError::Damaged(_) | ReadError::Remote(_) => {
+                LogDamage::Unreadable(error).into()
+            }
         }
     }
 }

@@ -17,6 +17,7 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_offline_dirs(*id, settings)));
+    findings.extend(view.reports.iter().flat_map(|(id, settings)| of_remote(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_losses(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_diverged(*id, settings)));
@@ -142,6 +143,12 @@ fn of_offline_dirs(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Fin
     let finding =
         move |report| bad("log_dir_offline", vec![id], format!("on broker {id}, {report}"));
     settings.offline_dirs.iter().map(finding)
+}
+
+/// Returns a finding for each problem that a broker has with the remote storage.
+fn of_remote(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding> {
+    let finding = move |text| bad("remote_storage", vec![id], format!("on broker {id}, {text}"));
+    settings.remote_problems.iter().map(finding)
 }
 
 /// Returns a finding if a broker keeps failing to read or write logs.

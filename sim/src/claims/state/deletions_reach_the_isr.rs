@@ -58,6 +58,12 @@ impl Claim for DeletionsReachTheIsr {
 
 impl DeletionsReachTheIsr {
     fn check(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, log: LogId, low: i64) -> Verdict {
+        // Every later leader of a tiered partition has its start from the metadata.
+        if let Some(tier) = scene.broker.image().remote().tier(log) {
+            let start = tier.start.0;
+            return if start < low { Err(format!("its start is still {start}")) } else { Ok(()) };
+        }
+
         let state = scene.broker.image().partition(log).filter(|_| scene.broker.leads(log));
         let others = state.into_iter().flat_map(|state| &state.isr).map(|member| place(*member));
 

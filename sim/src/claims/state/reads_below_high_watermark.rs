@@ -5,6 +5,7 @@ use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::{ErrorCode, Records, Response};
 
 use crate::batch::{self, Written};
+use crate::claims::tiering::is_tiered;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::{BrokerModel, LogModel};
 use crate::scene::Scene;
@@ -33,7 +34,9 @@ impl Claim for ReadsBelowHighWatermark {
             for part in topic.partitions.iter().filter(|p| p.error_code == ErrorCode::NONE) {
                 let id =
                     quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
-                if let Some(log) = model.logs.get(&id) {
+                let is_remote = |log: &LogModel| is_tiered(named) && ends_below(part, log.start);
+
+                if let Some(log) = model.logs.get(&id).filter(|log| !is_remote(log)) {
                     committed(log, part, scene.is_damaged(model, id))
                         .map_err(|why| format!("{}-{}: {why}", named.name, id.partition))?;
                 }
@@ -41,6 +44,14 @@ impl Claim for ReadsBelowHighWatermark {
         }
         Ok(())
     }
+}
+
+/// Returns whether the first batch ends below the start of the local log. The broker then has it from
+/// an object, which T1 judges.
+fn ends_below(part: &PartitionData, start: i64) -> bool {
+    let Some(Records::Held(chunks)) = &part.records else { return false };
+
+    batch::read(&chunks.concat()).is_some_and(|first| first.next <= start)
 }
 
 /// Checks that all returned records were written and are committed. No checksum covers the leader

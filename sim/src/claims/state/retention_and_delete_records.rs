@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input, Request};
+use quipu_core::cluster::image::Topic;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::wire;
+use quipu_core::wire::messages::delete_records::DeleteRecordsRequest;
 
 use crate::batch::Written;
+use crate::claims::tiering::is_tiered;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
@@ -31,12 +34,24 @@ pub struct RetentionAndDeleteRecords {
 
 /// The retention configs of a topic.
 #[derive(Clone, Copy, Debug)]
-struct Keep {
+pub(crate) struct Keep {
     /// `retention.ms`, or Kafka's default if the topic does not set it. `None` keeps records for
     /// ever.
     age_ms: Option<i64>,
     /// `retention.bytes`. `None` keeps any number of bytes.
     bytes: Option<u64>,
+}
+
+impl Keep {
+    pub(crate) fn of(topic: &Topic) -> Keep {
+        let number =
+            |name: &str| topic.configs.get(name).and_then(|value| value.parse::<i64>().ok());
+
+        Keep {
+            age_ms: Some(number("retention.ms").unwrap_or(604_800_000)).filter(|ms| *ms >= 0),
+            bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
+        }
+    }
 }
 
 impl RetentionAndDeleteRecords {
@@ -60,18 +75,10 @@ impl Claim for RetentionAndDeleteRecords {
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {
-        let Input::Request { request: Request::Api(wire::Request::DeleteRecords(request)), .. } =
+        if let Input::Request { request: Request::Api(wire::Request::DeleteRecords(it)), .. } =
             input
-        else {
-            return;
-        };
-        for topic in &request.topics {
-            for part in &topic.partitions {
-                let log = (topic.name.clone(), part.partition_index);
-                let to = if part.offset < 0 { i64::MAX } else { part.offset };
-                let asked = self.asked[server].entry(log).or_insert(to);
-                *asked = to.max(*asked);
-            }
+        {
+            note_request(&mut self.asked[server], it);
         }
     }
 
@@ -95,9 +102,10 @@ impl Claim for RetentionAndDeleteRecords {
         for (log, from, start) in
             removed_now.into_iter().filter(|(log, ..)| !scene.is_damaged(model, *log))
         {
-            // Retention does not apply to the committed offsets of groups and to the metadata.
-            let topic =
-                scene.broker.image().topic_by_id(log.topic).filter(|t| t.name != GROUP_OFFSETS);
+            // Retention does not apply to the committed offsets of groups and to the metadata. A
+            // tiered topic deletes by the metadata, which T2 judges.
+            let topic = scene.broker.image().topic_by_id(log.topic);
+            let topic = topic.filter(|it| it.name != GROUP_OFFSETS && !is_tiered(it));
             let (Some(topic), Some(known)) = (topic, model.logs.get(&log)) else { continue };
             if self.asked.len() > 1
                 && (!scene.broker.leads(log) || self.cut.contains(&(scene.server, log)))
@@ -110,21 +118,29 @@ impl Claim for RetentionAndDeleteRecords {
             if start <= asked.copied().unwrap_or(0) {
                 continue;
             }
-            let number =
-                |name: &str| topic.configs.get(name).and_then(|value| value.parse::<i64>().ok());
-            let keep = Keep {
-                age_ms: Some(number("retention.ms").unwrap_or(604_800_000)).filter(|ms| *ms >= 0),
-                bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
-            };
             let first = known.batches.partition_point(|b| b.next <= from);
             let batches: Vec<Written> = known.batches[first..]
                 .iter()
                 .map(|batch| at_most(batch, known.compacted))
                 .collect();
-            removed(keep, scene.now.wall.0, &batches, start)
+            removed(Keep::of(topic), scene.now.wall.0, &batches, start)
                 .map_err(|why| format!("{}-{}: {why}", topic.name, log.partition))?;
         }
         Ok(())
+    }
+}
+
+/// Raises the offsets below which the records of each partition were to be deleted.
+pub(crate) fn note_request(
+    asked: &mut BTreeMap<(String, i32), i64>,
+    request: &DeleteRecordsRequest,
+) {
+    for topic in &request.topics {
+        for part in &topic.partitions {
+            let to = if part.offset < 0 { i64::MAX } else { part.offset };
+            let asked = asked.entry((topic.name.clone(), part.partition_index)).or_insert(to);
+            *asked = to.max(*asked);
+        }
     }
 }
 
@@ -139,7 +155,7 @@ fn at_most(batch: &Written, compacted: i64) -> Written {
 /// Checks that the records below `start` may be removed: each batch is too old, or the batches
 /// after it are as much as is kept. If a clock was behind, a segment that is beyond the size limit
 /// may be followed by one that is too old.
-fn removed(keep: Keep, now: i64, log: &[Written], start: i64) -> Verdict {
+pub(crate) fn removed(keep: Keep, now: i64, log: &[Written], start: i64) -> Verdict {
     let mut left: u64 = log.iter().map(|b| b.size).sum();
     for gone in log.iter().filter(|b| b.next <= start) {
         left -= gone.size;

@@ -107,6 +107,7 @@ fn draw_base(seed: u64, rng: &mut Rng, course: &Course, count: usize) -> Plan {
         first_record_due_ms: Some(FORMATION_MS),
         costs,
         expectations: None,
+        bucket: None,
     }
 }
 

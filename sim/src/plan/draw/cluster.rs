@@ -86,6 +86,7 @@ impl Plan {
             first_record_due_ms: Some(last_start_ms + FORMATION_MS),
             costs: draw_costs(seed, count),
             expectations: None,
+            bucket: None,
         }
         .tuned()
         .with_strict_limits()

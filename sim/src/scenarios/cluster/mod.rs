@@ -235,6 +235,7 @@ impl Cluster {
             Effect::Look { lookup, log, what, below } => {
                 return Some(Input::Looked { lookup, result: reader.look(log, what, below) });
             }
+            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
             Effect::Clean(order) => {
                 return Some(Input::Cleaned { result: process.cleaner.run(order) });
             }

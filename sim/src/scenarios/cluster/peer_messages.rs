@@ -43,11 +43,12 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::NoRoom(..) => "no-room",
             ToController::Compacted(..) => "compacted",
             ToController::Usage(..) => "usage",
+            ToController::Remote(_) => "remote",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
         PeerMessage::ReplicaFetch(_) => "replica-fetch",
         PeerMessage::ReplicaAnswer(answer) if diverges(answer) => "replica-diverging",
-        PeerMessage::ReplicaAnswer(_) => "replica-answer",
+        PeerMessage::ReplicaAnswer(_) | PeerMessage::AnswerWithProducers { .. } => "replica-answer",
         PeerMessage::ReplicaFlushed(_) => "replica-flushed",
         PeerMessage::Forward { .. }
         | PeerMessage::ForwardFor { .. }
@@ -58,7 +59,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         PeerMessage::Forwarded { .. } => "forwarded",
         PeerMessage::OlderCopy { .. } => "older-copy",
         PeerMessage::LeaderAddress { .. } => "leader-address",
-        PeerMessage::Request { .. } => "request",
+        PeerMessage::Request { .. } | PeerMessage::LinkedMarkers { .. } => "request",
         PeerMessage::Response { .. } => "response",
     }
 }
@@ -127,6 +128,8 @@ pub(super) fn message(message: &PeerMessage) -> String {
         | PeerMessage::LeaderAddress { .. }
         | PeerMessage::OlderCopy { .. }
         | PeerMessage::Request { .. }
+        | PeerMessage::LinkedMarkers { .. }
+        | PeerMessage::AnswerWithProducers { .. }
         | PeerMessage::Response { .. }
         | PeerMessage::Forwarded { outcome: ForwardOutcome::Answer(_), .. } => name.to_string(),
     }

@@ -7,11 +7,9 @@ use bytes::Bytes;
 use quipu_core::exchange::records;
 use quipu_core::exchange::replies::OpenRequest;
 use quipu_core::ids::ConnId;
-use quipu_core::ids::LogRange;
-use quipu_core::storage::error::ReadError;
-use quipu_core::storage::reader::Chunks;
 use quipu_core::wire;
 
+use super::remote_storage::EitherTier;
 use super::{Around, Server};
 use crate::claims::connections::Traffic;
 use crate::coverage::sometimes;
@@ -85,12 +83,7 @@ impl Server {
     }
 
     /// Fills a response with the records that were read for it, and sends it.
-    pub(super) fn answer_read(
-        &mut self,
-        around: &mut Around<'_>,
-        conn: ConnId,
-        read: impl Fn(LogRange) -> Result<Chunks, ReadError>,
-    ) {
+    pub(super) fn answer_read(&mut self, around: &mut Around<'_>, conn: ConnId) {
         if self.is_writing() {
             sometimes("answer: read from disk during a round");
         }
@@ -99,7 +92,11 @@ impl Server {
         };
         session.reading = false;
         let (ask, mut answer) = session.replies.pop().expect("an answer that was being read");
-        let met = response_records::fill(&mut answer, read);
+
+        let tiers = EitherTier::new(self, around.queue.now());
+        let mut met = response_records::fill(&mut answer, |range| tiers.read(range));
+        met.extend(tiers.into_reports());
+
         self.send(around, conn, ask, answer);
         self.flush(around, conn);
         self.step(around, met);

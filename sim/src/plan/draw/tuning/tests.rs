@@ -40,8 +40,19 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "quipu.metrics.max.series",
             "quipu.network.threads",
             "quipu.peer.tls",
+            "quipu.remote.read.memory.bytes",
+            "quipu.remote.request.timeout.ms",
+            "quipu.remote.s3.access.key.id",
+            "quipu.remote.s3.ca.file",
+            "quipu.remote.s3.endpoint",
+            "quipu.remote.s3.instance.credentials",
+            "quipu.remote.s3.region",
+            "quipu.remote.s3.secret.access.key",
             "quipu.ssl.crl.location",
             "quipu.ssl.dynamic.enable",
+            "remote.fetch.max.wait.ms",
+            "remote.list.offsets.request.timeout.ms",
+            "remote.log.reader.threads",
             "socket.request.max.bytes",
         ],
     ),
@@ -114,6 +125,10 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "group.streams.topology.description.plugin.class",
         ],
     ),
+    (
+        "no simulated operator switches tiering off",
+        &["remote.log.copy.disable", "remote.log.delete.on.disable"],
+    ),
     ("simulated clients push no metrics", &["telemetry.max.bytes"]),
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
     (
@@ -124,7 +139,8 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
 
 fn plans() -> impl Iterator<Item = Plan> {
     let balanced = (0..100).map(|seed| Brokers::Balanced(6).plan(seed));
-    (0..2_000).map(|seed| Brokers::Mixed.plan(seed)).chain(balanced)
+    let tiered = (0..100).map(|seed| Brokers::Tiered.plan(seed));
+    tiered.chain((0..2_000).map(|seed| Brokers::Mixed.plan(seed))).chain(balanced)
 }
 
 fn all_configs(server: &ServerPlan) -> Vec<(String, String)> {
@@ -181,7 +197,7 @@ fn every_config_is_drawn_or_listed_with_a_reason() {
 
 #[test]
 fn drawn_configs_are_valid_together() {
-    for mut plan in plans().take(300) {
+    for mut plan in plans().take(400) {
         for server in &plan.servers {
             assert_eq!(
                 BrokerConfig::new(settings(&all_configs(server))).check(),

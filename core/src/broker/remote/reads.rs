@@ -1,0 +1,60 @@
+//! Where the records of a read are: on the disk, or in the remote storage.
+//!
+//! A shell asks when it is about to read. It asks again if the disk no longer has the records, since
+//! the local log may have been trimmed in between.
+
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::ids::{LogId, Offset};
+use crate::replica::Role;
+use crate::storage::error::ReadError;
+use crate::storage::reader::Chunks;
+use crate::storage::remote::object::RemoteObject;
+use crate::storage::remote::read::skip;
+
+/// The place of the records at an offset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// The local log has them, or they are deleted.
+    Local,
+    /// An object has them.
+    Remote {
+        /// That object.
+        object: RemoteObject,
+        /// The one that a consumer needs next, unless the local log follows.
+        next: Option<RemoteObject>,
+    },
+    /// Nothing needs to be read: this is the result.
+    Known(Result<Chunks, ReadError>),
+}
+
+pub(crate) fn locate(metadata: &Metadata, logs: &Logs, log: LogId, from: Offset) -> Location {
+    let catalog = metadata.image().remote();
+    let Some(tier) = catalog.tier(log).filter(|tier| tier.start <= from) else {
+        return Location::Local;
+    };
+    let Some(replica) = logs.partitions.get(&log) else {
+        return unavailable("the partition has left this broker");
+    };
+
+    let local_start = replica.log.start();
+    if from >= local_start {
+        return Location::Local;
+    }
+
+    let segments = tier.segments.after(from).take_while(|it| it.id.base < local_start);
+    let mut objects = segments.filter_map(|segment| catalog.object(log, segment));
+    match objects.next() {
+        Some(object) => Location::Remote { object, next: objects.next() },
+        // A leader has every change before its election, so no object has these offsets. An earlier
+        // leader had deleted them before the partition was tiered.
+        None if matches!(replica.role, Role::Leads(_)) => {
+            Location::Known(Ok(skip(from, local_start)))
+        }
+        None => unavailable("this follower has not learned of the object yet"),
+    }
+}
+
+fn unavailable(why: &str) -> Location {
+    Location::Known(Err(ReadError::Remote(why.to_owned())))
+}

@@ -1,0 +1,120 @@
+//! Searches by timestamp in a tiered partition: through its objects, and then in the local log.
+
+use crate::broker::interface::Effect;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::broker::waiting::offset_lookups::{OffsetLookups, TimeSearch};
+use crate::cluster::remote::remote_log::RemoteLog;
+use crate::ids::{LogId, LookupId, Offset};
+use crate::storage::error::ReadError;
+use crate::storage::ops::{Found, Lookup};
+use crate::storage::remote::read::RemoteLookup;
+use crate::storage::remote::segment::RemoteSegment;
+use crate::time::Timestamp;
+
+type Outcome = Result<Option<Found>, ReadError>;
+
+/// A lookup by timestamp, for records below an offset.
+#[derive(Clone, Copy)]
+pub(crate) struct Wanted {
+    pub(crate) log: LogId,
+    pub(crate) what: Lookup,
+    pub(crate) below: Offset,
+}
+
+/// Begins a lookup in a partition that is here, whether it is tiered or not.
+pub(crate) fn begin(
+    metadata: &Metadata,
+    logs: &Logs,
+    lookups: &mut OffsetLookups,
+    step: &mut StepContext,
+    lookup: LookupId,
+    Wanted { log, what, below }: Wanted,
+) {
+    match metadata.image().remote().tier(log) {
+        None => step.emit(Effect::Look { lookup, log, what, below }),
+        Some(tier) => {
+            let from = tier.start;
+            let search = TimeSearch { log, what, below, from, is_local: false, best: None };
+            go_on(metadata, logs, lookups, step, lookup, search);
+        }
+    }
+}
+
+/// Takes the result of one part of a lookup. Returns the result of the whole, once it has ended.
+pub(crate) fn advance(
+    metadata: &Metadata,
+    logs: &Logs,
+    lookups: &mut OffsetLookups,
+    step: &mut StepContext,
+    lookup: LookupId,
+    result: Outcome,
+) -> Option<Outcome> {
+    let Some(mut search) = lookups.searches.remove(&lookup) else { return Some(result) };
+    let Ok(found) = result else { return Some(result) };
+
+    // The disk may have skipped records that were trimmed meanwhile. Objects have them now.
+    let local_start = logs.partitions.get(&search.log).map(|replica| replica.log.start());
+    if !search.is_local || local_start <= Some(search.from) {
+        let is_better = |it: &Found| search.best.is_none_or(|best| it.timestamp > best.timestamp);
+        search.best = found.filter(is_better).or(search.best);
+
+        if search.is_local || found.is_some() && search.what != Lookup::MaxTimestamp {
+            return Some(Ok(search.best));
+        }
+    }
+
+    go_on(metadata, logs, lookups, step, lookup, search);
+    None
+}
+
+fn go_on(
+    metadata: &Metadata,
+    logs: &Logs,
+    lookups: &mut OffsetLookups,
+    step: &mut StepContext,
+    lookup: LookupId,
+    mut search: TimeSearch,
+) {
+    let TimeSearch { log, what, below, .. } = search;
+    let catalog = metadata.image().remote();
+    let local_start = logs.partitions.get(&log).map_or(search.from, |replica| replica.log.start());
+
+    let tier = catalog.tier(log);
+    search.from = tier.map_or(search.from, |tier| tier.start.max(search.from));
+    let segment = tier.and_then(|tier| candidate(tier, &search));
+    let segment = segment.filter(|it| it.id.base.max(search.from) < local_start);
+
+    match segment.and_then(|segment| catalog.object(log, segment)) {
+        Some(object) => {
+            let in_object = RemoteLookup { object, what, from: search.from };
+            step.emit(Effect::RemoteLook { lookup, search: Box::new(in_object) });
+            (search.from, search.is_local) = (object.segment.end, false);
+        }
+        None => {
+            step.emit(Effect::Look { lookup, log, what, below });
+            (search.from, search.is_local) = (local_start, true);
+        }
+    }
+    lookups.searches.insert(lookup, search);
+}
+
+/// Returns the next object that may have a better result.
+fn candidate(tier: &RemoteLog, search: &TimeSearch) -> Option<RemoteSegment> {
+    let time = match search.what {
+        Lookup::AtOrAfter(time) => time,
+        Lookup::MaxTimestamp => {
+            let best = search.best.map_or(Timestamp(-1), |best| best.timestamp);
+            let first = tier.segments.after(search.from).next()?;
+
+            // Its largest timestamp may be that of a deleted record.
+            if first.id.base < search.from && first.max_timestamp > best {
+                return Some(first);
+            }
+            tier.segments.max_timestamp_after(search.from).filter(|most| *most > best)?
+        }
+    };
+
+    tier.segments.first_reaching(search.from, time)
+}

@@ -1,0 +1,149 @@
+//! The work of one broker for the whole cluster: it stores manifests, and deletes garbage.
+//!
+//! A sweep lists all objects and asks the metadata about each, so it also finds those of failed
+//! uploads and deleted topics. With manifests, an object goes only after one that does not name it is
+//! stored. Two brokers that both think it is their turn do no harm.
+
+use crate::broker::metadata::state::Metadata;
+use crate::broker::remote::problems::Work;
+use crate::broker::remote::state::{Job, Remote};
+use crate::broker::step_context::StepContext;
+use crate::storage::remote::keys::{ManifestId, Named};
+use crate::storage::remote::manifest::{Manifest, ManifestHead};
+use crate::storage::remote::orders::RemoteWork;
+use crate::storage::remote::owner::Claim;
+use crate::time::Instant;
+
+/// The manifests that stay. The older one is for a restore that cannot read the newest.
+const MANIFESTS_KEPT: usize = 2;
+/// The most keys that wait to be deleted. The sweep waits for them.
+const MOST_GARBAGE: usize = 50_000;
+/// Sweeps list so many pages in a task interval, on average.
+const PAGES_AN_INTERVAL: i64 = 10;
+
+impl Remote {
+    /// Begins the work that is due.
+    pub(super) fn keep_up(&mut self, metadata: &Metadata, step: &mut StepContext) {
+        let Some(claim) = claim_of_keeper(metadata) else { return self.upkeep.garbage.clear() };
+        let now = step.now.mono;
+
+        if self.manifest_due(metadata).is_some_and(|at| at <= now) {
+            self.put_manifest(metadata, step, claim);
+        }
+        if self.sweep_due().is_some_and(|at| at <= now) {
+            let after = self.upkeep.listed.as_ref().map(|(key, _)| key.clone());
+            let most = metadata.bounds().reports_at_once;
+            self.order(step, claim, Job::List, RemoteWork::List { after, most });
+        }
+        if !self.is_doing(|job| *job == Job::Delete) {
+            self.delete_garbage(metadata, step, claim);
+        }
+    }
+
+    /// Returns when more work is due.
+    pub(super) fn next_upkeep(&self, metadata: &Metadata) -> Option<Instant> {
+        claim_of_keeper(metadata)?;
+        [self.manifest_due(metadata), self.sweep_due()].into_iter().flatten().min()
+    }
+
+    /// Notes that a manifest is stored.
+    pub(super) fn manifest_stored(&mut self, metadata: &Metadata, id: ManifestId) {
+        let upkeep = &mut self.upkeep;
+        upkeep.manifests.push_back(id);
+
+        if upkeep.manifests.len() > MANIFESTS_KEPT
+            && let Some(old) = upkeep.manifests.pop_front()
+            && let Some(owner) = metadata.image().remote().owner
+        {
+            upkeep.garbage.push_front((old.seen, owner.manifest_key(old)));
+        }
+    }
+
+    /// Handles a page of the sweep, or `None` if it has failed.
+    pub(super) fn listed(&mut self, metadata: &Metadata, now: Instant, keys: Option<Vec<String>>) {
+        let interval_ms = metadata.config().remote.task_interval_ms;
+        let Some(keys) = keys else { return self.upkeep.sweep_at = now.after_ms(interval_ms) };
+
+        let pages = 1 + self.upkeep.listed.take().map_or(0, |(_, pages)| pages);
+        match keys.last().filter(|_| keys.len() >= metadata.bounds().reports_at_once) {
+            Some(last) => self.upkeep.listed = Some((last.clone(), pages)),
+            None => {
+                let intervals = (pages / PAGES_AN_INTERVAL).max(1);
+                self.upkeep.sweep_at = now.after_ms(interval_ms.saturating_mul(intervals));
+            }
+        }
+
+        let position = metadata.position().0;
+        let is_garbage = |key: &String| match metadata.image().remote().owner?.parse(key)? {
+            Named::Segment(log, id) => Some(metadata.image().is_garbage(position, log, id)),
+            Named::Manifest(id) => Some(id < *self.upkeep.manifests.front()?),
+        };
+        let garbage: Vec<String> =
+            keys.into_iter().filter(|key| is_garbage(key) == Some(true)).collect();
+        self.upkeep.garbage.extend(garbage.into_iter().map(|key| (position, key)));
+    }
+
+    /// Forgets the failures of this work once another broker does it.
+    pub(super) fn forget_upkeep_of_others(&mut self, metadata: &Metadata) {
+        if claim_of_keeper(metadata).is_none() {
+            self.problems.forget(Work::Manifests);
+            self.problems.forget(Work::Listing);
+            self.problems.forget(Work::Deletions);
+        }
+    }
+
+    fn manifest_due(&self, metadata: &Metadata) -> Option<Instant> {
+        metadata.config().remote.upload_interval_ms?;
+        let is_busy = self.is_doing(|job| matches!(job, Job::Manifest(_)));
+
+        (!is_busy).then_some(self.upkeep.manifest_at)
+    }
+
+    /// A new sweep would find the garbage of the last one again.
+    fn sweep_due(&self) -> Option<Instant> {
+        let most = if self.upkeep.listed.is_some() { MOST_GARBAGE } else { 0 };
+        let is_busy = self.is_doing(|job| *job == Job::List);
+
+        (!is_busy && self.upkeep.garbage.len() <= most).then_some(self.upkeep.sweep_at)
+    }
+
+    fn put_manifest(&mut self, metadata: &Metadata, step: &mut StepContext, claim: Claim) {
+        let config = &metadata.config().remote;
+        let Some((interval_ms, period_ms)) = config.upload_interval_ms.zip(config.copy_period_ms())
+        else {
+            return;
+        };
+        self.upkeep.manifest_at = step.now.mono.after_ms(period_ms);
+
+        let id = ManifestId { generation: claim.owner.generation, seen: metadata.position().0 };
+        if self.upkeep.manifests.back() != Some(&id) {
+            let head = ManifestHead { written_at: step.now.wall, interval_ms };
+            let manifest = Manifest { head, snapshot: metadata.image().encode().into() };
+            self.order(step, claim, Job::Manifest(id), RemoteWork::PutManifest(id, manifest));
+        }
+    }
+
+    fn delete_garbage(&mut self, metadata: &Metadata, step: &mut StepContext, claim: Claim) {
+        let has_manifests = metadata.config().remote.upload_interval_ms.is_some();
+        let stored = self.upkeep.manifests.back().map(|manifest| manifest.seen);
+
+        let garbage = self.upkeep.garbage.iter().take(metadata.bounds().reports_at_once);
+        let count = garbage.take_while(|(at, _)| !has_manifests || Some(*at) <= stored).count();
+        if count > 0 {
+            let keys = self.upkeep.garbage.drain(..count).map(|(_, key)| key).collect();
+            self.order(step, claim, Job::Delete, RemoteWork::Delete(keys));
+        }
+    }
+
+    fn is_doing(&self, is_meant: impl Fn(&Job) -> bool) -> bool {
+        self.jobs.values().any(is_meant)
+    }
+}
+
+/// Returns the cluster's claim if this broker does the work: it has the lowest id of the active ones.
+fn claim_of_keeper(metadata: &Metadata) -> Option<Claim> {
+    let claim = metadata.image().remote().claim()?;
+    let keeper = metadata.alive().keys().find(|id| !metadata.is_controller_only(**id))?;
+
+    (*keeper == metadata.me() && metadata.config().remote.has_store).then_some(claim)
+}

@@ -1,0 +1,132 @@
+//! The keys of the objects under a prefix.
+//!
+//! ```text
+//! owners/<generation>
+//! <store id>/manifests/<generation>-<seen>
+//! <store id>/segments/<topic id>/<partition>/<base>-<generation>-<seen>-<epoch>-<attempt>
+//! ```
+
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use serde::{Deserialize, Serialize};
+
+use crate::remote::segment::SegmentId;
+
+/// The directory of the objects that say who owns the prefix.
+pub const OWNERS: &str = "owners";
+
+/// A cluster as the owner of a prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    /// A random id from the metadata. The cluster id would not do: a cluster that has lost all disks
+    /// may be started with the same one, and would delete every object as unknown.
+    pub id: TopicId,
+    /// How often a restore has taken the prefix over.
+    pub generation: u32,
+}
+
+/// The id of a manifest. The greatest is the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ManifestId {
+    /// The generation of the owner.
+    pub generation: u32,
+    /// The end of the committed metadata that it holds.
+    pub seen: Offset,
+}
+
+/// What a key names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Named {
+    /// Records of a partition.
+    Segment(LogId, SegmentId),
+    /// The metadata of the cluster.
+    Manifest(ManifestId),
+}
+
+impl Owner {
+    /// Returns the key of the object that says that this generation has begun.
+    pub fn key(&self) -> String {
+        format!("{OWNERS}/{:010}", self.generation)
+    }
+
+    /// Returns the owner that a take-over makes.
+    pub fn successor(&self) -> Owner {
+        Owner { generation: self.generation.saturating_add(1), ..*self }
+    }
+
+    /// Returns the directory with all its segments and manifests.
+    pub fn directory(&self) -> String {
+        self.id.to_string()
+    }
+
+    /// Returns the directory of its manifests.
+    pub fn manifests(&self) -> String {
+        format!("{}/manifests", self.id)
+    }
+
+    /// Returns the key of a manifest.
+    pub fn manifest_key(&self, id: ManifestId) -> String {
+        format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.seen.0)
+    }
+
+    /// Returns the key of a segment.
+    pub fn segment_key(&self, log: LogId, id: SegmentId) -> String {
+        let SegmentId { base, generation, seen, epoch, attempt } = id;
+        let name = format!("{:020}-{generation}-{seen}-{epoch}-{attempt}", base.0);
+
+        format!("{}/segments/{}/{}/{name}", self.id, log.topic, log.partition)
+    }
+
+    /// Parses a key. Returns `None` for any that this owner would not write.
+    pub fn parse(&self, key: &str) -> Option<Named> {
+        let path: Vec<&str> = key.split('/').collect();
+        let numbers: Vec<&str> = path.last()?.split('-').collect();
+
+        match (&path[..], &numbers[..]) {
+            ([_, "manifests", _], [generation, seen]) => {
+                let generation = generation.parse().ok()?;
+                let id = ManifestId { generation, seen: Offset(seen.parse().ok()?) };
+
+                (self.manifest_key(id) == key).then_some(Named::Manifest(id))
+            }
+            ([_, "segments", topic, partition, _], [base, generation, seen, epoch, attempt]) => {
+                let topic = TopicId::parse(topic)?;
+                let log = LogId { topic, partition: partition.parse().ok()? };
+                let id = SegmentId {
+                    base: Offset(base.parse().ok()?),
+                    generation: generation.parse().ok()?,
+                    seen: Offset(seen.parse().ok()?),
+                    epoch: LeaderEpoch(epoch.parse().ok()?),
+                    attempt: attempt.parse().ok()?,
+                };
+
+                (self.segment_key(log, id) == key).then_some(Named::Segment(log, id))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[test]
+fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
+    let owner = Owner { id: TopicId::METADATA, generation: 2 };
+    let log = LogId { topic: TopicId::ZERO, partition: 3 };
+    let id = SegmentId {
+        base: Offset(10),
+        generation: 1,
+        seen: Offset(77),
+        epoch: LeaderEpoch(4),
+        attempt: 5,
+    };
+    let key =
+        "AAAAAAAAAAAAAAAAAAAAAQ/segments/AAAAAAAAAAAAAAAAAAAAAA/3/00000000000000000010-1-77-4-5";
+
+    assert_eq!(owner.segment_key(log, id), key);
+    assert_eq!(owner.parse(key), Some(Named::Segment(log, id)));
+    assert_eq!(owner.parse(&format!("{key}.bak")), None);
+    assert_eq!(Owner { id: TopicId::ZERO, ..owner }.parse(key), None);
+
+    let manifest = ManifestId { generation: 2, seen: Offset(9) };
+    let key = "AAAAAAAAAAAAAAAAAAAAAQ/manifests/0000000002-00000000000000000009";
+    assert_eq!(owner.parse(key), Some(Named::Manifest(manifest)));
+    assert_eq!(owner.key(), "owners/0000000002");
+}

@@ -1,0 +1,5 @@
+//! The remote storage: the store that a node is given, and the downloads for its clients.
+
+mod block_cache;
+pub(crate) mod downloads;
+pub(crate) mod storage;

@@ -1,0 +1,12 @@
+//! The object store of a node.
+
+use std::fmt::Debug;
+
+use quipu_core::storage::remote::store::ObjectStore;
+
+/// An object store with threads of its own. A store that hangs must not take the threads that read
+/// from disk.
+pub trait RemoteStorage: ObjectStore + Debug + Send + Sync + 'static {
+    /// Runs work that may block on the store. The node bounds how much runs at once.
+    fn spawn(&self, work: Box<dyn FnOnce() + Send>);
+}

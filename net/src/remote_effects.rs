@@ -1,0 +1,85 @@
+//! Carries out the machine's orders and lookups in the remote storage.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quipu_core::broker::interface::Input;
+use quipu_core::broker::{Broker, Location};
+use quipu_core::config::remote::RemoteConfig;
+use quipu_core::ids::{LoadId, LogRange, LookupId};
+use quipu_core::storage::error::ReadError;
+use quipu_core::storage::ops::Found;
+use quipu_core::storage::remote::orders::RemoteOrder;
+use quipu_core::storage::remote::read::RemoteLookup;
+use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
+
+use crate::driver::Driver;
+use crate::remote::downloads::{Catalog, NO_STORE};
+use crate::rt;
+use crate::rt::oneshot;
+
+impl Driver {
+    /// Runs an order on a thread of the store. The machine bounds their number.
+    pub(crate) fn run_remote(self: &Arc<Driver>, job: LoadId, order: RemoteOrder) {
+        let Some(storage) = &self.shell.downloads.storage else {
+            let result = Err(RemoteError::Unavailable(NO_STORE.into()));
+            return self.drive([Input::RemoteDone { job, result }]);
+        };
+
+        let driver = Arc::clone(self);
+        let store = Arc::clone(storage);
+        storage.spawn(Box::new(move || {
+            let result = order.run(&*store, &*driver.shell.reader);
+            driver.drive([Input::RemoteDone { job, result }]);
+        }));
+    }
+
+    /// Searches an object by time, within `remote.list.offsets.request.timeout.ms`.
+    pub(crate) fn look_remote(self: &Arc<Driver>, lookup: LookupId, search: RemoteLookup) {
+        let driver = Arc::clone(self);
+
+        self.shell.spawner.spawn(async move {
+            let limit = Duration::from_millis(driver.read(Broker::remote_config).lookup_timeout_ms);
+            let late = || Err(RemoteError::Unavailable("a search by time has timed out".into()));
+            let found = rt::timeout(limit, driver.search(search)).await.unwrap_or_else(late);
+
+            let object = Box::new(search.object);
+            let position = object.segment.index_range().start;
+            let result = found.clone().map(|_| object.segment.index_bytes as usize);
+            let downloaded = Input::Downloaded { object, position, result };
+
+            let result = found.map_err(|why| ReadError::Remote(why.to_string()));
+            driver.drive([downloaded, Input::Looked { lookup, result }]);
+        });
+    }
+
+    async fn search(&self, search: RemoteLookup) -> RemoteResult<Option<Found>> {
+        let unavailable = |why: &str| RemoteError::Unavailable(why.into());
+        let storage = self.shell.downloads.storage.as_ref().ok_or_else(|| unavailable(NO_STORE))?;
+
+        // The permit stays with the thread, which may outlast this task.
+        let permit = Arc::clone(&self.remote_lookups).acquire_owned().await;
+        let (sender, receiver) = oneshot::channel();
+        let store = Arc::clone(storage);
+        storage.spawn(Box::new(move || {
+            // Nobody waits for a search that has timed out.
+            let _ = sender.send(search.run(&*store));
+            drop(permit);
+        }));
+
+        receiver.await.map_err(|_| unavailable("the broker is stopping"))?
+    }
+}
+
+impl Catalog for Driver {
+    fn locate(&self, ranges: &[LogRange]) -> (Vec<Location>, RemoteConfig) {
+        self.read(|broker| {
+            let locations = ranges.iter().map(|range| broker.locate(range.log, range.from));
+            (locations.collect(), broker.remote_config())
+        })
+    }
+
+    fn report(self: Arc<Self>, input: Input) {
+        self.drive([input]);
+    }
+}

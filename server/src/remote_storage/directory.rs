@@ -1,0 +1,75 @@
+//! Lists the objects in a directory. `object_store` returns them in no order, and leaves the files of
+//! interrupted writes for ever.
+
+use std::fs::{self, DirEntry};
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
+
+/// The age at which the file of an unfinished write is removed.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+
+/// Returns the first `most` keys below a directory of the root that follow `after`, in order.
+pub(super) fn list(
+    root: &Path,
+    directory: &str,
+    after: Option<&str>,
+    most: usize,
+) -> RemoteResult<Vec<String>> {
+    let mut keys = Vec::new();
+
+    match walk(root, &format!("{directory}/"), after.unwrap_or_default(), most, &mut keys) {
+        Ok(()) => Ok(keys),
+        Err(why) => Err(RemoteError::Unavailable(format!("{}: {why}", root.display()))),
+    }
+}
+
+fn walk(
+    root: &Path,
+    directory: &str,
+    after: &str,
+    most: usize,
+    keys: &mut Vec<String>,
+) -> io::Result<()> {
+    let entries = match fs::read_dir(root.join(directory)) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+
+    let mut names = Vec::new();
+    for entry in entries {
+        names.extend(name_of(&entry?)?.map(|name| format!("{directory}{name}")));
+    }
+    names.sort_unstable();
+
+    for name in names.into_iter().filter(|name| name.as_str() > after || after.starts_with(name)) {
+        if keys.len() == most {
+            break;
+        } else if name.ends_with('/') {
+            walk(root, &name, after, most, keys)?;
+        } else if name.as_str() > after {
+            keys.push(name);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of an object, or that of a directory with a slash.
+fn name_of(entry: &DirEntry) -> io::Result<Option<String>> {
+    let Ok(name) = entry.file_name().into_string() else { return Ok(None) };
+    if entry.file_type()?.is_dir() {
+        return Ok(Some(name + "/"));
+    }
+    if name.rsplit_once('#').is_none_or(|(_, number)| number.parse::<u32>().is_err()) {
+        return Ok(Some(name));
+    }
+
+    let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|at| at.elapsed().ok());
+    if age.is_some_and(|age| age > ABANDONED_AFTER) {
+        // A restore may have no right to write. The next sweep tries again.
+        let _ = fs::remove_file(entry.path());
+    }
+    Ok(None)
+}

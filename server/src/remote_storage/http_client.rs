@@ -1,0 +1,127 @@
+//! The HTTP client for `object_store`. The crate's own would bring a second TLS library, and would not
+//! use the resolver of the static binary.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use http_body_util::BodyExt;
+use hyper::Uri;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{HOST, HeaderValue};
+use hyper::http::uri::Authority;
+use hyper_util::rt::TokioIo;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
+    HttpResponseBody, HttpService,
+};
+use quipu_net::security::Socket;
+use tokio::net::TcpStream;
+
+use crate::security::web_client::WebTls;
+
+/// The most connections that are kept open.
+const MOST_CONNECTIONS: usize = 64;
+
+type Connection = SendRequest<HttpRequestBody>;
+
+/// A client that keeps its connections open. Clones share them.
+#[derive(Clone, Debug)]
+pub(super) struct HttpClient {
+    tls: Option<WebTls>,
+    connections: Arc<Mutex<Vec<(Authority, Connection)>>>,
+}
+
+impl HttpClient {
+    pub(super) fn new(tls: Option<WebTls>) -> HttpClient {
+        HttpClient { tls, connections: Arc::default() }
+    }
+
+    async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let uri = request.uri().clone();
+        let invalid =
+            |why: &str| HttpError::new(HttpErrorKind::InvalidRequest, io::Error::other(why));
+        let authority = uri.authority().ok_or_else(|| invalid("the URL has no host"))?;
+        let failed = |kind, why: &dyn std::fmt::Display| {
+            HttpError::new(kind, io::Error::other(format!("{authority}: {why}")))
+        };
+
+        let host = HeaderValue::from_str(authority.as_str()).map_err(|_| invalid("an odd host"))?;
+        request.headers_mut().entry(HOST).or_insert(host);
+        *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+
+        let mut connection = match self.take_idle(authority) {
+            Some(idle) => idle,
+            None => self
+                .open(&uri, authority)
+                .await
+                .map_err(|why| failed(HttpErrorKind::Connect, &why))?,
+        };
+        let response = connection.send_request(request).await;
+        let response = response.map_err(|why| failed(HttpErrorKind::Request, &why))?;
+
+        // It becomes ready again once the body is read.
+        let mut connections = self.connections();
+        if connections.len() < MOST_CONNECTIONS {
+            connections.push((authority.clone(), connection));
+        }
+
+        let interrupted = |why| HttpError::new(HttpErrorKind::Interrupted, why);
+        Ok(response.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
+    }
+
+    fn take_idle(&self, authority: &Authority) -> Option<Connection> {
+        let mut connections = self.connections();
+        connections.retain(|(_, connection)| !connection.is_closed());
+
+        let last = connections.iter().rposition(|(to, it)| to == authority && it.is_ready())?;
+        Some(connections.remove(last).1)
+    }
+
+    async fn open(&self, uri: &Uri, authority: &Authority) -> io::Result<Connection> {
+        let is_tls = uri.scheme_str() == Some("https");
+        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        let port = authority.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+
+        let name = host.clone();
+        let look_up =
+            tokio::task::spawn_blocking(move || quipu_net::names::addresses_of(&name, port));
+        let stream = TcpStream::connect(&look_up.await??[..]).await?;
+        stream.set_nodelay(true)?;
+
+        let mut socket: Box<dyn Socket> = Box::new(stream);
+        if is_tls {
+            let tls = self.tls.clone().map_or_else(|| WebTls::new(None), Ok);
+            socket = tls.map_err(io::Error::other)?.connect(&host, socket).await?;
+        }
+
+        let (sender, connection) =
+            handshake(TokioIo::new(socket)).await.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+
+    fn connections(&self) -> MutexGuard<'_, Vec<(Authority, Connection)>> {
+        self.connections.lock().expect("no panic under this lock")
+    }
+}
+
+impl HttpService for HttpClient {
+    fn call<'client, 'call>(
+        &'client self,
+        request: HttpRequest,
+    ) -> Pin<Box<dyn Future<Output = Result<HttpResponse, HttpError>> + Send + 'call>>
+    where
+        'client: 'call,
+        Self: 'call,
+    {
+        Box::pin(self.send(request))
+    }
+}
+
+impl HttpConnector for HttpClient {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<object_store::client::HttpClient> {
+        Ok(object_store::client::HttpClient::new(self.clone()))
+    }
+}

@@ -1,0 +1,137 @@
+//! What `quipu restore` prints: its progress, and its report.
+
+use std::fmt::Display;
+use std::io::{IsTerminal, stderr};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use quipu_admin::moment;
+use quipu_admin::text::{counted, size};
+use quipu_core::restore::report::{RestoreReport, RestoredPartition};
+
+use crate::cli::progress_line::ERASE;
+use crate::cli::remote::put;
+use crate::cli::table::printable;
+
+/// The time between two updates on a terminal, and between two lines elsewhere.
+const ON_TERMINAL: Duration = Duration::from_millis(500);
+const IN_LOG: Duration = Duration::from_secs(10);
+
+/// The bytes that were downloaded, on standard error.
+pub(super) struct Progress {
+    total: u64,
+    done: u64,
+    begun: Instant,
+    shown: Instant,
+}
+
+impl Progress {
+    pub(super) fn new(total: u64) -> Progress {
+        eprintln!("downloading {}", size(total as i64));
+
+        let begun = Instant::now();
+        Progress { total, done: 0, begun, shown: begun }
+    }
+
+    pub(super) fn advance(&mut self, bytes: u64) {
+        self.done += bytes;
+        let is_terminal = stderr().is_terminal();
+        if self.shown.elapsed() < if is_terminal { ON_TERMINAL } else { IN_LOG } {
+            return;
+        }
+
+        let left = self.total.saturating_sub(self.done) as f64 / self.done.max(1) as f64;
+        let seconds = self.begun.elapsed().as_secs_f64() * left;
+        let done = size(self.done as i64);
+        let total = size(self.total as i64);
+        let line = format!("{done} of {total}, about {seconds:.0} s left");
+
+        if is_terminal {
+            eprint!("{ERASE}{line}\r")
+        } else {
+            eprintln!("{line}")
+        }
+        self.shown = Instant::now();
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if stderr().is_terminal() {
+            eprint!("{ERASE}");
+        }
+    }
+}
+
+pub(super) fn say(line: impl Display) {
+    put(printable(&line.to_string()));
+}
+
+pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
+    let topics = report.partitions.chunk_by(|one, next| one.topic == next.topic);
+    let verb = if is_dry_run { "would restore" } else { "restored" };
+    let cluster =
+        report.cluster_id.as_ref().map_or(String::new(), |id| format!(" of cluster {id}"));
+
+    say(format_args!(
+        "{verb} {}{cluster}, from the manifest of {}",
+        counted(topics.clone().count(), "topic"),
+        moment::text(report.written_at)
+    ));
+    topics.for_each(print_topic);
+
+    for (count, noun, what) in [
+        (report.partial_transactions, "committed transaction", "left out, to keep each one whole"),
+        (report.aborted_transactions, "abort marker", "added for transactions that were open"),
+        (report.lowered_offsets, "group offset", "lowered to the end of the partition"),
+    ] {
+        if count > 0 {
+            say(format_args!("{} {what}", counted(count, noun)));
+        }
+    }
+
+    print_warnings(report);
+    for damage in &report.damaged_manifests {
+        say(format_args!("LOST: the changes in a newer manifest: {damage}"));
+    }
+    for partition in &report.partitions {
+        for lost in &partition.lost {
+            let RestoredPartition { topic, partition, .. } = partition;
+            let first = lost.offsets.start;
+            let last = lost.offsets.end.0 - 1;
+
+            say(format_args!("LOST: {topic}-{partition}, offsets {first} to {last}: {}", lost.why));
+        }
+    }
+}
+
+fn print_warnings(report: &RestoreReport) {
+    for partition in report.partitions.iter().filter(|it| it.is_compacted_later) {
+        say(format_args!(
+            "warning: {}-{} was compacted after that time, and may lack the keys that changed later",
+            partition.topic, partition.partition
+        ));
+    }
+
+    let is_empty = |it: &RestoredPartition| it.offsets.as_ref().is_none_or(Range::is_empty);
+    if report.partitions.iter().all(is_empty) && report.partitions.iter().any(|it| it.left_out > 0)
+    {
+        say("warning: no record is left from before that time");
+    }
+}
+
+fn print_topic(partitions: &[RestoredPartition]) {
+    let ranges = || partitions.iter().filter_map(|partition| partition.offsets.as_ref());
+    let offsets: i64 = ranges().map(|range| range.end - range.start).sum();
+    let left_out: u64 = partitions.iter().map(|partition| partition.left_out).sum();
+    let lost = partitions.iter().flat_map(|partition| &partition.lost);
+    let lost: i64 = lost.map(|lost| lost.offsets.end - lost.offsets.start).sum();
+    let uncopied = partitions.len() - ranges().count();
+
+    let mut parts = vec![counted(partitions.len(), "partition"), counted(offsets, "offset")];
+    parts.extend((lost > 0).then(|| format!("{lost} of them lost")));
+    parts.extend((left_out > 0).then(|| format!("{left_out} later ones left out")));
+    parts.extend((uncopied > 0).then(|| format!("no copy of {}", counted(uncopied, "partition"))));
+
+    say(format_args!("  {}: {}", partitions[0].topic, parts.join(", ")));
+}

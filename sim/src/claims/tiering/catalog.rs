@@ -1,0 +1,244 @@
+//! T1 and T2: the remote logs in the newest committed metadata, checked against the bucket and the
+//! committed batches at each change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_client::TopicPartition;
+use quipu_core::broker::interface::{Effect, Input, Note, Request};
+use quipu_core::cluster::image::Topic;
+use quipu_core::cluster::remote::remote_log::{Purpose, RemoteCatalog, RemoteLog};
+use quipu_core::ids::{LogId, Offset};
+use quipu_core::storage::ops::StoreOp;
+use quipu_core::storage::remote::keys::Named as Key;
+use quipu_core::storage::remote::orders::RemoteWork;
+use quipu_core::storage::remote::segment::SegmentId;
+use quipu_core::wire;
+
+use super::committed::CommittedBatches;
+use super::{DELETED_WHEN_DUE, IN_SOME_TIER, is_tiered};
+use crate::batch::{self, Written};
+use crate::bucket::SimBucket;
+use crate::claims::Verdict;
+use crate::claims::load::Named;
+use crate::claims::state::retention_and_delete_records::{self, Keep};
+use crate::log_model::BrokerModel;
+use crate::scene::Scene;
+
+/// The model of the remote storage.
+pub(crate) struct Catalog {
+    pub(crate) bucket: SimBucket,
+    /// The remote logs in the newest metadata.
+    pub(crate) newest: RemoteCatalog,
+    /// The end of the metadata in which they last changed.
+    pub(crate) changed_at: Offset,
+    pub(crate) committed: BTreeMap<LogId, CommittedBatches>,
+    /// The partitions that may have lost committed records. Nothing is claimed about them.
+    pub(crate) excused: BTreeSet<LogId>,
+    /// The new start offsets of tiered partitions, until the caller takes them.
+    pub(crate) removed: Vec<(TopicPartition, i64)>,
+    /// The claims that have applied, until the caller takes them.
+    pub(crate) verdicts: Vec<(Named, Verdict)>,
+    /// The most objects that the bucket has had since the clients have ended.
+    pub(crate) most_objects: usize,
+    position: Offset,
+    checked: BTreeSet<(LogId, SegmentId)>,
+    /// The highest offsets of DeleteRecords requests.
+    asked: BTreeMap<(String, i32), i64>,
+    /// The latest time that the clock of any broker has shown.
+    latest_ms: i64,
+}
+
+impl Catalog {
+    pub(crate) fn new(bucket: SimBucket) -> Catalog {
+        Catalog {
+            bucket,
+            newest: RemoteCatalog::default(),
+            changed_at: Offset(0),
+            committed: BTreeMap::new(),
+            excused: BTreeSet::new(),
+            removed: Vec::new(),
+            verdicts: Vec::new(),
+            most_objects: 0,
+            position: Offset(0),
+            checked: BTreeSet::new(),
+            asked: BTreeMap::new(),
+            latest_ms: 0,
+        }
+    }
+
+    pub(crate) fn asking(&mut self, input: &Input) {
+        if let Input::Request { request: Request::Api(wire::Request::DeleteRecords(it)), .. } =
+            input
+        {
+            retention_and_delete_records::note_request(&mut self.asked, it);
+        }
+    }
+
+    /// Notes an effect that `model` includes. `is_intact` says whether the broker's log can be trusted.
+    pub(crate) fn told(
+        &mut self,
+        scene: &Scene<'_>,
+        model: &BrokerModel,
+        effect: &Effect,
+        is_intact: impl Fn(LogId) -> bool,
+    ) {
+        let (log, high) = match effect {
+            Effect::Note(Note::Committed { log, high }) => (*log, high.0),
+            Effect::Store { op: StoreOp::Append { log, .. }, .. } => (*log, 0),
+            Effect::Remote { order, .. } => match &order.work {
+                RemoteWork::Upload(upload) => (upload.log, 0),
+                _ => return,
+            },
+            Effect::Store { op: StoreOp::Replace { log, with }, .. } => {
+                let committed = self.committed.entry(*log).or_default();
+                return committed.compacted = committed.compacted.max(with.end.0);
+            }
+            Effect::Store { op: StoreOp::Trim { log, start }, .. } => {
+                return self.check_trim(scene, *log, *start);
+            }
+            _ => return,
+        };
+
+        if let Some(known) = model.logs.get(&log)
+            && log != LogId::METADATA
+        {
+            let committed = self.committed.entry(log).or_default();
+            let is_trusted = scene.broker.leads(log) && is_intact(log);
+
+            committed.extend(known, if is_trusted { high.max(known.committed) } else { 0 });
+        }
+    }
+
+    /// Checks the deletions in the bucket, and the metadata of a broker if it is the newest so far.
+    pub(crate) fn stepped(&mut self, scene: &Scene<'_>, is_claimed: impl Fn(LogId) -> bool) {
+        self.latest_ms = self.latest_ms.max(scene.now.wall.0);
+        let deleted = self.bucket.take_deleted();
+        let is_newer = scene.broker.is_ready() && scene.broker.metadata_position() > self.position;
+        if !is_newer && deleted.is_empty() {
+            return;
+        }
+
+        let logs = self.newest.logs().keys().chain(scene.broker.image().remote().logs().keys());
+        self.excused.extend(logs.filter(|log| !is_claimed(**log)));
+
+        for key in deleted {
+            self.check_deletion(&key);
+        }
+        if is_newer {
+            self.position = scene.broker.metadata_position();
+            self.follow(scene);
+        }
+    }
+
+    fn follow(&mut self, scene: &Scene<'_>) {
+        let image = scene.broker.image();
+        if *image.remote() == self.newest {
+            return;
+        }
+        let before = std::mem::replace(&mut self.newest, image.remote().clone());
+        self.changed_at = self.position;
+
+        for (log, remote) in image.remote().logs() {
+            let earlier = before.log(*log);
+            let Some(topic) = image.topic_by_id(log.topic).filter(|_| earlier != Some(remote))
+            else {
+                continue;
+            };
+
+            let from = earlier.map_or(0, |earlier| earlier.start.0);
+            let has_deleted = remote.purpose == Purpose::Tier && remote.start.0 > from;
+            if has_deleted {
+                let partition = TopicPartition::new(topic.name.as_str(), log.partition);
+                self.removed.push((partition, remote.start.0));
+            }
+            if self.excused.contains(log) {
+                continue;
+            }
+
+            let named = |why| format!("{}-{}: {why}", topic.name, log.partition);
+            let verdict = self.check_objects(*log, remote).map_err(named);
+            self.verdicts.extend((!remote.segments.is_empty()).then_some((IN_SOME_TIER, verdict)));
+
+            if has_deleted {
+                let verdict = self.check_start(topic, *log, from, remote.start.0);
+                self.verdicts.push((DELETED_WHEN_DUE, verdict.map_err(named)));
+            }
+        }
+    }
+
+    /// The objects must follow each other, and the new ones must have the committed batches.
+    fn check_objects(&mut self, log: LogId, remote: &RemoteLog) -> Verdict {
+        let committed = self.committed.entry(log).or_default();
+        let mut next = remote.start;
+
+        for segment in remote.segments.after(remote.start) {
+            // The copy of a log may have a gap for a moment, where retention has overtaken it.
+            if segment.id.base > next && remote.purpose == Purpose::Tier {
+                return Err(format!(
+                    "no object has the offsets from {next} to {}",
+                    segment.id.base
+                ));
+            }
+            next = segment.end;
+
+            if self.checked.insert((log, segment.id)) {
+                let key = self.newest.object(log, segment).expect("it has an owner").key();
+                let object = self.bucket.object(&key).ok_or(format!("{key} is missing"))?;
+                let bytes = object.get(..segment.bytes as usize).filter(|it| batch::are_sound(it));
+
+                let found = batch::read_all(bytes.ok_or(format!("{key} is damaged"))?);
+                let verdict = committed.are(&found, segment.id.base.0, segment.end.0);
+                verdict.map_err(|why| format!("{key}: {why}"))?;
+            }
+        }
+
+        match next < remote.end {
+            true => Err(format!("the objects end at {next}, and not at {}", remote.end)),
+            false => Ok(()),
+        }
+    }
+
+    fn check_start(&self, topic: &Topic, log: LogId, from: i64, start: i64) -> Verdict {
+        let asked = self.asked.get(&(topic.name.clone(), log.partition)).copied().unwrap_or(0);
+        let Some(committed) =
+            self.committed.get(&log).filter(|it| start > asked && !it.is_incomplete)
+        else {
+            return Ok(());
+        };
+
+        let mut batches = committed.from(from.max(asked)).to_vec();
+        if let Some(last) = batches.last().copied() {
+            let size = committed.most_uncommitted_bytes;
+            batches.push(Written { base: last.next, next: i64::MAX, size, ..last });
+        }
+        retention_and_delete_records::removed(Keep::of(topic), self.latest_ms, &batches, start)
+    }
+
+    fn check_trim(&mut self, scene: &Scene<'_>, log: LogId, start: Offset) {
+        let image = scene.broker.image();
+        let Some(topic) = image.topic_by_id(log.topic).filter(|topic| is_tiered(topic)) else {
+            return;
+        };
+
+        let ends = [image.remote(), &self.newest].map(|it| it.tier(log).map(|tier| tier.end));
+        let end = ends.into_iter().flatten().max().unwrap_or_default();
+        if start > end && !self.excused.contains(&log) {
+            let story = format!(
+                "broker {} deletes {}-{} up to {start}, but the objects end at {end}",
+                scene.server + 1,
+                topic.name,
+                log.partition
+            );
+            self.verdicts.push((IN_SOME_TIER, Err(story)));
+        }
+    }
+
+    fn check_deletion(&mut self, key: &str) {
+        if let Some(Key::Segment(log, id)) = self.newest.owner.and_then(|owner| owner.parse(key))
+            && self.newest.log(log).is_some_and(|remote| remote.segments.contains(id))
+            && !self.excused.contains(&log)
+        {
+            self.verdicts.push((IN_SOME_TIER, Err(format!("{key} is in use, and was deleted"))));
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! T3 and T4: what the bucket holds once all faults are healed and the clients have ended.
+
+use quipu_core::broker::Broker;
+use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
+use quipu_core::log::Log;
+use quipu_core::storage::remote::keys::{Named as Key, OWNERS};
+
+use super::catalog::Catalog;
+use super::is_tiered;
+
+/// The manifests that a cluster keeps.
+const MANIFESTS: usize = 2;
+
+/// Describes something that a leader has yet to upload.
+pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<String> {
+    let copies = broker.remote_config().upload_interval_ms.is_some();
+    let is_claimed = |log: &Log| broker.leads(log.id()) && !catalog.excused.contains(&log.id());
+
+    broker.logs().filter(|(log, ..)| is_claimed(log)).find_map(|(log, name, _)| {
+        let topic = broker.image().topic_by_id(log.id().topic)?;
+        let has_lag = topic.configs.keys().any(|config| config.starts_with("remote.copy.lag"));
+
+        let due = match name {
+            CLUSTER_METADATA | TRANSACTION_STATE => return None,
+            _ if copies => log.end(),
+            _ if is_tiered(topic) && !has_lag => log.segments().closed().last()?.1,
+            _ => return None,
+        };
+        let due = due.min(log.last_stable_offset());
+        let end = catalog.newest.log(log.id()).map(|remote| remote.end);
+
+        (end < Some(due))
+            .then(|| format!("{name}-{} is uploaded to {end:?}, of {due}", log.id().partition))
+    })
+}
+
+/// Describes the newest manifest if it lacks a change of the remote logs.
+pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
+    let seen = |key: String| match catalog.newest.owner?.parse(&key)? {
+        Key::Manifest(id) => Some(id.seen),
+        Key::Segment(..) => None,
+    };
+    let newest = catalog.bucket.keys().into_iter().filter_map(seen).max();
+
+    (newest < Some(catalog.changed_at)).then(|| {
+        format!("the newest manifest ends at {newest:?}, and not at {}", catalog.changed_at)
+    })
+}
+
+/// Describes an object that nobody needs.
+pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
+    let mut manifests = 0;
+    let mut keys = catalog.bucket.keys().into_iter().rev().filter(|key| !key.starts_with(OWNERS));
+
+    let leaked = keys.find(|key| match catalog.newest.owner.and_then(|owner| owner.parse(key)) {
+        Some(Key::Manifest(_)) => {
+            manifests += 1;
+            manifests > MANIFESTS
+        }
+        Some(Key::Segment(log, id)) => catalog.newest.log(log).is_none_or(|remote| {
+            let mut segments = remote.segments.after(remote.start.max(id.base));
+            !segments.any(|segment| segment.id == id)
+        }),
+        None => true,
+    });
+    leaked.map(|key| format!("{key} is still there"))
+}

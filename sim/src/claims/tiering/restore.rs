@@ -1,0 +1,191 @@
+//! T5 and T7: a restore from the bucket as it is, into an empty disk that is then opened.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use quipu_client::TopicPartition;
+use quipu_core::ids::{BrokerId, LogId};
+use quipu_core::record::{Batch, Records};
+use quipu_core::restore::error::RestoreError;
+use quipu_core::restore::report::RestoreReport;
+use quipu_core::restore::target::{NewDirectory, Target};
+use quipu_core::restore::{Restore, RestoreOptions};
+use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
+use quipu_core::time::Timestamp;
+
+use super::catalog::Catalog;
+use crate::batch::Written;
+use crate::claims::Verdict;
+use crate::disk::SimDisk;
+use crate::history::{COMPACTED, History, change};
+use crate::log_model;
+
+/// The result of a restore.
+pub(crate) struct Restored {
+    pub(super) logs: BTreeMap<TopicPartition, RestoredLog>,
+    report: RestoreReport,
+    /// What a start finds on the disk.
+    found: Recovered,
+}
+
+/// A partition after a restore.
+pub(super) struct RestoredLog {
+    pub(super) id: LogId,
+    /// The offsets that come from the old cluster.
+    pub(super) offsets: Range<i64>,
+    /// The batches on the disk.
+    written: Vec<Written>,
+    batches: Vec<Batch>,
+}
+
+/// A data directory that remembers what it is given.
+struct Recorder {
+    directory: NewDirectory<SimDisk>,
+    ids: BTreeMap<TopicPartition, LogId>,
+    batches: BTreeMap<LogId, Vec<Batch>>,
+}
+
+impl Target for Recorder {
+    fn run(&mut self, ops: Vec<StoreOp>) -> Result<(), RestoreError> {
+        for op in &ops {
+            match op {
+                StoreOp::Create { log, name, .. } => {
+                    self.ids.insert(TopicPartition::new(name.as_str(), log.partition), *log);
+                }
+                StoreOp::Append { log, batches, .. } => {
+                    self.batches.entry(*log).or_default().extend(batches.iter().cloned());
+                }
+                _ => {}
+            }
+        }
+        self.directory.run(ops)
+    }
+}
+
+impl Restored {
+    /// Restores a cluster, and cuts the power of the new machine. Returns `None` if the bucket has no
+    /// manifest yet.
+    pub(crate) fn from(catalog: &Catalog, now: Timestamp) -> Result<Option<Restored>, String> {
+        let bucket = catalog.bucket.copy();
+        let options = RestoreOptions { broker: BrokerId(1), until: None, takes_over: false, now };
+        let restore = match Restore::plan(&bucket, options) {
+            Err(RestoreError::NoCluster | RestoreError::NoManifest) => return Ok(None),
+            planned => planned.map_err(|why| why.to_string())?,
+        };
+
+        let disk = SimDisk::new(0);
+        let directory = NewDirectory::new(open(&disk, now)?.0);
+        let mut target = Recorder { directory, ids: BTreeMap::new(), batches: BTreeMap::new() };
+        let report = restore.write(&mut target, &mut |_| {}).map_err(|why| why.to_string())?;
+
+        let Recorder { directory, ids, mut batches } = target;
+        drop(directory);
+        disk.lose_power();
+        let (_, found) = open(&disk, now)?;
+
+        let files = disk.paths();
+        let mut logs = BTreeMap::new();
+        for partition in &report.partitions {
+            let of = TopicPartition::new(partition.topic.as_str(), partition.partition);
+            let Some((offsets, id)) = partition.offsets.as_ref().zip(ids.get(&of)) else {
+                continue;
+            };
+
+            let log = RestoredLog {
+                id: *id,
+                offsets: offsets.start.0..offsets.end.0,
+                written: log_model::on_disk(&disk, &files, *id),
+                batches: batches.remove(id).unwrap_or_default(),
+            };
+            logs.insert(of, log);
+        }
+        Ok(Some(Restored { logs, report, found }))
+    }
+
+    /// Checks T5.
+    pub(crate) fn has_prefixes(&self, catalog: &Catalog) -> Verdict {
+        let is_claimed = |log: &RestoredLog| !catalog.excused.contains(&log.id);
+
+        for partition in self.report.partitions.iter().filter(|it| !it.lost.is_empty()) {
+            let of = TopicPartition::new(partition.topic.as_str(), partition.partition);
+            if self.logs.get(&of).is_some_and(is_claimed) {
+                return Err(format!("{of} lacks {:?}", partition.lost));
+            }
+        }
+
+        for (of, log) in self.logs.iter().filter(|(_, log)| is_claimed(log)) {
+            self.is_prefix(catalog, log).map_err(|why| format!("{of} after a restore: {why}"))?;
+        }
+        Ok(())
+    }
+
+    /// Checks T7, once the final reader has read the compacted topic. Returns `None` if there is none.
+    pub(crate) fn has_newest_values(&self, history: &History) -> Option<Verdict> {
+        let mut verdict = None;
+        let compacted = history.logs.iter().filter(|(of, _)| &*of.topic == COMPACTED);
+
+        for (of, read) in compacted.filter(|(of, _)| !history.is_impaired(of)) {
+            let Some(log) = self.logs.get(of).filter(|_| read.unreadable.is_none()) else {
+                continue;
+            };
+            let start = read.start.max(log.offsets.start);
+
+            let changes = read.records.iter().map(|(offset, number, _)| (*offset, change(*number)));
+            let expected =
+                live(changes.map(|(offset, (key, deletes))| (key, offset, deletes)), start);
+
+            let records = log.batches.iter().flat_map(|it| Records::read_all(it, usize::MAX));
+            let records = records.flatten().map(|it| (it.key, it.offset.0, it.value.is_none()));
+            let restored = live(records, start);
+
+            if let Some(offset) = expected.symmetric_difference(&restored).next() {
+                let only = if restored.contains(offset) { "restored" } else { "old" };
+                return Some(Err(format!(
+                    "{of}: offset {offset} counts only in the {only} cluster"
+                )));
+            }
+            verdict = Some(Ok(()));
+        }
+        verdict
+    }
+
+    fn is_prefix(&self, catalog: &Catalog, log: &RestoredLog) -> Verdict {
+        let Range { start, end } = log.offsets;
+        let found = self.found.logs.iter().find(|found| found.log == log.id);
+
+        // A log has no files until it is written.
+        if found.map_or(end > 0, |found| found.start.0 != start || found.end.0 < end) {
+            let found = found.map(|found| (found.start, found.end));
+            return Err(format!("it should have {start} to {end}, but a start finds {found:?}"));
+        }
+        if catalog.newest.log(log.id).is_some_and(|remote| remote.start.0 < start) {
+            return Err(format!("it starts at {start}, which the cluster has not reached"));
+        }
+
+        let commits = |it: &&Written| it.marker_record.is_some_and(|marker| marker.commits);
+        if let Some(marker) = log.written.iter().filter(commits).find(|it| it.base >= end) {
+            return Err(format!("it has a commit marker of its own: {marker:?}"));
+        }
+        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, end))
+    }
+}
+
+/// Returns the offsets from `start` on that have the newest value of a key that is not deleted.
+fn live<K: Ord>(changes: impl Iterator<Item = (K, i64, bool)>, start: i64) -> BTreeSet<i64> {
+    let newest: BTreeMap<K, Option<i64>> =
+        changes.map(|(key, offset, deletes)| (key, (!deletes).then_some(offset))).collect();
+
+    newest.into_values().flatten().filter(|offset| *offset >= start).collect()
+}
+
+fn open(disk: &SimDisk, now: Timestamp) -> Result<(Store<SimDisk>, Recovered), String> {
+    let fresh = FreshIdentity {
+        cluster_id: None,
+        new_cluster_id: "cmVzdG9yZWQtY2x1c3Rlcg".into(),
+        node_id: 1,
+        directory_id: [1; 16],
+    };
+
+    Store::open(disk.clone(), StoreOptions::default(), &fresh, now).map_err(|why| why.to_string())
+}

@@ -1,0 +1,44 @@
+//! Shows the steps of brokers to the claims about the remote storage.
+
+use quipu_client::TopicPartition;
+use quipu_core::broker::interface::Effect;
+use quipu_core::ids::LogId;
+use quipu_core::storage::ops::StoreOp;
+
+use super::Watch;
+use crate::claims::tiering::is_tiered;
+use crate::scene::Scene;
+
+impl Watch {
+    /// Records what an effect commits or deletes.
+    pub(super) fn note_tiers(&mut self, scene: &Scene<'_>, effect: &Effect) {
+        if let Effect::Store { op: StoreOp::Trim { log, start }, .. } = effect
+            && let Some(topic) = scene.broker.image().topic_by_id(log.topic)
+            && !is_tiered(topic)
+        {
+            self.removed.push((TopicPartition::new(topic.name.as_str(), log.partition), start.0));
+        }
+
+        if let Some(catalog) = &mut self.catalog {
+            let is_intact = |log| !self.partitions.replicas.is_damaged(log, scene.server);
+            catalog.told(scene, &self.models[scene.server], effect, is_intact);
+        }
+    }
+
+    /// Checks the claims T1 and T2 after a step.
+    pub(super) fn check_tiers(&mut self, scene: &Scene<'_>) {
+        let Some(catalog) = &mut self.catalog else { return };
+        let is_claimed = |log: LogId| match &self.models[..] {
+            [only] => !scene.is_damaged(only, log),
+            _ => self.partitions.get(log).is_some(),
+        };
+
+        catalog.stepped(scene, is_claimed);
+        self.removed.append(&mut catalog.removed);
+
+        for (claim, verdict) in std::mem::take(&mut catalog.verdicts) {
+            self.applied.insert(claim.0);
+            self.check(claim, verdict);
+        }
+    }
+}

@@ -1,0 +1,153 @@
+"""Brokers with a remote storage, and the clients of the tests."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+from s3_server import free_ports
+
+BINARY = os.environ["TESTED_BINARY"]
+# Long enough for a machine that compiles meanwhile.
+PATIENCE_S = 120
+RECORD_BYTES = 10_000
+TIERED = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"]
+BRISK = ["remote.log.manager.task.interval.ms=200", "quipu.remote.request.timeout.ms=5000", "group.initial.rebalance.delay.ms=0"]
+COPIES = "quipu.remote.upload.interval.ms=1500"
+
+
+def attempt(*words, timeout=PATIENCE_S):
+    return subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=timeout, check=False)
+
+
+def flags(name, values):
+    return [f"--{name}={value}" for value in values]
+
+
+def until(holds, seconds=PATIENCE_S):
+    end = time.monotonic() + seconds
+    while not holds():
+        assert time.monotonic() < end, "waited in vain"
+        time.sleep(0.05)
+
+
+def value(number):
+    return (b"%09d " % number) * (RECORD_BYTES // 10)
+
+
+class Cluster:
+    def __init__(self, home, count, settings):
+        self.home, self.settings = home, settings
+        ports = free_ports(2 * count)
+        self.ports, self.peers = ports[:count], ports[count:]
+        self.address = ",".join(f"127.0.0.1:{port}" for port in self.ports)
+        self.processes = {}
+        home.mkdir(exist_ok=True)
+
+    def start(self, *ids, membership=None):
+        voters = ",".join(f"{index + 1}@127.0.0.1:{port}" for index, port in enumerate(self.peers))
+        membership = membership or ["--voters", voters]
+
+        for node in ids or range(1, len(self.ports) + 1):
+            own = ["--node-id", node, "--data-dir", self.home / str(node), "--listen", f"127.0.0.1:{self.ports[node - 1]}"]
+            peers = ["--peer-listen", f"127.0.0.1:{self.peers[node - 1]}", *membership] if len(self.ports) > 1 else []
+            command = map(str, [BINARY, "serve", *own, *peers, *flags("set", self.settings)])
+
+            with open(self.home / f"{node}.log", "ab") as log:
+                self.processes[node] = subprocess.Popen(list(command), stdout=log, stderr=log)
+
+        until(lambda: self.attempt("topic", "list").returncode == 0)
+        return self
+
+    def kill(self, *ids):
+        for node in ids or list(self.processes):
+            self.processes[node].kill()
+            self.processes.pop(node).wait()
+
+    def lose_disk(self, node):
+        self.kill(node)
+        shutil.rmtree(self.home / str(node))
+
+    def attempt(self, *words):
+        return attempt(*words, "-b", self.address)
+
+    def quipu(self, *words):
+        done = self.attempt(*words)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def create(self, topic, configs, partitions=1):
+        words = ["topic", "create", topic, "--partitions", partitions, "--replication-factor", len(self.ports)]
+
+        # A cluster that has just formed may lack a broker, or the feature level.
+        until(lambda: self.attempt(*words, *flags("config", configs)).returncode == 0)
+
+    def health(self):
+        return self.attempt("cluster", "health").stdout
+
+    def is_healthy(self):
+        return self.attempt("cluster", "health").returncode == 0
+
+    def leader(self, topic):
+        return json.loads(self.quipu("topic", "describe", topic, "--format", "json"))[0]["partitions"][0]["leader"]
+
+    def local_bytes(self, topic, node=1):
+        total = 0
+        for path in (self.home / str(node)).glob(f"{topic}-*/*.log"):
+            try:
+                total += path.stat().st_size
+            except FileNotFoundError:
+                continue
+        return total
+
+    def local_start(self, topic, node=1):
+        return min((int(path.stem) for path in (self.home / str(node)).glob(f"{topic}-0*/*.log")), default=0)
+
+    def producer(self, **configs):
+        usual = {"bootstrap.servers": self.address, "enable.idempotence": True, "batch.size": 100_000, "log_level": 0}
+        return Producer(usual | dotted(configs))
+
+    def consumer(self, **configs):
+        usual = {"bootstrap.servers": self.address, "group.id": "g", "enable.auto.commit": False, "log_level": 0}
+        strict = {"auto.offset.reset": "error", "check.crcs": True, "enable.partition.eof": True, "fetch.wait.max.ms": 50}
+        return Consumer(usual | strict | dotted(configs))
+
+    def fill(self, topic, numbers, producer=None, **fields):
+        """Writes one record for each number to partition 0. `fields` are functions of the number."""
+        producer = producer or self.producer()
+        errors = []
+
+        for number in numbers:
+            more = {name: field(number) for name, field in fields.items()}
+            producer.produce(topic, value(number), partition=0, on_delivery=lambda error, _: errors.append(error), **more)
+        assert producer.flush(PATIENCE_S) == 0 and not any(errors), errors
+
+    def read(self, topic, partition=0, offset=OFFSET_BEGINNING, **configs):
+        """Returns the records up to the end of a partition."""
+        consumer = self.consumer(**configs)
+        consumer.assign([TopicPartition(topic, partition, offset)])
+        records = []
+
+        while (record := consumer.poll(PATIENCE_S)) is not None and not is_end(record):
+            records.append(record)
+        consumer.close()
+
+        assert record is not None, f"nothing came after {len(records)} records"
+        return records
+
+    def numbers(self, topic, **more):
+        records = self.read(topic, **more)
+
+        assert all(record.value() == value(int(record.value()[:9])) for record in records)
+        return [int(record.value()[:9]) for record in records]
+
+
+def is_end(record):
+    assert not record.error() or record.error().code() == KafkaError._PARTITION_EOF, record.error()
+    return bool(record.error())
+
+
+def dotted(configs):
+    return {name.replace("_", "."): setting for name, setting in configs.items()}

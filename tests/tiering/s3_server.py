@@ -1,0 +1,84 @@
+"""MinIO on loopback."""
+
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import time
+import urllib.request
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
+BUCKET = "quipu"
+KEY = "quipu"
+SECRET = "quipu-secret"
+START_LIMIT_S = 120
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [each.getsockname()[1] for each in sockets]
+
+    for each in sockets:
+        each.close()
+    return ports
+
+
+class S3Server:
+    """A server with one bucket, whose objects outlast its process."""
+
+    def __init__(self, home):
+        self.home = home
+        self.port, self.console_port = free_ports(2)
+        self.process = None
+        (home / BUCKET).mkdir(parents=True)
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+        shutil.rmtree(self.home)
+
+    def start(self, secret=SECRET):
+        program = shutil.which("minio") or shutil.which("minio", path=ROOT / "target/minio/bin")
+        assert program, "minio is missing: micromamba create -p target/minio -c conda-forge minio-server"
+
+        quiet = {"MINIO_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off"}
+        environment = os.environ | quiet | {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": secret}
+        addresses = ["--address", f"127.0.0.1:{self.port}", "--console-address", f"127.0.0.1:{self.console_port}"]
+        command = [program, "server", "--quiet", *addresses, self.home]
+        self.process = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+        end = time.monotonic() + START_LIMIT_S
+        while not self.is_ready():
+            assert self.process.poll() is None and time.monotonic() < end, "minio does not start"
+            time.sleep(0.05)
+
+    def is_ready(self):
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            return direct.open(f"http://127.0.0.1:{self.port}/minio/health/cluster", timeout=5).status == 200
+        except OSError:
+            return False
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def hang(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def settings(self, port=None):
+        """Returns how Quipu reaches the server, directly or through a relay's port."""
+        return [
+            f"quipu.remote.s3.endpoint=http://127.0.0.1:{port or self.port}",
+            f"quipu.remote.s3.access.key.id={KEY}",
+            f"quipu.remote.s3.secret.access.key={SECRET}",
+        ]
+
+    def segments(self, prefix):
+        """Returns the directories in which the server keeps objects with records, in the order of their keys."""
+        return sorted(path.parent for path in (self.home / BUCKET / prefix).glob("*/segments/*/*/*/xl.meta"))
