@@ -70,6 +70,13 @@ ACLS = SASL | {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "Use
 
 HTTP = OPEN_WITH_STORES | {"quipu.http.listen": "127.0.0.1:{http}"}
 HTTPS = HTTP | {"quipu.http.tls": "true"}
+MOCK_AS_STORE = OPEN | {
+    "quipu.remote.storage.url": "s3://bucket",
+    "quipu.remote.s3.endpoint": "http://127.0.0.1:{mock}",
+    "quipu.remote.s3.access.key.id": "key",
+    "quipu.remote.s3.secret.access.key": "another",
+}
+
 CONSOLE = OPEN_WITH_STORES | {"quipu.console.listen": "127.0.0.1:{http}"}
 
 ONLY_VOTER = TLS | {"quipu.voters": "1@127.0.0.1:{peer}"}

@@ -1,6 +1,10 @@
 """Probes, which use a broker as a client or another node does, and return what they get."""
 
 import contextlib
+import hashlib
+import hmac
+import http.client
+import re
 import select
 import ssl
 import struct
@@ -12,7 +16,7 @@ from wire import array, connect, request, sized, string
 
 from protection import bases, clients
 from protection.clients import connect_tls, is_served, is_served_with_tls, succeeds
-from protection.files import text
+from protection.files import SECRET, text
 from protection.process import Broker
 
 TLS_12, TLS_13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
@@ -249,6 +253,31 @@ def accepts_node_of_other_host(broker, seconds):
 
     assert is_readable(broker.mock, LONG_WAIT_S), "the broker does not connect to the other voter"
     return eventually(lambda: is_readable(broker.mock, 0) and succeeds(shake_hands), seconds)
+
+
+# The remote storage.
+
+
+def signs_with_secret(broker):
+    """Returns whether the next request to the mock has the signature (AWS, version 4) that SECRET gives."""
+    assert is_readable(broker.mock, LONG_WAIT_S), "the broker does not connect to the store"
+    connection, _ = broker.mock.accept()
+    connection.settimeout(LONG_WAIT_S)
+
+    with connection, connection.makefile("rb") as stream:
+        method, path, _ = stream.readline().decode().split()
+        headers = http.client.parse_headers(stream)
+
+    fields = dict(re.findall(r"(\w+)=([^, ]+)", headers["authorization"]))
+    scope = fields["Credential"].split("/")[1:]
+    signed = "".join(f"{name}:{headers[name]}\n" for name in fields["SignedHeaders"].split(";"))
+    canonical = "\n".join([method, path, "", signed, fields["SignedHeaders"], headers["x-amz-content-sha256"]])
+    message = ["AWS4-HMAC-SHA256", headers["x-amz-date"], "/".join(scope), hashlib.sha256(canonical.encode()).hexdigest()]
+
+    key = f"AWS4{SECRET}".encode()
+    for part in [*scope, "\n".join(message)]:
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key.hex() == fields["Signature"]
 
 
 # The HTTP endpoint.

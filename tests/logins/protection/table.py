@@ -230,6 +230,8 @@ OF_HTTP = [
     of_http("ssl.keystore.location", "renewed.pem", bases.HTTPS, probes.http_certificate, "broker", "renewed"),
 ]
 
+OF_STORE = [of_broker("quipu.remote.s3.secret.access.key", SECRET, bases.MOCK_AS_STORE, probes.signs_with_secret, False, True)]
+
 REMOVED = harmless(
     "Kafka 4 ignores it too",
     {
@@ -243,4 +245,4 @@ REMOVED = harmless(
     },
 )
 
-ROWS = OF_TLS + OF_SASL + OF_OAUTH + OF_AUTHORIZATION + OF_LIMITS + OF_NODES + OF_HTTP + REMOVED
+ROWS = OF_TLS + OF_SASL + OF_OAUTH + OF_AUTHORIZATION + OF_LIMITS + OF_NODES + OF_HTTP + OF_STORE + REMOVED
