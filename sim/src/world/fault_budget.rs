@@ -11,7 +11,6 @@ use quipu_core::ids::LogId;
 use super::World;
 use super::log_directory::log_of;
 use super::shards::shard_of;
-use super::tiering;
 use crate::batch;
 use crate::disk::SYNCED_ENDS;
 use crate::log_model::LogModel;
@@ -286,7 +285,6 @@ impl World {
 
         self.excuse_lost_markers();
         self.excuse_lost_coordinators();
-        tiering::excuse_lost_catalog(&self.plan, &mut self.history);
     }
 
     fn excuse_lost_markers(&mut self) {

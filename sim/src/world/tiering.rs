@@ -1,6 +1,5 @@
 //! Rehearses restores, and checks the bucket at the end of a run: claims T3 to T7.
 
-use quipu_client::TopicPartition;
 use quipu_core::time::Timestamp;
 
 use super::event::Event;
@@ -12,7 +11,7 @@ use crate::claims::load::Named;
 use crate::claims::tiering::catalog::Catalog;
 use crate::claims::tiering::restore::Restored;
 use crate::claims::tiering::{
-    CATCHES_UP, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES, RESTORES_TRANSACTIONS, TIERED, outcome,
+    CATCHES_UP, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES, RESTORES_TRANSACTIONS, outcome,
     whole_transactions,
 };
 use crate::history::History;
@@ -58,16 +57,6 @@ pub(super) fn patience(plan: &Plan, watch: &Watch) -> Moment {
     let page = plan.servers.iter().map(|it| it.limits.bounds.reports_at_once).min();
 
     IN_ORDER_IN + (catalog.most_objects / page.unwrap_or(1)) as Moment * interval_ms * 300
-}
-
-/// Excuses the tiered partitions if no intact copy of the metadata is left, which names their objects.
-pub(super) fn excuse_lost_catalog(plan: &Plan, history: &mut History) {
-    if history.lost_metadata {
-        let tiered = plan.topics().filter(|topic| topic.configs.iter().any(|it| it.0 == TIERED));
-        let partitions = tiered.flat_map(|it| (0..it.partitions).map(|at| (it.name.as_str(), at)));
-
-        partitions.for_each(|(name, at)| history.excuse_from(TopicPartition::new(name, at), 0));
-    }
 }
 
 impl BucketChecks<'_> {

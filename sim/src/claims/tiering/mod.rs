@@ -27,10 +27,7 @@ pub(crate) const RESTORES_KEYS: Named =
 /// The ids of these claims.
 pub(crate) const IDS: [&str; 7] = ["T1", "T2", "T3", "T4", "T5", "T6", "T7"];
 
-/// The config that tiers a topic.
-pub(crate) const TIERED: &str = "remote.storage.enable";
-
 /// Returns whether a topic keeps its old records only in the remote storage.
 pub(crate) fn is_tiered(topic: &Topic) -> bool {
-    topic.configs.get(TIERED).is_some_and(|value| value == "true")
+    topic.configs.get("remote.storage.enable").is_some_and(|value| value == "true")
 }
