@@ -32,7 +32,8 @@ pub(crate) struct Catalog {
     /// The end of the metadata in which they last changed.
     pub(crate) changed_at: Offset,
     pub(crate) committed: BTreeMap<LogId, CommittedBatches>,
-    /// The partitions that may have lost committed records. Nothing is claimed about them.
+    /// The partitions that may have lost committed records. Only the deletions of their objects are
+    /// still judged.
     pub(crate) excused: BTreeSet<LogId>,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
@@ -233,10 +234,10 @@ impl Catalog {
         }
     }
 
+    /// No damage of a disk excuses the deletion of an object that is in use.
     fn check_deletion(&mut self, key: &str) {
         if let Some(Key::Segment(log, id)) = self.newest.owner.and_then(|owner| owner.parse(key))
             && self.newest.log(log).is_some_and(|remote| remote.segments.contains(id))
-            && !self.excused.contains(&log)
         {
             self.verdicts.push((IN_SOME_TIER, Err(format!("{key} is in use, and was deleted"))));
         }
