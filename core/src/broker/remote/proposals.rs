@@ -15,17 +15,16 @@ use crate::peer::message::ToController;
 const RETRY_MS: i64 = 1_000;
 
 impl Proposals {
-    /// Adds a proposal, unless it is outdated already. Returns whether it did.
-    pub(super) fn add(&mut self, metadata: &Metadata, proposal: RemoteProposal) -> bool {
+    /// Adds a proposal, unless it is outdated already.
+    pub(super) fn add(&mut self, metadata: &Metadata, proposal: RemoteProposal) {
         if !metadata.image().accepts(&proposal) {
-            return false;
+            return;
         }
 
         let is_start = matches!(proposal.change, RemoteChange::RaiseStart(..));
         let pending = if is_start { &mut self.starts } else { &mut self.others };
         pending.insert(proposal.log, proposal);
         self.unsent.push(proposal);
-        true
     }
 
     /// Forgets the proposals of a partition that are committed or outdated.
