@@ -110,6 +110,11 @@ pub(crate) fn follower_read(
         parts.replication.throttle.leader.settle(now, reserved, if fits { bytes } else { 0 });
     }
 
+    let read_on = |parts: &mut Parts, step: &mut StepContext| {
+        let Parts { metadata, logs, loads, replication, .. } = parts;
+        continue_reading(metadata, logs, loads, replication, step, id);
+    };
+
     match result {
         Ok(batches) => {
             if fits {
@@ -124,14 +129,7 @@ pub(crate) fn follower_read(
                 );
             }
 
-            continue_reading(
-                &parts.metadata,
-                &parts.logs,
-                &mut parts.loads,
-                &mut parts.replication,
-                step,
-                id,
-            );
+            read_on(parts, step);
         }
         Err(error) => {
             reading.slot(log).news = FetchResult::Refused(ReplicaRefusal::Offline);
@@ -142,14 +140,7 @@ pub(crate) fn follower_read(
                 ));
             }
 
-            continue_reading(
-                &parts.metadata,
-                &parts.logs,
-                &mut parts.loads,
-                &mut parts.replication,
-                step,
-                id,
-            );
+            read_on(parts, step);
             parts.replication.serving.withheld(follower, log);
             if matches!(error, ReadError::Damaged(_)) {
                 disk_errors::follower_blocked(parts, step, log, follower);
