@@ -21,6 +21,10 @@ use crate::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter};
 /// connect to it at least once a second.
 const LEADS_AFTER: Duration = Duration::from_millis(1_500);
 
+/// The epochs that `--recover-quorum` skips. The others may have gone on without this broker, and
+/// would take its records for their own if it led in one of their epochs.
+const SKIPPED_EPOCHS: i32 = 10_000;
+
 /// Joins the quorum, once the metadata on this broker's disk is replayed.
 pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     if let Err(refusal) = check_start(parts, step) {
@@ -130,12 +134,11 @@ fn election_found(
         Err(why) => return Err(why),
     };
 
-    let is_behind = election.epoch < newest;
-    Ok(if is_behind {
-        ElectionState { epoch: newest, voted: None, leader: None }
-    } else {
-        election
-    })
+    let skipped = if metadata_log.options.recover_quorum { SKIPPED_EPOCHS } else { 0 };
+    let epoch = LeaderEpoch(election.epoch.max(newest).0.saturating_add(skipped));
+
+    let is_behind = election.epoch < epoch;
+    Ok(if is_behind { ElectionState { epoch, voted: None, leader: None } } else { election })
 }
 
 fn times(config: &BrokerConfig) -> QuorumTimeouts {
