@@ -30,7 +30,7 @@ impl Driver {
         let store = Arc::clone(storage);
         storage.spawn(Box::new(move || {
             let result = order.run(&*store, &*driver.shell.reader);
-            driver.drive([Input::RemoteDone { job, result }]);
+            driver.report(vec![Input::RemoteDone { job, result }]);
         }));
     }
 
@@ -79,7 +79,8 @@ impl Catalog for Driver {
         })
     }
 
-    fn report(self: Arc<Self>, input: Input) {
-        self.drive([input]);
+    /// The threads of a store yield to all others, so they must not hold the machine's lock.
+    fn report(self: Arc<Self>, inputs: Vec<Input>) {
+        self.shell.spawner.clone().spawn(async move { self.drive(inputs) });
     }
 }

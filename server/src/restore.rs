@@ -26,7 +26,7 @@ use crate::data_dir::error::DataDirError;
 use crate::disk::RealDisk;
 use crate::entropy::{EntropyError, entropy};
 use crate::remote_storage::error::StoreError;
-use crate::remote_storage::{Bucket, Retries};
+use crate::remote_storage::{Bucket, Use};
 use crate::security::file_modes;
 use crate::{descriptors, signals};
 
@@ -121,12 +121,12 @@ impl RestoreArgs {
 
     fn restore(&self) -> Result<RestoreReport, Failure> {
         let settings = self.settings()?;
-        let open = |retries| Bucket::open(&settings, retries).map(|it| it.expect("it has a URL"));
+        let open = |usage| Bucket::open(&settings, usage).map(|it| it.expect("it has a URL"));
 
         // A wrong endpoint is reported at once. Later failures are tried again.
-        owner::current(&open(Retries::Few)?).map_err(|why| Failure::Plan(why.into()))?;
+        owner::current(&open(Use::Probe)?).map_err(|why| Failure::Plan(why.into()))?;
 
-        let bucket = open(Retries::UntilTimeout)?;
+        let bucket = open(Use::Restore)?;
         let options = RestoreOptions {
             broker: BrokerId(self.node_id),
             until: self.until,

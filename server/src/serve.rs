@@ -37,7 +37,7 @@ use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{CONTAINER, Draft, Plan};
-use crate::remote_storage::{Bucket, Retries};
+use crate::remote_storage::{Bucket, Use};
 use crate::security::file_modes;
 use crate::signals::{Signals, StopRequest};
 use crate::systemd;
@@ -212,7 +212,7 @@ fn node_options(
     let peer_listen = plan.peer_listen.as_ref().map(address_of).transpose()?;
     let [a, b, c, d, e, f, g, h, ..] = entropy()?;
     let seed = u64::from_le_bytes([a, b, c, d, e, f, g, h]);
-    let bucket = Bucket::open(plan.config.settings(), Retries::Few)?;
+    let bucket = Bucket::open(plan.config.settings(), Use::Broker)?;
 
     Ok(NodeOptions {
         remote_storage: bucket.map(|bucket| Arc::new(bucket) as _),

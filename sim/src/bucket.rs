@@ -104,6 +104,11 @@ impl SimBucket {
         self.0.borrow().objects.keys().cloned().collect()
     }
 
+    /// Returns the keys in a directory, in order, whatever the faults are.
+    pub fn keys_in(&self, directory: &str) -> Vec<String> {
+        self.0.borrow().list(directory, None).cloned().collect()
+    }
+
     /// Returns whether a failed write has yet to take effect.
     pub fn has_late_writes(&self) -> bool {
         !self.0.borrow().late.is_empty()
@@ -149,6 +154,14 @@ impl State {
             }
         }
         true
+    }
+
+    fn list(&self, directory: &str, after: Option<&str>) -> impl Iterator<Item = &String> {
+        let prefix = format!("{directory}/");
+        let from = Bound::Excluded(after.unwrap_or(&prefix));
+        let keys = self.objects.range::<str, _>((from, Bound::Unbounded)).map(|(key, _)| key);
+
+        keys.take_while(move |key| key.starts_with(&prefix))
     }
 
     fn garbles(&mut self, key: &str) -> bool {
@@ -202,11 +215,7 @@ impl ObjectStore for SimBucket {
         let mut state = self.0.borrow_mut();
         state.admit()?;
 
-        let prefix = format!("{directory}/");
-        let from = Bound::Excluded(after.unwrap_or(&prefix));
-        let keys = state.objects.range::<str, _>((from, Bound::Unbounded)).map(|(key, _)| key);
-
-        Ok(keys.take_while(|key| key.starts_with(&prefix)).take(most).cloned().collect())
+        Ok(state.list(directory, after).take(most).cloned().collect())
     }
 
     fn delete(&self, keys: &[String]) -> RemoteResult<()> {

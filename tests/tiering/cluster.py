@@ -46,14 +46,14 @@ class Cluster:
         self.processes = {}
         home.mkdir(exist_ok=True)
 
-    def start(self, *ids, membership=None):
+    def start(self, *ids, membership=None, more=()):
         voters = ",".join(f"{index + 1}@127.0.0.1:{port}" for index, port in enumerate(self.peers))
         membership = membership or ["--voters", voters]
 
         for node in ids or range(1, len(self.ports) + 1):
             own = ["--node-id", node, "--data-dir", self.home / str(node), "--listen", f"127.0.0.1:{self.ports[node - 1]}"]
             peers = ["--peer-listen", f"127.0.0.1:{self.peers[node - 1]}", *membership] if len(self.ports) > 1 else []
-            command = map(str, [BINARY, "serve", *own, *peers, *flags("set", self.settings)])
+            command = map(str, [BINARY, "serve", *own, *peers, *more, *flags("set", self.settings)])
 
             with open(self.home / f"{node}.log", "ab") as log:
                 self.processes[node] = subprocess.Popen(list(command), stdout=log, stderr=log)

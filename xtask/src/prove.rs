@@ -26,7 +26,7 @@ struct Search {
 
 /// The searches, in the order in which they run. Time that a search does not use goes to those
 /// after it. The sweeps are last, because they can use any amount of time.
-const SEARCHES: [Search; 9] = [
+const SEARCHES: [Search; 10] = [
     search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors::check()),
     search(
         "racks",
@@ -44,6 +44,9 @@ const SEARCHES: [Search; 9] = [
     search("mutants", "planted bugs that the simulator must detect", 25, planted_bugs::plant),
     search("madsim", "seeds of whole nodes on madsim", 10, |time| {
         seeds::search(Taker::Madsim, time)
+    }),
+    search("tiered", "seeds with a faulty bucket, and restores from it", 15, |time| {
+        seeds::search(Taker::Sweep("tiered"), time)
     }),
     search("sim5", "seeds of five brokers", 15, |time| seeds::search(Taker::Sweep("5"), time)),
     search("sim3", "seeds of three brokers", 20, |time| seeds::search(Taker::Sweep("3"), time)),

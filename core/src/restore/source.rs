@@ -73,7 +73,7 @@ impl<'a> Source<'a> {
     /// taken its place.
     pub(super) fn is_replaced(&mut self, object: &RemoteObject) -> Result<bool, RestoreError> {
         let is_named = |source: &Source<'_>| {
-            source.log(object.log).is_some_and(|it| it.segments.contains(object.segment.id))
+            source.log(object.log).is_some_and(|it| it.segments.contains(object.segment.name()))
         };
 
         if is_named(self) {

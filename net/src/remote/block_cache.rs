@@ -5,6 +5,7 @@
 //! at most half of the memory, so that many consumers share it without evicting each other.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,8 +18,10 @@ use crate::rt::Notify;
 
 /// The least memory that an entry counts. It bounds their number.
 const LEAST_BYTES: usize = 16 << 10;
-/// How long an entry stays without being used: when memory is short, and otherwise.
+/// How long an entry stays without being used: when a consumer waits for its memory, when a download
+/// in advance does, and otherwise.
 const KEPT_WHEN_SHORT: Duration = Duration::from_secs(2);
+const KEPT_FOR_LATER: Duration = Duration::from_secs(10);
 const KEPT: Duration = Duration::from_secs(60);
 /// How long a failure is repeated before the download is tried again.
 const FAILURE_KEPT: Duration = Duration::from_secs(1);
@@ -96,24 +99,52 @@ impl BlockCache {
             return Lookup::Wait;
         }
 
-        let mut entry = Entry { bytes, used_at: now, state: State::Downloading(Vec::new()) };
-        entry.look(now, need);
-        self.entries.insert(id, entry);
-        self.bytes += bytes;
+        self.reserve(now, id, bytes).look(now, need);
         self.downloads += 1;
         Lookup::Download
     }
 
-    /// Stores the result of a download, and wakes those who wait for it.
-    pub(super) fn arrived(&mut self, now: Instant, id: PartId, result: Result<Part, String>) {
-        let entry = self.entries.get_mut(&id).expect("an entry stays during its download");
-        self.downloads -= 1;
-        entry.used_at = now;
+    /// Reserves room for the first consecutive ones of these parts that are not there, for a single
+    /// download in advance. Returns their places in the list, or `None` if nothing is to be done now.
+    pub(super) fn reserve_ahead(
+        &mut self,
+        now: Instant,
+        parts: &[(PartId, usize)],
+        most_downloads: usize,
+    ) -> Option<Range<usize>> {
+        let is_absent = |(id, _): &(PartId, usize)| !self.entries.contains_key(id);
+        let first = parts.iter().position(is_absent)?;
+        let run = first..first + parts[first..].iter().take_while(|part| is_absent(part)).count();
 
-        if let State::Downloading(waiters) =
-            std::mem::replace(&mut entry.state, State::Done(result))
-        {
-            waiters.iter().for_each(|waiter| waiter.notify_one());
+        let bytes = parts[run.clone()].iter().map(|(_, bytes)| *bytes.max(&LEAST_BYTES)).sum();
+        if self.downloads >= most_downloads || !self.make_room(now, bytes, Need::Later) {
+            return None;
+        }
+
+        for (id, bytes) in &parts[run.clone()] {
+            self.reserve(now, *id, *bytes.max(&LEAST_BYTES));
+        }
+        self.downloads += 1;
+        Some(run)
+    }
+
+    /// Stores the results of a download, and wakes those who wait for them.
+    pub(super) fn arrived(
+        &mut self,
+        now: Instant,
+        parts: impl IntoIterator<Item = (PartId, Result<Part, String>)>,
+    ) {
+        self.downloads -= 1;
+
+        for (id, result) in parts {
+            let entry = self.entries.get_mut(&id).expect("an entry stays during its download");
+            entry.used_at = now;
+
+            if let State::Downloading(waiters) =
+                std::mem::replace(&mut entry.state, State::Done(result))
+            {
+                waiters.iter().for_each(|waiter| waiter.notify_one());
+            }
         }
     }
 
@@ -129,8 +160,18 @@ impl BlockCache {
         self.drop_older(now, KEPT);
     }
 
+    fn reserve(&mut self, now: Instant, id: PartId, bytes: usize) -> &mut Entry {
+        self.bytes += bytes;
+
+        let entry = Entry { bytes, used_at: now, state: State::Downloading(Vec::new()) };
+        self.entries.entry(id).insert_entry(entry).into_mut()
+    }
+
     fn make_room(&mut self, now: Instant, bytes: usize, need: Need<'_>) -> bool {
         if matches!(need, Need::Later) {
+            if self.bytes + bytes > self.limit_bytes / 2 {
+                self.drop_older(now, KEPT_FOR_LATER);
+            }
             return self.bytes + bytes <= self.limit_bytes / 2;
         }
         if self.bytes + bytes > self.limit_bytes {
@@ -195,7 +236,7 @@ mod tests {
     fn admitted(cache: &mut BlockCache, now: Instant, from: u64, need: Need<'_>) -> usize {
         let mut fetch = |at| {
             let is_new = matches!(cache.look(now, id(at), MIB, need, 100), Lookup::Download);
-            is_new.then(|| cache.arrived(now, id(at), block()))
+            is_new.then(|| cache.arrived(now, [(id(at), block())]))
         };
 
         (from..from + 20).filter_map(&mut fetch).count()
@@ -212,10 +253,22 @@ mod tests {
     }
 
     #[test]
+    fn one_download_takes_consecutive_absent_blocks() {
+        let mut cache = BlockCache::new(100 * MIB);
+        let parts: Vec<_> = (0..6).map(|at| (id(at), MIB)).collect();
+        cache.look(Instant(0), id(0), MIB, Need::Later, 9);
+        cache.look(Instant(0), id(4), MIB, Need::Later, 9);
+
+        assert_eq!(cache.reserve_ahead(Instant(0), &parts, 3), Some(1..4));
+        assert_eq!(cache.reserve_ahead(Instant(0), &parts, 3), None);
+        assert_eq!(cache.reserve_ahead(Instant(0), &parts, 4), Some(5..6));
+    }
+
+    #[test]
     fn failure_is_repeated_for_a_second() {
         let mut cache = BlockCache::new(MIB);
         cache.look(Instant(0), id(0), 1, Need::Later, 1);
-        cache.arrived(Instant(0), id(0), Err("down".into()));
+        cache.arrived(Instant(0), [(id(0), Err("down".into()))]);
 
         let mut look = |ms| cache.look(Instant(0).after_ms(ms), id(0), 1, Need::Later, 1);
         assert!(matches!(look(999), Lookup::Found(Err(_))));
@@ -231,7 +284,7 @@ mod tests {
         cache.drop_unused(later);
         assert!(matches!(cache.look(later, id(1), 1, Need::Later, 1), Lookup::Wait));
 
-        cache.arrived(later, id(0), block());
+        cache.arrived(later, [(id(0), block())]);
         assert!(matches!(cache.look(later, id(1), 1, Need::Later, 1), Lookup::Download));
     }
 }

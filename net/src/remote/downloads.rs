@@ -3,24 +3,25 @@
 //! No caller blocks on the store. It asks for the records, which starts their download, and asks again
 //! when it is woken. So a download outlasts a fetch that has stopped waiting, and serves the next one.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use quipu_core::broker::Location;
 use quipu_core::broker::interface::Input;
 use quipu_core::config::remote::RemoteConfig;
-use quipu_core::ids::LogRange;
+use quipu_core::ids::{LogRange, Offset};
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Chunks;
 use quipu_core::storage::remote::object::{Block, BlockEntry, ObjectIndex, RemoteObject};
 use quipu_core::storage::remote::read::skip;
+use quipu_core::storage::remote::store::RemoteResult;
 
 use crate::remote::block_cache::{BlockCache, Lookup, Need, Part, PartId};
+use crate::remote::read_ahead::ReadAhead;
 use crate::remote::storage::RemoteStorage;
 use crate::rt::{self, Clock, Notify};
 
-/// The blocks after the current one that are downloaded for a consumer in advance.
-const BLOCKS_AHEAD: usize = 8;
 /// How often a caller asks again without being woken, as when it waits for room.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
@@ -31,8 +32,8 @@ pub(crate) const NO_STORE: &str = "this broker has no quipu.remote.storage.url";
 pub(crate) trait Catalog: Send + Sync {
     /// Returns where the records of each range are, and the configs of the remote storage.
     fn locate(&self, ranges: &[LogRange]) -> (Vec<Location>, RemoteConfig);
-    /// Passes the result of a download to the machine.
-    fn report(self: Arc<Self>, input: Input);
+    /// Passes the results of a download to the machine.
+    fn report(self: Arc<Self>, inputs: Vec<Input>);
 }
 
 /// The downloads of one node.
@@ -40,6 +41,7 @@ pub(crate) struct Downloads {
     pub(crate) storage: Option<Arc<dyn RemoteStorage>>,
     pub(crate) catalog: OnceLock<Weak<dyn Catalog>>,
     cache: Mutex<BlockCache>,
+    ahead: Mutex<ReadAhead>,
     clock: Clock,
 }
 
@@ -52,7 +54,7 @@ pub(crate) struct RemoteRange {
 
 /// The result for a range, before its batches are picked.
 pub(crate) enum Arrived {
-    Block(PartId, Arc<ObjectIndex>, Arc<Block>),
+    Block { id: PartId, offsets: Range<Offset>, index: Arc<ObjectIndex>, block: Arc<Block> },
     Known(Result<Chunks, ReadError>),
 }
 
@@ -63,7 +65,7 @@ impl Downloads {
         clock: Clock,
     ) -> Downloads {
         let cache = Mutex::new(BlockCache::new(memory_bytes));
-        Downloads { storage, catalog: OnceLock::new(), cache, clock }
+        Downloads { storage, catalog: OnceLock::new(), cache, ahead: Mutex::default(), clock }
     }
 
     /// Returns those of the ranges that are not in the local log, and how long a fetch may wait for
@@ -122,10 +124,11 @@ impl Downloads {
     pub(crate) fn take(&self, arrived: Arrived, range: &LogRange) -> Result<Chunks, ReadError> {
         match arrived {
             Arrived::Known(result) => result,
-            Arrived::Block(id, index, block) => {
+            Arrived::Block { id, offsets, index, block } => {
                 let (chunks, is_finished) = block.read(&index, range);
                 if is_finished {
                     self.cache().remove(&id);
+                    self.ahead().finished(self.clock.mono(), range.log, offsets);
                 }
                 Ok(chunks)
             }
@@ -138,12 +141,12 @@ impl Downloads {
     }
 
     fn ask(self: &Arc<Downloads>, asked: &RemoteRange, waiter: &Arc<Notify>) -> Option<Arrived> {
+        let failed = |why| Some(Arrived::Known(Err(ReadError::Remote(why))));
         let object = match &asked.location {
             Location::Remote { object, .. } => object,
-            Location::Known(result) => return Some(Arrived::Known(result.clone())),
+            Location::Unavailable(why) => return failed((*why).to_owned()),
             Location::Local => return None,
         };
-        let failed = |why| Some(Arrived::Known(Err(ReadError::Remote(why))));
         let part = |block| self.part(object, block, Need::Now(waiter), asked.most_downloads);
 
         let index = match part(None)? {
@@ -158,7 +161,8 @@ impl Downloads {
         let entry = index.blocks[number];
         match part(Some(entry))? {
             Ok(Part::Block(block)) => {
-                Some(Arrived::Block(id_of(object, Some(entry)), index, block))
+                let offsets = start_of(object, &index, number)..entry.end;
+                Some(Arrived::Block { id: id_of(object, Some(entry)), offsets, index, block })
             }
             Ok(Part::Index(_)) => unreachable!("a block has its own position"),
             Err(why) => failed(why),
@@ -170,18 +174,46 @@ impl Downloads {
     fn read_ahead(self: &Arc<Downloads>, asked: &RemoteRange) {
         let Location::Remote { object, next } = &asked.location else { return };
         let most = asked.most_downloads - 1;
-        let mut left = BLOCKS_AHEAD + 1;
+        let mut wanted = None;
 
         for object in std::iter::once(object).chain(next) {
             let Some(Ok(Part::Index(index))) = self.part(object, None, Need::Later, most) else {
                 return;
             };
             let first = index.block_after(asked.range.from).unwrap_or(index.blocks.len());
+            let (window, left) = wanted.get_or_insert_with(|| {
+                let start = start_of(object, &index, first);
+                let window = self.ahead().window(self.clock.mono(), object.log, start);
+                (window, window.0 + 1)
+            });
 
-            for entry in index.blocks[first..].iter().take(left) {
-                self.part(object, Some(*entry), Need::Later, most);
-                left -= 1;
+            // Requests have fixed bounds, so that the window moves on by whole ones.
+            let size = window.blocks_in_a_request();
+            let mut from = first;
+            while from < index.blocks.len() {
+                let below = (from + 1).next_multiple_of(size).min(index.blocks.len());
+                let Some(rest) = left.checked_sub(below - from) else { return };
+
+                self.download_ahead(object, &index.blocks[from..below], most);
+                *left = rest;
+                from = below;
             }
+        }
+    }
+
+    /// Starts the download of consecutive blocks, unless they are there or there is no room.
+    fn download_ahead(
+        self: &Arc<Downloads>,
+        object: &RemoteObject,
+        blocks: &[BlockEntry],
+        most_downloads: usize,
+    ) {
+        let sized = |block: &BlockEntry| (id_of(object, Some(*block)), block.bytes as usize);
+        let parts: Vec<_> = blocks.iter().map(sized).collect();
+
+        let run = self.cache().reserve_ahead(self.clock.mono(), &parts, most_downloads);
+        if let Some(run) = run {
+            self.download(*object, blocks[run].to_vec());
         }
     }
 
@@ -193,38 +225,57 @@ impl Downloads {
         need: Need<'_>,
         most_downloads: usize,
     ) -> Option<Result<Part, String>> {
-        let Some(storage) = &self.storage else { return Some(Err(NO_STORE.into())) };
+        if self.storage.is_none() {
+            return Some(Err(NO_STORE.into()));
+        }
         let bytes = block.map_or(object.segment.index_bytes, |block| block.bytes) as usize;
         let id = id_of(object, block);
 
         let found = self.cache().look(self.clock.mono(), id, bytes, need, most_downloads);
         match found {
             Lookup::Found(result) => return Some(result),
-            Lookup::Wait => return None,
-            Lookup::Download => {}
+            Lookup::Wait => {}
+            Lookup::Download => self.download(*object, block.into_iter().collect()),
         }
+        None
+    }
 
+    /// Downloads consecutive blocks, or without any the index. The cache has room for them.
+    fn download(self: &Arc<Downloads>, object: RemoteObject, blocks: Vec<BlockEntry>) {
+        let Some(storage) = &self.storage else { return };
         let downloads = Arc::clone(self);
         let store = Arc::clone(storage);
-        let object = *object;
 
         storage.spawn(Box::new(move || {
-            let part = match block {
-                Some(entry) => object.read_block(&*store, &entry).map(Arc::new).map(Part::Block),
-                None => object.read_index(&*store).map(Arc::new).map(Part::Index),
+            let parts = if blocks.is_empty() {
+                vec![(None, object.read_index(&*store).map(Arc::new).map(Part::Index))]
+            } else {
+                let read = object.read_blocks(&*store, &blocks).into_iter();
+                let parts = read.map(|block| block.map(Arc::new).map(Part::Block));
+                blocks.into_iter().map(Some).zip(parts).collect()
             };
+
+            downloads.arrived(object, parts);
+        }));
+    }
+
+    fn arrived(&self, object: RemoteObject, parts: Vec<(Option<BlockEntry>, RemoteResult<Part>)>) {
+        let mut reports = Vec::new();
+        let mut results = Vec::new();
+
+        for (block, part) in parts {
+            let id = id_of(&object, block);
+            let bytes = block.map_or(object.segment.index_bytes, |block| block.bytes) as usize;
             let result = part.as_ref().map(|_| bytes).map_err(Clone::clone);
 
-            downloads.cache().arrived(
-                downloads.clock.mono(),
-                id,
-                part.map_err(|it| it.to_string()),
-            );
-            if let Some(catalog) = downloads.catalog() {
-                catalog.report(Input::Downloaded { object: object.into(), position: id.2, result });
-            }
-        }));
-        None
+            reports.push(Input::Downloaded { object: object.into(), position: id.2, result });
+            results.push((id, part.map_err(|why| why.to_string())));
+        }
+
+        self.cache().arrived(self.clock.mono(), results);
+        if let Some(catalog) = self.catalog() {
+            catalog.report(reports);
+        }
     }
 
     fn catalog(&self) -> Option<Arc<dyn Catalog>> {
@@ -234,6 +285,15 @@ impl Downloads {
     fn cache(&self) -> MutexGuard<'_, BlockCache> {
         self.cache.lock().expect("no panic under this lock")
     }
+
+    fn ahead(&self) -> MutexGuard<'_, ReadAhead> {
+        self.ahead.lock().expect("no panic under this lock")
+    }
+}
+
+/// Returns the offset at which the block with this number begins.
+fn start_of(object: &RemoteObject, index: &ObjectIndex, number: usize) -> Offset {
+    index.blocks[..number].last().map_or(object.segment.id.base, |before| before.end)
 }
 
 fn id_of(object: &RemoteObject, block: Option<BlockEntry>) -> PartId {

@@ -2,4 +2,5 @@
 
 mod block_cache;
 pub(crate) mod downloads;
+mod read_ahead;
 pub(crate) mod storage;

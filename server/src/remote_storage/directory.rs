@@ -11,65 +11,77 @@ use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
 /// The age at which the file of an unfinished write is removed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
-/// Returns the first `most` keys below a directory of the root that follow `after`, in order.
-pub(super) fn list(
-    root: &Path,
-    directory: &str,
-    after: Option<&str>,
-    most: usize,
-) -> RemoteResult<Vec<String>> {
-    let mut keys = Vec::new();
-
-    match walk(root, &format!("{directory}/"), after.unwrap_or_default(), most, &mut keys) {
-        Ok(()) => Ok(keys),
-        Err(why) => Err(RemoteError::Unavailable(format!("{}: {why}", root.display()))),
-    }
+/// The directory of a store.
+pub(super) struct Listing<'a> {
+    pub(super) root: &'a Path,
+    /// Whether abandoned files are removed on the way. A restore only reads.
+    pub(super) tidies: bool,
 }
 
-fn walk(
-    root: &Path,
-    directory: &str,
-    after: &str,
-    most: usize,
-    keys: &mut Vec<String>,
-) -> io::Result<()> {
-    let entries = match fs::read_dir(root.join(directory)) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries?,
-    };
+impl Listing<'_> {
+    /// Returns the first `most` keys below a directory of the root that follow `after`, in order.
+    pub(super) fn list(
+        &self,
+        directory: &str,
+        after: Option<&str>,
+        most: usize,
+    ) -> RemoteResult<Vec<String>> {
+        let mut keys = Vec::new();
 
-    let mut names = Vec::new();
-    for entry in entries {
-        names.extend(name_of(&entry?)?.map(|name| format!("{directory}{name}")));
-    }
-    names.sort_unstable();
-
-    for name in names.into_iter().filter(|name| name.as_str() > after || after.starts_with(name)) {
-        if keys.len() == most {
-            break;
-        } else if name.ends_with('/') {
-            walk(root, &name, after, most, keys)?;
-        } else if name.as_str() > after {
-            keys.push(name);
+        match self.walk(&format!("{directory}/"), after.unwrap_or_default(), most, &mut keys) {
+            Ok(()) => Ok(keys),
+            Err(why) => Err(RemoteError::Unavailable(format!("{}: {why}", self.root.display()))),
         }
     }
-    Ok(())
-}
 
-/// Returns the name of an object, or that of a directory with a slash.
-fn name_of(entry: &DirEntry) -> io::Result<Option<String>> {
-    let Ok(name) = entry.file_name().into_string() else { return Ok(None) };
-    if entry.file_type()?.is_dir() {
-        return Ok(Some(name + "/"));
-    }
-    if name.rsplit_once('#').is_none_or(|(_, number)| number.parse::<u32>().is_err()) {
-        return Ok(Some(name));
+    fn walk(
+        &self,
+        directory: &str,
+        after: &str,
+        most: usize,
+        keys: &mut Vec<String>,
+    ) -> io::Result<()> {
+        let entries = match fs::read_dir(self.root.join(directory)) {
+            Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+
+        let mut names = Vec::new();
+        for entry in entries {
+            names.extend(self.name_of(&entry?)?.map(|name| format!("{directory}{name}")));
+        }
+        names.sort_unstable();
+
+        for name in
+            names.into_iter().filter(|name| name.as_str() > after || after.starts_with(name))
+        {
+            if keys.len() == most {
+                break;
+            } else if name.ends_with('/') {
+                self.walk(&name, after, most, keys)?;
+            } else if name.as_str() > after {
+                keys.push(name);
+            }
+        }
+        Ok(())
     }
 
-    let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|at| at.elapsed().ok());
-    if age.is_some_and(|age| age > ABANDONED_AFTER) {
-        // A restore may have no right to write. The next sweep tries again.
-        let _ = fs::remove_file(entry.path());
+    /// Returns the name of an object, or that of a directory with a slash.
+    fn name_of(&self, entry: &DirEntry) -> io::Result<Option<String>> {
+        let Ok(name) = entry.file_name().into_string() else { return Ok(None) };
+        if entry.file_type()?.is_dir() {
+            return Ok(Some(name + "/"));
+        }
+        if name.rsplit_once('#').is_none_or(|(_, number)| number.parse::<u32>().is_err()) {
+            return Ok(Some(name));
+        }
+
+        let age =
+            entry.metadata().and_then(|it| it.modified()).ok().and_then(|at| at.elapsed().ok());
+        if self.tidies && age.is_some_and(|age| age > ABANDONED_AFTER) {
+            // The next sweep tries again.
+            let _ = fs::remove_file(entry.path());
+        }
+        Ok(None)
     }
-    Ok(None)
 }

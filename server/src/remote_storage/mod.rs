@@ -17,13 +17,14 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectStore as _, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt, PutMode, PutPayload};
 use quipu_core::config::Settings;
 use quipu_core::config::remote::REMOTE_URL;
 use quipu_core::storage::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 use quipu_net::RemoteStorage;
 use tokio::runtime::Runtime;
 
+use self::directory::Listing;
 use self::error::{ENDPOINT, StoreError, explain};
 use self::location::Location;
 
@@ -31,6 +32,9 @@ const TIMEOUT: &str = "quipu.remote.request.timeout.ms";
 /// A transfer may take as long as at this rate, besides the time limit of a request.
 const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
 const DELETES_AT_ONCE: usize = 16;
+/// How much nicer the threads of a broker's store are than its others. They still get a tenth of a
+/// busy processor.
+const NICENESS: i32 = 10;
 
 /// The objects under a URL.
 #[derive(Debug)]
@@ -40,23 +44,24 @@ pub(crate) struct Bucket {
     /// It is never dropped: a request that hangs must not keep the process from ending.
     runtime: &'static Runtime,
     timeout: Duration,
+    usage: Use,
 }
 
-/// Who tries a failed request again.
+/// What a store is opened for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Retries {
-    /// A broker does, and reports the failure meanwhile.
-    Few,
-    /// Nobody else does, and hours of work may depend on the request.
-    UntilTimeout,
+pub(crate) enum Use {
+    /// A broker tries failed requests again itself, and reports them meanwhile. Its live traffic goes
+    /// before the work of the store.
+    Broker,
+    /// The first request of a restore, which reports a wrong endpoint at once.
+    Probe,
+    /// A restore. Hours of work may depend on a request, so it is tried until its time limit.
+    Restore,
 }
 
 impl Bucket {
     /// Returns the store that the settings name, if any. It sends no request.
-    pub(crate) fn open(
-        settings: &Settings,
-        retries: Retries,
-    ) -> Result<Option<Bucket>, StoreError> {
+    pub(crate) fn open(settings: &Settings, usage: Use) -> Result<Option<Bucket>, StoreError> {
         let Some(url) = settings.get(REMOTE_URL) else { return Ok(None) };
         let location = Location::parse(url)?;
         let timeout_ms = settings.get(TIMEOUT).and_then(|ms| ms.trim().parse().ok());
@@ -64,14 +69,17 @@ impl Bucket {
 
         let store: Arc<dyn object_store::ObjectStore> = match &location {
             Location::Directory { .. } => Arc::new(LocalFileSystem::new().with_fsync(true)),
-            Location::S3 { bucket, .. } => Arc::new(s3::open(settings, bucket, retries, timeout)?),
+            Location::S3 { bucket, .. } => Arc::new(s3::open(settings, bucket, usage, timeout)?),
         };
 
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().thread_name("quipu-remote");
+        if usage == Use::Broker {
+            builder.on_thread_start(yield_to_other_threads);
+        }
         let runtime = Box::leak(Box::new(builder.build().map_err(StoreError::Threads)?));
 
-        Ok(Some(Bucket { store, location, runtime, timeout }))
+        Ok(Some(Bucket { store, location, runtime, timeout, usage }))
     }
 
     fn path(&self, key: &str) -> Path {
@@ -109,6 +117,33 @@ impl Bucket {
                 self.within(key, found.meta.size, found.bytes()).await
             }
         }
+    }
+
+    /// Each piece gets its own memory, so that it can be freed without the others.
+    async fn read_pieces(
+        &self,
+        key: &str,
+        range: Range<u64>,
+        sizes: &[usize],
+    ) -> object_store::Result<Vec<Bytes>> {
+        let options = GetOptions { range: Some(range.into()), ..GetOptions::default() };
+        let mut body = self.store.get_opts(&self.path(key), options).await?.into_stream();
+        let mut chunk = Bytes::new();
+        let mut pieces = Vec::new();
+
+        for size in sizes {
+            let mut piece = Vec::with_capacity(*size);
+
+            while piece.len() < *size {
+                if chunk.is_empty() {
+                    let Some(next) = body.try_next().await? else { break };
+                    chunk = next;
+                }
+                piece.extend_from_slice(&chunk.split_to(chunk.len().min(size - piece.len())));
+            }
+            pieces.push(piece.into());
+        }
+        Ok(pieces)
     }
 
     async fn list_bucket(
@@ -154,6 +189,25 @@ impl ObjectStore for Bucket {
         self.runtime.block_on(self.read(key, range))
     }
 
+    fn get_pieces(&self, key: &str, position: u64, sizes: &[usize]) -> RemoteResult<Vec<Bytes>> {
+        let mut end = position;
+        let range_of = |size: &usize| {
+            end += *size as u64;
+            end - *size as u64..end
+        };
+        let ranges: Vec<Range<u64>> = sizes.iter().map(range_of).collect();
+
+        // The stream of a file comes in chunks of a few KiB.
+        let path = self.path(key);
+        let read = async {
+            match self.location {
+                Location::Directory { .. } => self.store.get_ranges(&path, &ranges).await,
+                Location::S3 { .. } => self.read_pieces(key, position..end, sizes).await,
+            }
+        };
+        self.runtime.block_on(self.within(key, end - position, read))
+    }
+
     fn get_all(&self, wanted: &[ObjectRange]) -> Vec<RemoteResult<Bytes>> {
         let reads = wanted.iter().map(|(key, range)| self.read(key, range.clone()));
         self.runtime.block_on(join_all(reads))
@@ -161,7 +215,9 @@ impl ObjectStore for Bucket {
 
     fn list(&self, directory: &str, after: Option<&str>, most: usize) -> RemoteResult<Vec<String>> {
         match &self.location {
-            Location::Directory { root, .. } => directory::list(root, directory, after, most),
+            Location::Directory { root, .. } => {
+                Listing { root, tidies: self.usage == Use::Broker }.list(directory, after, most)
+            }
             Location::S3 { .. } => {
                 let page = self.list_bucket(directory, after, most);
 
@@ -193,5 +249,16 @@ impl ObjectStore for Bucket {
 impl RemoteStorage for Bucket {
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
         self.runtime.spawn_blocking(work);
+    }
+}
+
+/// Only Linux has a priority for each thread. The work is right without it.
+fn yield_to_other_threads() {
+    use rustix::process::{getpid, getpriority_process, setpriority_process};
+
+    if cfg!(target_os = "linux")
+        && let Ok(usual) = getpriority_process(Some(getpid()))
+    {
+        let _ = setpriority_process(None, usual + NICENESS);
     }
 }

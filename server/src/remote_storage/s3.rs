@@ -7,7 +7,7 @@ use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use quipu_core::config::Settings;
 
-use super::Retries;
+use super::Use;
 use super::error::StoreError;
 use super::http_client::HttpClient;
 use crate::security::web_client::WebTls;
@@ -23,7 +23,7 @@ const SETTINGS: [(&str, Key); 4] = [
 pub(super) fn open(
     settings: &Settings,
     bucket: &str,
-    retries: Retries,
+    usage: Use,
     timeout: Duration,
 ) -> Result<AmazonS3, StoreError> {
     let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
@@ -47,7 +47,7 @@ pub(super) fn open(
     let is_plain = endpoint.map(|endpoint| is_plain(&endpoint)).transpose()? == Some(true);
     let tls = (!is_plain).then(|| WebTls::new(settings.get("quipu.remote.s3.ca.file")));
 
-    let max_retries = if retries == Retries::Few { 2 } else { 100 };
+    let max_retries = if usage == Use::Restore { 100 } else { 2 };
     let retry = RetryConfig { max_retries, retry_timeout: timeout, ..RetryConfig::default() };
 
     // Every upload is read back, so a hash of its payload would only cost time.

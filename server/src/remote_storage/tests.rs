@@ -8,7 +8,7 @@ fn open(pairs: &[(&str, &str)]) -> Result<Bucket, String> {
     let mut settings = Settings::new();
     pairs.iter().for_each(|(name, value)| settings.set(name, value).unwrap());
 
-    Bucket::open(&settings, Retries::Few).map(Option::unwrap).map_err(|why| why.to_string())
+    Bucket::open(&settings, Use::Broker).map(Option::unwrap).map_err(|why| why.to_string())
 }
 
 fn in_directory() -> (Bucket, tempfile::TempDir) {
@@ -42,6 +42,19 @@ fn directory_tells_missing_from_short_objects() {
 
     assert_eq!(bucket.delete(&["k".into(), "k".into()]), Ok(()));
     assert_eq!(bucket.get("k", None), Err(RemoteError::Missing("k".into())));
+}
+
+#[test]
+fn only_a_broker_removes_abandoned_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let abandoned = directory.path().join("a/k#1");
+    std::fs::create_dir(directory.path().join("a")).unwrap();
+    std::fs::File::create(&abandoned).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+
+    for tidies in [false, true] {
+        assert_eq!(Listing { root: directory.path(), tidies }.list("a", None, 9), Ok(Vec::new()));
+        assert_eq!(abandoned.exists(), !tidies);
+    }
 }
 
 #[test]

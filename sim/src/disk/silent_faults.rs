@@ -2,7 +2,7 @@
 //! Also reads that fail now and then.
 
 use super::files::NodeId;
-use super::state::{DiskState, Image, SilentFault, root_of};
+use super::state::{DiskState, Image, ROOT, SilentFault, root_of};
 use super::{Loss, SimDisk};
 
 /// The file in which a broker notes how far its logs are synced.
@@ -89,6 +89,30 @@ impl SimDisk {
         let mut world = self.lock();
         let Image { files, dirs } = world.image.take().unwrap_or_else(Image::empty);
         (world.files, world.dirs) = (files, dirs);
+        world.revive();
+    }
+
+    /// Restores the directory of one log from the saved image, and removes the files that would give
+    /// that away: the recovery point and the journal.
+    pub fn roll_back_log(&self, topic: &str) {
+        let mut world = self.lock();
+        let Some(image) = world.image.take() else { return };
+        let root = world.dirs.get_mut(&ROOT).expect("a root");
+
+        let is_witness = |name: &&String| {
+            ["recovery-point", "append-journal", SYNCED_ENDS].iter().any(|it| name.starts_with(it))
+        };
+        let witnesses: Vec<String> = root.now.keys().filter(is_witness).cloned().collect();
+        witnesses.iter().for_each(|name| root.unlink(name));
+        root.sync();
+
+        let node = root.now.iter().find(|(name, _)| name.starts_with(topic)).map(|(_, node)| node);
+        if let Some((node, dir)) = node.and_then(|node| image.dirs.get_key_value(node)) {
+            let files = dir.now.values().filter_map(|file| image.files.get_key_value(file));
+
+            world.files.extend(files.map(|(node, file)| (*node, file.clone())));
+            world.dirs.insert(*node, dir.clone());
+        }
         world.revive();
     }
 

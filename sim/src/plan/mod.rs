@@ -84,7 +84,7 @@ pub struct Plan {
     /// Set if the plan is about a heavy load. The claims B1 to B7 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expectations: Option<Expectations>,
-    /// Set if the brokers have a remote storage. The claims T1 to T7 apply then.
+    /// Set if the brokers have a remote storage. The claims T1 to T8 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketPlan>,
 }
@@ -96,6 +96,10 @@ pub struct BucketPlan {
     pub faults: BucketFaults,
     /// The times at which a restore is rehearsed, in milliseconds of true time.
     pub restores_at_ms: Vec<u64>,
+    /// Whether a [`fault::Fault::RollBack`] of a single broker leaves its partitions as they are. Only the
+    /// metadata goes back in time then, as in a cluster after `--recover-quorum`.
+    #[serde(default)]
+    pub keeps_partitions: bool,
 }
 
 fn is_none(number: &u64) -> bool {

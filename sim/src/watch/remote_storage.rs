@@ -33,6 +33,10 @@ impl Watch {
             _ => self.partitions.get(log).is_some(),
         };
 
+        catalog.has_lost_metadata |= match &self.models[..] {
+            [_] => !is_claimed(LogId::METADATA),
+            _ => self.partitions.forgot,
+        };
         catalog.stepped(scene, is_claimed);
         self.removed.append(&mut catalog.removed);
 

@@ -196,11 +196,15 @@ impl World {
             }
         }
 
+        let keeps_partitions = self.plan.bucket.as_ref().is_some_and(|it| it.keeps_partitions);
         if self.servers[server].is_up() {
-            self.end_server(server, true, down_ms);
+            self.end_server(server, wiped || !keeps_partitions, down_ms);
         }
         if wiped {
             self.wipe(server);
+        } else if keeps_partitions {
+            self.servers[server].disk.roll_back_log(CLUSTER_METADATA);
+            self.servers[server].rescans = true;
         } else {
             self.servers[server].disk.roll_back();
         }

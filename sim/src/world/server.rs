@@ -73,6 +73,8 @@ pub struct Server {
     limits: Limits,
     /// Whether it acknowledges records only once they are on disk.
     pub is_synced: bool,
+    /// Whether it starts with `--rescan`.
+    pub rescans: bool,
     /// The time until which its process is of the previous release.
     upgraded_at_ms: u64,
     strict_limits: Option<StrictLimits>,
@@ -168,6 +170,7 @@ impl Server {
             batches_at_once: plan.batches_at_once,
             limits: plan.limits,
             is_synced: true,
+            rescans: false,
             upgraded_at_ms: plan.upgraded_at_ms,
             strict_limits: plan.strict_limits.clone(),
             reauth_ms: plan.reauth_ms,

@@ -41,8 +41,9 @@ impl World {
             && self.have_moves_ended()
             && self.has_converged()
             && self.is_bucket_in_order();
-        let is_hopeless =
-            self.history.lost_metadata && self.queue.now() > self.since + PATIENCE_WITH_LOSSES;
+        let is_hopeless = self.history.lost_metadata
+            && self.queue.now() > self.since + PATIENCE_WITH_LOSSES
+            && self.is_bucket_in_order();
 
         match self.phase {
             Phase::Rest if at_rest || is_hopeless => self.drain(),

@@ -1,4 +1,4 @@
-//! Rehearses restores, and checks the bucket at the end of a run: claims T3 to T7.
+//! Rehearses restores, and checks the bucket at the end of a run: claims T3 to T8.
 
 use quipu_core::time::Timestamp;
 
@@ -9,10 +9,11 @@ use crate::bucket::SimBucket;
 use crate::claims::Verdict;
 use crate::claims::load::Named;
 use crate::claims::tiering::catalog::Catalog;
+use crate::claims::tiering::last_copies::forgotten_object;
 use crate::claims::tiering::restore::Restored;
 use crate::claims::tiering::{
-    CATCHES_UP, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES, RESTORES_TRANSACTIONS, outcome,
-    whole_transactions,
+    CATCHES_UP, KEEPS_LAST_COPIES, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES,
+    RESTORES_TRANSACTIONS, outcome, whole_transactions,
 };
 use crate::history::History;
 use crate::plan::fault::Fault;
@@ -21,6 +22,8 @@ use crate::watch::Watch;
 
 /// The time in which the bucket must be in order once the clients have ended, besides the sweeps.
 const IN_ORDER_IN: Moment = 200_000_000;
+/// The time in which forgotten objects must be found then.
+const FOUND_IN: Moment = 120_000_000;
 /// The most by which clocks may differ for the claim about transactions, in milliseconds. A restore
 /// allows for a quarter of an hour.
 const CLOCKS_DIFFER_MS: i64 = 15 * 60_000;
@@ -41,7 +44,7 @@ pub(super) fn begin(
     watch: &mut Watch,
     queue: &mut EventQueue<Event>,
 ) {
-    let Some(BucketPlan { faults, restores_at_ms }) = &plan.bucket else { return };
+    let Some(BucketPlan { faults, restores_at_ms, .. }) = &plan.bucket else { return };
     let bucket = SimBucket::new(plan.seed, faults.clone());
 
     servers.iter_mut().for_each(|server| server.bucket = bucket.clone());
@@ -61,7 +64,7 @@ pub(super) fn patience(plan: &Plan, watch: &Watch) -> Moment {
 
 impl BucketChecks<'_> {
     /// Returns whether the bucket has all that it should, and nothing else. The cluster has been at rest
-    /// `since`. Checks claims T3 and T4.
+    /// `since`. Checks claims T3, T4 and T8.
     pub(super) fn is_in_order(&mut self, since: Moment) -> bool {
         let now = self.now;
 
@@ -78,6 +81,7 @@ impl BucketChecks<'_> {
         let upload = self.servers.brokers().find_map(|it| outcome::missing_upload(catalog, it));
         let copies = self.plan.config("quipu.remote.upload.interval.ms", 0) > 0;
         let missing = upload.or_else(|| outcome::old_manifest(catalog).filter(|_| copies));
+        let forgotten = self.servers.brokers().find_map(|it| forgotten_object(&catalog.bucket, it));
         let findings = [(CATCHES_UP, missing), (NO_LEAKS, outcome::leak(catalog))];
 
         let is_in_order = findings.iter().all(|(_, problem)| problem.is_none());
@@ -85,6 +89,15 @@ impl BucketChecks<'_> {
             for (claim, problem) in findings {
                 self.judge(claim, Some(problem.map_or(Ok(()), Err)));
             }
+        }
+
+        // A cluster that has lost metadata may never agree again, and a single broker does at once.
+        let is_claimed = self.servers.len() == 1 || !self.history.lost_metadata;
+        if let Some(story) = forgotten.filter(|_| is_claimed) {
+            if now > since + FOUND_IN {
+                self.watch.check(KEEPS_LAST_COPIES, Err(story));
+            }
+            return false;
         }
         is_in_order || self.history.lost_metadata
     }

@@ -28,6 +28,12 @@ impl Remote {
             (Job::Upload(upload, began), Err(error)) => {
                 self.upload_ended(metadata, step, &upload, began, Err(error))
             }
+            (Job::Survey(log, epoch), Ok(RemoteOutcome::Surveyed(finding))) => {
+                self.survey_ended(metadata, step, log, epoch, Ok(finding))
+            }
+            (Job::Survey(log, epoch), Err(error)) => {
+                self.survey_ended(metadata, step, log, epoch, Err(error))
+            }
             (Job::Manifest(id), Ok(_)) => {
                 self.problems.succeeded(step, Work::Manifests);
                 self.manifest_stored(metadata, id);
@@ -35,11 +41,11 @@ impl Remote {
             (Job::Manifest(_), Err(error)) => self.problems.failed(step, Work::Manifests, &error),
             (Job::List, Ok(RemoteOutcome::Listed(keys))) => {
                 self.problems.succeeded(step, Work::Listing);
-                self.listed(metadata, step.now.mono, Some(keys));
+                self.listed(metadata, step, Some(keys));
             }
             (Job::List, Err(error)) => {
                 self.problems.failed(step, Work::Listing, &error);
-                self.listed(metadata, step.now.mono, None);
+                self.listed(metadata, step, None);
             }
             (Job::Delete, result) => self.deleted(step, result.err()),
             (job, outcome) => unreachable!("{job:?} has ended with {outcome:?}"),
@@ -56,7 +62,7 @@ impl Remote {
         result: RemoteResult<usize>,
     ) {
         let RemoteObject { log, segment, .. } = *object;
-        let part = (log, segment.id, position);
+        let part = (log, segment.name(), position);
         self.counts.fetches += 1;
         self.counts.fetch_errors += u64::from(result.is_err());
 
@@ -68,7 +74,7 @@ impl Remote {
             }
             Err(error @ (RemoteError::Missing(_) | RemoteError::Damaged { .. })) => {
                 let remote = metadata.image().remote().log(log);
-                let is_in_use = remote.is_some_and(|it| it.segments.contains(segment.id));
+                let is_in_use = remote.is_some_and(|it| it.segments.contains(segment.name()));
                 let topic = metadata.image().topic_by_id(log.topic).filter(|_| is_in_use);
 
                 let text = topic.map(|topic| {

@@ -4,8 +4,9 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
+use crate::broker::remote::state::LedLog;
 use crate::broker::remote::upload_plan::{Source, local_retention};
-use crate::broker::remote::{purpose, retention};
+use crate::broker::remote::{purpose, repairs, retention};
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
 use crate::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
@@ -37,8 +38,11 @@ pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let seen = metadata.position().0;
     let propose = |change| RemoteProposal { log, epoch: replica.epoch, seen, change };
 
+    if let Some(source) = Source::of(metadata, &replica.log) {
+        repairs::review(led, replica.epoch, &source);
+    }
     if !remote.proposals.others.contains_key(&log)
-        && let Some(change) = next_change(metadata, replica, wanted, led.is_uploading, now)
+        && let Some(change) = next_change(metadata, replica, wanted, led, now)
     {
         remote.proposals.add(metadata, propose(change));
     }
@@ -53,6 +57,8 @@ pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     }
 
     if current.purpose == Purpose::Tier {
+        // Until the survey, the disk may have the only copy of records that the metadata calls uploaded.
+        let wanted = wanted.filter(|_| is_behind || led.is_sound(replica.epoch));
         let keep = local_limits(metadata, log, wanted, trusts_clock);
         let to = retention::local_start(current, &replica.log, keep, now);
 
@@ -74,22 +80,21 @@ fn next_change(
     metadata: &Metadata,
     replica: &Replica,
     wanted: Option<Purpose>,
-    is_uploading: bool,
+    led: &LedLog,
     now: Timestamp,
 ) -> Option<RemoteChange> {
     let local = &replica.log;
     let current = metadata.image().remote().log(local.id());
     let config = metadata.topic_config(local.id().topic);
 
-    if let Some(remote) = current.filter(|remote| Some(remote.purpose) == wanted) {
-        let object_bytes = metadata.config().remote.object_bytes;
-        let source = Source { remote, local, config, object_bytes };
+    if let Some(source) = Source::of(metadata, local).filter(|it| Some(it.remote.purpose) == wanted)
+    {
         let interval_ms = metadata.config().remote.upload_interval_ms.unwrap_or(0);
         let expired = Timestamp(now.0.saturating_sub(config.delete_retention_ms));
         let deleted_until = expired.min(checked_since(now, interval_ms));
 
-        return (!is_uploading && source.needs_rewrite())
-            .then_some(RemoteChange::Rewrite(deleted_until));
+        let is_due = source.needs_rewrite() || repairs::needs_rewrite(led, replica.epoch, &source);
+        return (is_due && !led.is_uploading).then_some(RemoteChange::Rewrite(deleted_until));
     }
 
     // Without the tier, the local start counts again. Deleted records must not come back with it.

@@ -10,6 +10,7 @@ pub(super) mod producers;
 mod proposals;
 pub(super) mod purpose;
 pub(super) mod reads;
+mod repairs;
 mod retention;
 pub(super) mod state;
 pub(super) mod tasks;

@@ -8,7 +8,7 @@ use crate::broker::partitions::replica_type::Replica;
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::ids::LogId;
-use crate::storage::remote::segment::SegmentId;
+use crate::storage::remote::segment::SegmentName;
 use crate::storage::remote::store::RemoteError;
 use crate::time::Instant;
 
@@ -27,8 +27,8 @@ pub(super) enum Work {
     Deletions,
 }
 
-/// A place in an object: its partition, its id, and the position of a block or of the index.
-pub(super) type ObjectPart = (LogId, SegmentId, u64);
+/// A place in an object: its partition, its name, and the position of a block or of the index.
+pub(super) type ObjectPart = (LogId, SegmentName, u64);
 
 /// The problems of this broker, each in words for an operator.
 #[derive(Debug, Default)]
@@ -37,6 +37,7 @@ pub(crate) struct Problems {
     lost: BTreeMap<ObjectPart, String>,
     unreadable: BTreeMap<LogId, String>,
     behind: BTreeMap<LogId, String>,
+    strays: Option<String>,
     /// Set while this broker leads a partition that needs a store, and has none.
     pub(super) lacks_store: bool,
 }
@@ -48,7 +49,7 @@ impl Problems {
                         as on the other brokers";
         let of_logs =
             self.lost.values().chain(self.unreadable.values()).chain(self.behind.values());
-        let all = self.failing.values().map(|(_, text)| text).chain(of_logs);
+        let all = self.failing.values().map(|(_, text)| text).chain(of_logs).chain(&self.strays);
 
         let lines = all.map(|text| text.replace('\n', " "));
         lines.chain(self.lacks_store.then(|| no_store.to_owned())).collect()
@@ -73,10 +74,6 @@ impl Problems {
         if self.failing.remove(&work).is_some() {
             step.info(format!("the remote storage works again: {work:?}").to_lowercase());
         }
-    }
-
-    pub(super) fn forget(&mut self, work: Work) {
-        self.failing.remove(&work);
     }
 
     /// Notes that a part of an object is missing or damaged, or has been read after all.
@@ -119,6 +116,28 @@ impl Problems {
         set(&mut self.behind, step, log, log, text);
     }
 
+    /// Notes the first object from lost metadata that a sweep has found, and their number.
+    pub(super) fn set_strays(&mut self, step: &mut StepContext, found: Option<(String, u64)>) {
+        let text = found.map(|(key, count)| {
+            format!(
+                "the metadata has gone back in time, and does not know {count} of the objects in the \
+                 remote storage, such as {key}. Copy the bucket, from which `quipu restore` may get \
+                 their records, and then delete them"
+            )
+        });
+
+        if let Some(text) = text.as_ref().filter(|_| self.strays.is_none()) {
+            step.warn(text.clone());
+        }
+        self.strays = text;
+    }
+
+    /// Forgets the problems of the work for the whole cluster.
+    pub(super) fn forget_upkeep(&mut self) {
+        self.failing.retain(|work, _| matches!(work, Work::Uploads | Work::Downloads));
+        self.strays = None;
+    }
+
     /// Forgets the problems of objects that are not in use any more, of partitions that are not led
     /// here, and of work that nobody has needed for a while.
     pub(super) fn forget_past(
@@ -128,12 +147,12 @@ impl Problems {
         is_led: impl Fn(LogId) -> bool,
         is_uploading: bool,
     ) {
-        let has = |log, id| {
+        let has = |log, name| {
             let remote = metadata.image().remote().log(log);
-            remote.is_some_and(|remote: &RemoteLog| remote.segments.contains(id))
+            remote.is_some_and(|remote: &RemoteLog| remote.segments.contains(name))
         };
 
-        self.lost.retain(|(log, id, _), _| has(*log, *id));
+        self.lost.retain(|(log, name, _), _| has(*log, *name));
         self.unreadable.retain(|log, _| is_led(*log));
         self.behind.retain(|log, _| is_led(*log));
         self.failing.retain(|work, (at, _)| match work {

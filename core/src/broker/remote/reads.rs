@@ -6,11 +6,11 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::ids::{LogId, Offset};
-use crate::replica::Role;
-use crate::storage::error::ReadError;
-use crate::storage::reader::Chunks;
 use crate::storage::remote::object::RemoteObject;
-use crate::storage::remote::read::skip;
+
+/// The error for records between the objects and the local log. A follower's metadata may lag, and a
+/// leader looks for them ([`super::repairs`]).
+pub(super) const NOT_FOUND_YET: &str = "this broker has not learned of the object yet";
 
 /// The place of the records at an offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub enum Location {
         /// The one that a consumer needs next, unless the local log follows.
         next: Option<RemoteObject>,
     },
-    /// Nothing needs to be read: this is the result.
-    Known(Result<Chunks, ReadError>),
+    /// They cannot be read now, for this reason.
+    Unavailable(&'static str),
 }
 
 pub(crate) fn locate(metadata: &Metadata, logs: &Logs, log: LogId, from: Offset) -> Location {
@@ -34,7 +34,7 @@ pub(crate) fn locate(metadata: &Metadata, logs: &Logs, log: LogId, from: Offset)
         return Location::Local;
     };
     let Some(replica) = logs.partitions.get(&log) else {
-        return unavailable("the partition has left this broker");
+        return Location::Unavailable("the partition has left this broker");
     };
 
     let local_start = replica.log.start();
@@ -46,15 +46,6 @@ pub(crate) fn locate(metadata: &Metadata, logs: &Logs, log: LogId, from: Offset)
     let mut objects = segments.filter_map(|segment| catalog.object(log, segment));
     match objects.next() {
         Some(object) => Location::Remote { object, next: objects.next() },
-        // A leader has every change before its election, so no object has these offsets. An earlier
-        // leader had deleted them before the partition was tiered.
-        None if matches!(replica.role, Role::Leads(_)) => {
-            Location::Known(Ok(skip(from, local_start)))
-        }
-        None => unavailable("this follower has not learned of the object yet"),
+        None => Location::Unavailable(NOT_FOUND_YET),
     }
-}
-
-fn unavailable(why: &str) -> Location {
-    Location::Known(Err(ReadError::Remote(why.to_owned())))
 }

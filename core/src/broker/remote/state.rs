@@ -6,10 +6,11 @@ use crate::broker::interface::Effect;
 use crate::broker::remote::problems::Problems;
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
-use crate::ids::{LoadId, LogId, Offset};
+use crate::ids::{LeaderEpoch, LoadId, LogId, Offset};
 use crate::storage::remote::keys::ManifestId;
 use crate::storage::remote::orders::{RemoteOrder, RemoteWork};
 use crate::storage::remote::owner::Claim;
+use crate::storage::remote::survey::Finding;
 use crate::storage::remote::upload::Upload;
 use crate::time::Instant;
 
@@ -41,7 +42,10 @@ pub(super) struct LedLog {
     /// The start offset that DeleteRecords has asked for.
     pub(super) delete_to: Offset,
     pub(super) is_queued: bool,
+    /// Set during a survey, too.
     pub(super) is_uploading: bool,
+    /// What the last survey has found, and the leader epoch in which it began.
+    pub(super) surveyed: Option<(LeaderEpoch, Finding)>,
 }
 
 /// The periodic look at all partitions.
@@ -95,12 +99,15 @@ pub(super) struct Upkeep {
     pub(super) listed: Option<(String, i64)>,
     /// The keys to delete, each with the end of the metadata by which it is garbage.
     pub(super) garbage: VecDeque<(Offset, String)>,
+    /// The first object from lost metadata that the sweep under way has found, and their number.
+    pub(super) strays: Option<(String, u64)>,
 }
 
 /// An order under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Job {
     Upload(Upload, Instant),
+    Survey(LogId, LeaderEpoch),
     Manifest(ManifestId),
     List,
     Delete,
@@ -125,6 +132,18 @@ pub struct RemoteCounts {
     pub deletes: u64,
     /// Those that have failed.
     pub delete_errors: u64,
+}
+
+impl LedLog {
+    /// Returns what a survey has found in this epoch.
+    pub(super) fn finding(&self, epoch: LeaderEpoch) -> Option<&Finding> {
+        self.surveyed.as_ref().filter(|(of, _)| *of == epoch).map(|(_, finding)| finding)
+    }
+
+    /// Returns whether a survey in this epoch has found nothing left to repair.
+    pub(super) fn is_sound(&self, epoch: LeaderEpoch) -> bool {
+        matches!(self.finding(epoch), Some(Finding::Nothing { .. }))
+    }
 }
 
 impl Remote {

@@ -131,7 +131,7 @@ fn review_problems(parts: &mut Parts, now: Instant) {
     });
 
     let is_uploading = remote.uploads.paused_until.is_some()
-        || remote.jobs.values().any(|job| matches!(job, Job::Upload(..)));
+        || remote.jobs.values().any(|job| matches!(job, Job::Upload(..) | Job::Survey(..)));
     let is_led = |log| logs.usable(metadata, log).is_ok();
     remote.problems.forget_past(metadata, now, is_led, is_uploading);
     remote.forget_upkeep_of_others(metadata);

@@ -3,6 +3,7 @@
 use crate::broker::interface::Effect;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::remote::reads::NOT_FOUND_YET;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::offset_lookups::{OffsetLookups, TimeSearch};
 use crate::cluster::remote::remote_log::RemoteLog;
@@ -54,8 +55,14 @@ pub(crate) fn advance(
     let Some(mut search) = lookups.searches.remove(&lookup) else { return Some(result) };
     let Ok(found) = result else { return Some(result) };
 
+    let local = logs.partitions.get(&search.log).map(|replica| &replica.log);
+    let tier = metadata.image().remote().tier(search.log);
+    if search.is_local && tier.zip(local).is_some_and(|(tier, local)| tier.leaves_gap_to(local)) {
+        return Some(Err(ReadError::Remote(NOT_FOUND_YET.to_owned())));
+    }
+
     // The disk may have skipped records that were trimmed meanwhile. Objects have them now.
-    let local_start = logs.partitions.get(&search.log).map(|replica| replica.log.start());
+    let local_start = local.map(|local| local.start());
     if !search.is_local || local_start <= Some(search.from) {
         let is_better = |it: &Found| search.best.is_none_or(|best| it.timestamp > best.timestamp);
         search.best = found.filter(is_better).or(search.best);

@@ -5,9 +5,9 @@
 //! stored. Two brokers that both think it is their turn do no harm.
 
 use crate::broker::metadata::state::Metadata;
-use crate::broker::remote::problems::Work;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
+use crate::cluster::remote::changes::Fate;
 use crate::storage::remote::keys::{ManifestId, Named};
 use crate::storage::remote::manifest::{Manifest, ManifestHead};
 use crate::storage::remote::orders::RemoteWork;
@@ -60,36 +60,57 @@ impl Remote {
     }
 
     /// Handles a page of the sweep, or `None` if it has failed.
-    pub(super) fn listed(&mut self, metadata: &Metadata, now: Instant, keys: Option<Vec<String>>) {
+    pub(super) fn listed(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        keys: Option<Vec<String>>,
+    ) {
+        let now = step.now.mono;
         let interval_ms = metadata.config().remote.task_interval_ms;
         let Some(keys) = keys else { return self.upkeep.sweep_at = now.after_ms(interval_ms) };
 
-        let pages = 1 + self.upkeep.listed.take().map_or(0, |(_, pages)| pages);
-        match keys.last().filter(|_| keys.len() >= metadata.bounds().reports_at_once) {
-            Some(last) => self.upkeep.listed = Some((last.clone(), pages)),
-            None => {
-                let intervals = (pages / PAGES_AN_INTERVAL).max(1);
-                self.upkeep.sweep_at = now.after_ms(interval_ms.saturating_mul(intervals));
+        let is_full = keys.len() >= metadata.bounds().reports_at_once;
+        let last = keys.last().filter(|_| is_full).cloned();
+
+        for key in keys {
+            match self.fate_of(metadata, &key) {
+                Some(Fate::Garbage) => self.upkeep.garbage.push_back((metadata.position().0, key)),
+                Some(Fate::Stray) => self.upkeep.strays.get_or_insert((key, 0)).1 += 1,
+                Some(Fate::Kept) | None => {}
             }
         }
 
-        let position = metadata.position().0;
-        let is_garbage = |key: &String| match metadata.image().remote().owner?.parse(key)? {
-            Named::Segment(log, id) => Some(metadata.image().is_garbage(position, log, id)),
-            Named::Manifest(id) => Some(id < *self.upkeep.manifests.front()?),
-        };
-        let garbage: Vec<String> =
-            keys.into_iter().filter(|key| is_garbage(key) == Some(true)).collect();
-        self.upkeep.garbage.extend(garbage.into_iter().map(|key| (position, key)));
+        let pages = 1 + self.upkeep.listed.take().map_or(0, |(_, pages)| pages);
+        self.upkeep.listed = last.map(|last| (last, pages));
+
+        if self.upkeep.listed.is_none() {
+            let intervals = (pages / PAGES_AN_INTERVAL).max(1);
+            self.upkeep.sweep_at = now.after_ms(interval_ms.saturating_mul(intervals));
+            self.problems.set_strays(step, self.upkeep.strays.take());
+        }
     }
 
     /// Forgets the failures of this work once another broker does it.
     pub(super) fn forget_upkeep_of_others(&mut self, metadata: &Metadata) {
         if claim_of_keeper(metadata).is_none() {
-            self.problems.forget(Work::Manifests);
-            self.problems.forget(Work::Listing);
-            self.problems.forget(Work::Deletions);
+            self.problems.forget_upkeep();
         }
+    }
+
+    /// Returns `None` for a key that is not the cluster's.
+    fn fate_of(&self, metadata: &Metadata, key: &str) -> Option<Fate> {
+        let owner = metadata.image().remote().owner?;
+        let position = metadata.position().0;
+        let current = ManifestId { generation: owner.generation, seen: position };
+
+        Some(match owner.parse(key)? {
+            Named::Segment(log, name) => metadata.image().fate_of(position, log, name),
+            // A restore would prefer it to the newer ones.
+            Named::Manifest(id) if id > current => Fate::Stray,
+            Named::Manifest(id) if Some(&id) < self.upkeep.manifests.front() => Fate::Garbage,
+            Named::Manifest(_) => Fate::Kept,
+        })
     }
 
     fn manifest_due(&self, metadata: &Metadata) -> Option<Instant> {

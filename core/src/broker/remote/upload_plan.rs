@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::broker::metadata::state::Metadata;
 use crate::cluster::remote::remote_log::{Purpose, RemoteLog};
 use crate::config::TopicConfig;
 use crate::ids::Offset;
@@ -11,7 +12,7 @@ use crate::time::Timestamp;
 
 /// So many small objects at the end of a remote log are merged into one. An object is small if as
 /// many fit into a full one.
-const MERGED_AT_ONCE: usize = 32;
+pub(super) const MERGED_AT_ONCE: usize = 32;
 /// An upload may take so many bytes, however small its records seem to be.
 const LEAST_ROOM_BYTES: usize = 4 << 20;
 
@@ -24,11 +25,21 @@ pub(super) struct Source<'a> {
     pub(super) object_bytes: usize,
 }
 
-impl Source<'_> {
+impl<'a> Source<'a> {
+    /// Returns a local log with its remote log, if it has one.
+    pub(super) fn of(metadata: &'a Metadata, local: &'a Log) -> Option<Source<'a>> {
+        Some(Source {
+            remote: metadata.image().remote().log(local.id())?,
+            local,
+            config: metadata.topic_config(local.id().topic),
+            object_bytes: metadata.config().remote.object_bytes,
+        })
+    }
+
     /// Returns the offsets of the next object, if one is due. The upload interval wants the records
     /// below `copy_to`.
     pub(super) fn next_range(&self, copy_to: Offset, now: Timestamp) -> Option<Range<Offset>> {
-        if self.config.tiering.is_copy_disabled || self.remote.is_lacking_in(self.local) {
+        if self.config.tiering.is_copy_disabled {
             return None;
         }
 
@@ -74,7 +85,7 @@ impl Source<'_> {
     }
 
     /// Returns the offset below which all transactions have ended, and the disk has the records.
-    fn stable(&self) -> Offset {
+    pub(super) fn stable(&self) -> Offset {
         self.local.last_stable_offset().min(self.local.flushed())
     }
 

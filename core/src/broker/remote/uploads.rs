@@ -1,18 +1,19 @@
 //! Uploads of records: the partitions take turns, within bounds on their number, memory and rate.
 
-use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::remote::problems::Work;
+use crate::broker::remote::repairs;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::remote::upload_plan::Source;
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
 use crate::cluster::remote::remote_log::RemoteChange;
-use crate::ids::LogId;
+use crate::ids::{LeaderEpoch, LogId};
 use crate::storage::remote::orders::RemoteWork;
 use crate::storage::remote::segment::SegmentId;
 use crate::storage::remote::store::{RemoteError, RemoteResult};
+use crate::storage::remote::survey::Finding;
 use crate::storage::remote::upload::{Upload, Uploaded};
 use crate::time::Instant;
 
@@ -39,8 +40,8 @@ impl Remote {
         while self.uploads.paused_until.is_none()
             && let Some(log) = self.uploads.queue.front().copied()
         {
-            let upload = self.plan_upload(metadata, logs, step, log);
-            if upload.is_some_and(|upload| !self.has_room_for(metadata, &upload)) {
+            let planned = self.plan(metadata, logs, step, log);
+            if planned.as_ref().is_some_and(|(job, _)| !self.has_room_for(metadata, job)) {
                 return;
             }
 
@@ -48,13 +49,33 @@ impl Remote {
             let Some(led) = self.led.get_mut(&log) else { continue };
             led.is_queued = false;
 
-            if let Some(upload) = upload {
+            if let Some((job, work)) = planned {
                 led.is_uploading = true;
-                self.uploads.attempts = upload.id.attempt;
-
-                let job = Job::Upload(upload, step.now.mono);
-                self.order(step, claim, job, RemoteWork::Upload(upload));
+                self.uploads.attempts = self.uploads.attempts.wrapping_add(1);
+                self.order(step, claim, job, work);
             }
+        }
+    }
+
+    /// Handles the result of a survey that began in this leader epoch.
+    pub(super) fn survey_ended(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+        epoch: LeaderEpoch,
+        result: RemoteResult<Finding>,
+    ) {
+        self.led.entry(log).and_modify(|led| led.is_uploading = false);
+
+        match result {
+            Ok(finding) => {
+                repairs::warn(metadata, step, log, &finding);
+                self.led.entry(log).and_modify(|led| led.surveyed = Some((epoch, finding)));
+                self.store_works(step);
+                self.touch(log);
+            }
+            Err(error) => self.store_fails(step, log, &error),
         }
     }
 
@@ -68,7 +89,12 @@ impl Remote {
         result: RemoteResult<Uploaded>,
     ) {
         let log = upload.log;
-        self.led.entry(log).and_modify(|led| led.is_uploading = false);
+        if let Some(led) = self.led.get_mut(&log) {
+            led.is_uploading = false;
+
+            // A repair is followed by another survey.
+            led.surveyed.take_if(|(_, finding)| !matches!(finding, Finding::Nothing { .. }));
+        }
         self.counts.copies += 1;
         self.counts.copy_errors += u64::from(result.is_err());
 
@@ -77,8 +103,7 @@ impl Remote {
             Err(error) => return self.upload_failed(metadata, step, upload, &error),
         };
         self.counts.copy_bytes += u64::from(segment.bytes);
-        self.uploads.failures = 0;
-        self.problems.succeeded(step, Work::Uploads);
+        self.store_works(step);
         self.problems.set_unreadable(step, metadata, log, None);
 
         let rate = metadata.config().remote.copy_bytes_per_second;
@@ -87,8 +112,6 @@ impl Remote {
             let from = self.uploads.paused_until.map_or(began, |until| until.max(began));
             self.uploads.paused_until = Some(from.after_ms(owed_ms));
         }
-
-        warn_of_gap(metadata, step, upload);
 
         let SegmentId { epoch, seen, .. } = upload.id;
         let change = RemoteChange::Add(segment, last_epoch);
@@ -112,32 +135,50 @@ impl Remote {
             return self.problems.set_unreadable(step, metadata, upload.log, why);
         }
 
+        self.store_fails(step, upload.log, error);
+    }
+
+    fn store_works(&mut self, step: &mut StepContext) {
+        self.uploads.failures = 0;
+        self.problems.succeeded(step, Work::Uploads);
+    }
+
+    fn store_fails(&mut self, step: &mut StepContext, log: LogId, error: &RemoteError) {
         let pause_ms = FIRST_PAUSE_MS << self.uploads.failures.min(MOST_DOUBLINGS);
         self.uploads.failures = self.uploads.failures.saturating_add(1);
         self.uploads.paused_until = Some(step.now.mono.after_ms(pause_ms));
         self.problems.failed(step, Work::Uploads, error);
-        self.touch(upload.log);
+        self.touch(log);
     }
 
-    fn plan_upload(
+    /// Returns the next work for a partition: its survey, a repair, or an upload of new records.
+    fn plan(
         &self,
         metadata: &Metadata,
         logs: &Logs,
         step: &StepContext,
         log: LogId,
-    ) -> Option<Upload> {
+    ) -> Option<(Job, RemoteWork)> {
         let is_idle = !self.proposals.others.contains_key(&log);
         let led = self.led.get(&log).filter(|led| is_idle && !led.is_uploading)?;
         let replica = logs.usable(metadata, log).ok()?;
         let catalog = metadata.image().remote();
+        let source = Source::of(metadata, &replica.log);
+        let source = source.filter(|it| !it.remote.is_lacking_in(it.local))?;
 
-        let source = Source {
-            remote: catalog.log(log)?,
-            local: &replica.log,
-            config: metadata.topic_config(log.topic),
-            object_bytes: metadata.config().remote.object_bytes,
+        let Some(finding) = led.finding(replica.epoch) else {
+            let survey = repairs::survey(catalog, &source);
+            return Some((Job::Survey(log, replica.epoch), RemoteWork::Survey(survey)));
         };
-        let range = source.next_range(led.copy_to, step.now.wall)?;
+        let range = match finding {
+            _ if repairs::needs_rewrite(led, replica.epoch, &source) => return None,
+            Finding::Nothing { .. } => source.next_range(led.copy_to, step.now.wall)?,
+            Finding::OnDisk(_) if source.stable() < source.remote.end => return None,
+            Finding::OnDisk(from) => *from..source.remote.end,
+            Finding::Gap { from, .. } if *from < led.delete_to => return None,
+            Finding::Gap { from, below, .. } => *from..*below,
+        };
+
         let id = SegmentId {
             base: range.start,
             generation: catalog.owner?.generation,
@@ -145,43 +186,38 @@ impl Remote {
             epoch: replica.epoch,
             attempt: self.uploads.attempts.wrapping_add(1),
         };
-
-        Some(Upload {
+        let mut upload = Upload {
             log,
             id,
             below: range.end,
             max_bytes: source.room_for(&range),
             may_end_in_gap: source.config.compacts || source.remote.rewritten_to.is_some(),
             now: step.now.wall,
-        })
+        };
+
+        let work = if let Finding::Gap { sources, .. } = finding {
+            // The old object is in memory too, so a salvage takes the room of all uploads.
+            upload.max_bytes = OBJECTS_IN_MEMORY * source.object_bytes;
+            upload.may_end_in_gap = true;
+            RemoteWork::Salvage(upload, sources.clone())
+        } else {
+            RemoteWork::Upload(upload)
+        };
+        Some((Job::Upload(upload, step.now.mono), work))
     }
 
     /// While the store fails, one upload at a time finds out whether it works again.
-    fn has_room_for(&self, metadata: &Metadata, upload: &Upload) -> bool {
+    fn has_room_for(&self, metadata: &Metadata, job: &Job) -> bool {
         let config = &metadata.config().remote;
         let most = if self.uploads.failures > 0 { 1 } else { config.uploads_at_once };
         let sizes = || {
-            self.jobs.values().filter_map(|job| match job {
+            self.jobs.values().chain([job]).filter_map(|job| match job {
                 Job::Upload(upload, _) => Some(upload.max_bytes),
+                Job::Survey(..) => Some(0),
                 Job::Manifest(_) | Job::List | Job::Delete => None,
             })
         };
 
-        sizes().count() < most
-            && sizes().sum::<usize>() + upload.max_bytes <= OBJECTS_IN_MEMORY * config.object_bytes
-    }
-}
-
-/// An object leaves a gap if the metadata has lost the ones before it.
-fn warn_of_gap(metadata: &Metadata, step: &mut StepContext, upload: &Upload) {
-    let Upload { log, id, .. } = *upload;
-    let tier = metadata.image().remote().tier(log).filter(|tier| tier.end < id.base);
-
-    if let Some((tier, topic)) = tier.zip(metadata.image().topic_by_id(log.topic)) {
-        step.warn(Subject::log(log).line(format!(
-            "{}-{}: neither the disk nor a known object has the offsets from {} to {}, so consumers \
-             skip them. If the metadata has gone back in time, stop the brokers and copy the bucket",
-            topic.name, log.partition, tier.end, id.base
-        )));
+        sizes().count() <= most && sizes().sum::<usize>() <= OBJECTS_IN_MEMORY * config.object_bytes
     }
 }

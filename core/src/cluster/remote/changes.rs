@@ -3,13 +3,16 @@
 //! The two rules fit together. An upload counts only if its leader had seen the last change of the
 //! remote log, and still leads. Neither becomes true again, so any broker can tell from its
 //! committed metadata that an object is garbage, however old that metadata is.
+//!
+//! Metadata can also go back in time, with a damaged disk or a backup. So it is not enough that it does
+//! not name an object: it must say that the records are deleted, or are in other objects.
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::image::MetadataImage;
 use crate::cluster::remote::remote_log::RemoteChange;
 use crate::ids::{LeaderEpoch, LogId, Offset};
-use crate::storage::remote::segment::SegmentId;
+use crate::storage::remote::segment::SegmentName;
 
 /// A change that the leader of a partition asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,17 @@ pub struct RemoteProposal {
     pub seen: Offset,
     /// The change.
     pub change: RemoteChange,
+}
+
+/// What the metadata says of an object in the remote storage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is in use, or may yet be.
+    Kept,
+    /// It is not in use and never will be, and its records are not needed.
+    Garbage,
+    /// It comes from metadata that was lost. Only an operator may delete it.
+    Stray,
 }
 
 impl MetadataImage {
@@ -43,22 +57,34 @@ impl MetadataImage {
         }
     }
 
-    /// Returns whether an object is not in use and never will be. `position` is the end of this image,
-    /// which must be committed.
-    pub fn is_garbage(&self, position: Offset, log: LogId, id: SegmentId) -> bool {
-        let Some(owner) = self.remote.owner else { return false };
+    /// Judges an object. `position` is the end of this image, which must be committed.
+    pub fn fate_of(&self, position: Offset, log: LogId, name: SegmentName) -> Fate {
+        let Some(owner) = self.remote.owner else { return Fate::Kept };
+        let id = name.id;
+        let remote = self.remote.log(log);
 
         // A later cluster, or a broker with newer metadata, may know more topics.
-        if (id.generation, id.seen) > (owner.generation, position) {
-            return false;
+        let is_newer = (id.generation, id.seen) > (owner.generation, position);
+        if is_newer || remote.is_some_and(|remote| remote.segments.contains(name)) {
+            return Fate::Kept;
         }
-        let Some((remote, state)) = self.remote.log(log).zip(self.partition(log)) else {
-            return true;
+
+        let is_given_up =
+            id.generation < owner.generation || Some(id.seen) <= self.remote.given_up(log.topic);
+        let Some((remote, state)) = remote.zip(self.partition(log)) else {
+            return if is_given_up { Fate::Garbage } else { Fate::Stray };
         };
 
         let may_be_added = id.generation == owner.generation
             && id.epoch >= state.leader_epoch
             && id.seen > remote.changed_at;
-        !may_be_added && !remote.segments.contains(id)
+
+        match () {
+            () if may_be_added => Fate::Kept,
+            () if is_given_up => Fate::Garbage,
+            () if id.base < remote.began => Fate::Stray,
+            () if name.end > remote.end => Fate::Kept,
+            () => Fate::Garbage,
+        }
     }
 }

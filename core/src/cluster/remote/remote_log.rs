@@ -13,6 +13,9 @@ use crate::storage::remote::owner::Claim;
 use crate::storage::remote::segment::RemoteSegment;
 use crate::time::Timestamp;
 
+/// The most topics of which the catalog remembers that their objects were given up.
+const MOST_GIVEN_UP: usize = 10_000;
+
 /// The remote logs of all partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteCatalog {
@@ -21,6 +24,20 @@ pub struct RemoteCatalog {
     logs: BTreeMap<LogId, RemoteLog>,
     /// The number of logs that have segments.
     logs_with_objects: u64,
+    /// The topics that were deleted, or of which a remote log has ended. An unknown topic alone is no
+    /// reason to delete objects: the metadata may have gone back in time.
+    given_up: BTreeMap<TopicId, GivenUp>,
+    /// How often that has happened.
+    times_given_up: u64,
+}
+
+/// When objects of a topic were last given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct GivenUp {
+    /// The place in the metadata log. That of a deleted topic is beyond all.
+    at: Offset,
+    /// Its number among all topics.
+    turn: u64,
 }
 
 /// Why a partition has a remote log.
@@ -37,6 +54,8 @@ pub enum Purpose {
 pub struct RemoteLog {
     /// What they are for.
     pub purpose: Purpose,
+    /// The offset at which it began. No object below it is its own.
+    pub began: Offset,
     /// The first offset that is not deleted.
     pub start: Offset,
     /// The offset at which the next upload begins. It is not below the start.
@@ -121,6 +140,12 @@ impl RemoteCatalog {
         Some(Claim { owner: self.owner?, has_objects: self.logs_with_objects > 0 })
     }
 
+    /// Returns the place in the metadata log up to which a topic's objects were given up, unless a
+    /// remote log still names them.
+    pub fn given_up(&self, topic: TopicId) -> Option<Offset> {
+        self.given_up.get(&topic).map(|given_up| given_up.at)
+    }
+
     /// Returns the object of a segment.
     pub fn object(&self, log: LogId, segment: RemoteSegment) -> Option<RemoteObject> {
         Some(RemoteObject { owner: self.owner?, log, segment })
@@ -133,7 +158,7 @@ impl RemoteCatalog {
         };
 
         let remote = match (self.remove(log), change) {
-            (_, RemoteChange::End) => None,
+            (_, RemoteChange::End) => return self.give_up(log.topic, at),
             (None, RemoteChange::Begin { purpose, start, deleted_until }) => {
                 Some(RemoteLog::new(purpose, start, deleted_until))
             }
@@ -147,12 +172,26 @@ impl RemoteCatalog {
 
     pub(in crate::cluster) fn topic_deleted(&mut self, topic: TopicId) {
         let logs: Vec<LogId> = self.logs.range(LogId::all_of(topic)).map(|(log, _)| *log).collect();
+        if !logs.is_empty() {
+            self.give_up(topic, Offset(i64::MAX));
+        }
+
         logs.into_iter().for_each(|log| drop(self.remove(log)));
     }
 
     pub(in crate::cluster) fn insert(&mut self, log: LogId, remote: RemoteLog) {
         self.logs_with_objects += u64::from(!remote.segments.is_empty());
         self.logs.insert(log, remote);
+    }
+
+    fn give_up(&mut self, topic: TopicId, at: Offset) {
+        self.times_given_up += 1;
+        self.given_up.insert(topic, GivenUp { at, turn: self.times_given_up });
+
+        if self.given_up.len() > MOST_GIVEN_UP {
+            let oldest_kept = self.times_given_up - MOST_GIVEN_UP as u64 / 2;
+            self.given_up.retain(|_, given_up| given_up.turn >= oldest_kept);
+        }
     }
 
     fn remove(&mut self, log: LogId) -> Option<RemoteLog> {
@@ -166,6 +205,7 @@ impl RemoteLog {
     fn new(purpose: Purpose, start: Offset, deleted_until: Timestamp) -> RemoteLog {
         RemoteLog {
             purpose,
+            began: start,
             start,
             end: start,
             last_epoch: None,
@@ -185,6 +225,12 @@ impl RemoteLog {
         local.end() < self.end || has_diverged
     }
 
+    /// Returns whether a local log starts beyond the objects of a tier. Until the leader has looked
+    /// for the records in between, nobody knows where they are.
+    pub fn leaves_gap_to(&self, local: &Log) -> bool {
+        self.purpose == Purpose::Tier && self.end < local.start()
+    }
+
     /// Returns the offset below which compaction may remove tombstones and markers. Above it, the
     /// objects would keep a deleted key.
     pub fn removable_below(&self) -> Offset {
@@ -198,6 +244,7 @@ impl RemoteLog {
 
         let end = segments.backwards().next().map_or(self.start.min(offset), |last| last.end);
         RemoteLog {
+            began: self.began.min(end),
             start: self.start.min(end),
             end,
             last_epoch: None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{LeaderEpoch, Offset};
-use crate::storage::remote::segment::{RemoteSegment, SegmentId};
+use crate::storage::remote::segment::{RemoteSegment, SegmentId, SegmentName};
 use crate::time::Timestamp;
 
 /// The most segments in a page. Every change unpacks one, and packs it again.
@@ -68,10 +68,9 @@ impl SegmentList {
     }
 
     /// Returns whether a segment is in the list.
-    pub fn contains(&self, id: SegmentId) -> bool {
-        // The id does not have the end offset. The segments before it that end beyond its base
-        // overlap with it.
-        self.after(id.base).take_while(|it| it.id.base <= id.base).any(|it| it.id == id)
+    pub fn contains(&self, name: SegmentName) -> bool {
+        let before = Offset(name.end.0.saturating_sub(1));
+        self.after(before).next().is_some_and(|segment| segment.name() == name)
     }
 
     /// Returns the first segment that ends beyond an offset and has a timestamp of at least `time`.

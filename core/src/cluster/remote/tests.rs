@@ -4,11 +4,12 @@ use proptest::prelude::*;
 
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::remote::changes::Fate;
 use crate::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteRecord};
 use crate::cluster::remote::segment_list::SegmentList;
-use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::storage::remote::keys::Owner;
-use crate::storage::remote::segment::{RemoteSegment, SegmentId};
+use crate::storage::remote::segment::{RemoteSegment, SegmentId, SegmentName};
 use crate::time::Timestamp;
 
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
@@ -33,6 +34,12 @@ fn tiered() -> MetadataImage {
     };
 
     let mut image = MetadataImage::default();
+    image.apply(&MetadataRecord::TopicCreated {
+        id: LOG.topic,
+        name: "t".into(),
+        replicas: vec![vec![BrokerId(1)]],
+        configs: Default::default(),
+    });
     image.apply(&MetadataRecord::Remote(RemoteRecord::Identified(owner)));
     image.apply(&changed(1, begin));
     image.apply(&changed(5, RemoteChange::Add(segment(0, 10), Some(LeaderEpoch(2)))));
@@ -68,7 +75,7 @@ proptest! {
         prop_assert_eq!(list.bytes_below(Offset(offset)), 10 * (plain.len() - after.len()) as u64);
         prop_assert_eq!(list.first_reaching(Offset(offset), Timestamp(time)), reaching);
         prop_assert_eq!(list.after(Offset(offset)).collect::<Vec<_>>(), after);
-        prop_assert!(plain.iter().all(|segment| list.contains(segment.id)));
+        prop_assert!(plain.iter().all(|segment| list.contains(segment.name())));
     }
 }
 
@@ -86,13 +93,51 @@ fn retention_does_not_outdate_an_upload_unless_it_overtakes_it() {
 }
 
 #[test]
-fn object_of_an_unknown_topic_is_garbage_only_if_its_uploader_knew_no_more() {
-    let image = tiered();
-    let id = segment(0, 10).id;
+fn segment_that_spans_smaller_ones_is_found() {
+    let mut list = SegmentList::default();
+    [(0, 100), (0, 10), (10, 20)].iter().for_each(|it| list.insert(segment(it.0, it.1)));
 
-    assert!(image.is_garbage(Offset(5), LOG, id));
-    assert!(!image.is_garbage(Offset(4), LOG, id));
-    assert!(!image.is_garbage(Offset(5), LOG, SegmentId { generation: 1, ..id }));
+    assert!(list.contains(segment(0, 100).name()));
+    assert!(!list.contains(segment(5, 100).name()));
+}
+
+#[test]
+fn object_is_garbage_only_once_others_have_its_records() {
+    let image = tiered();
+    let fate = |base, end| image.fate_of(Offset(9), LOG, segment(base, end).name());
+
+    assert_eq!([fate(0, 10), fate(0, 11), fate(10, 20)], [Fate::Kept; 3]);
+    assert_eq!(fate(0, 9), Fate::Garbage);
+}
+
+#[test]
+fn objects_of_a_topic_are_garbage_only_if_it_was_deleted() {
+    let mut image = tiered();
+    image.apply(&MetadataRecord::TopicDeleted { id: LOG.topic });
+
+    let name = segment(0, 10).name();
+    let of_successor = SegmentName { id: SegmentId { generation: 1, ..name.id }, ..name };
+    let unknown = LogId { topic: TopicId([8; 16]), ..LOG };
+
+    assert_eq!(image.fate_of(Offset(5), LOG, name), Fate::Garbage);
+    assert_eq!(image.fate_of(Offset(5), unknown, name), Fate::Stray);
+    assert_eq!(image.fate_of(Offset(4), LOG, name), Fate::Kept);
+    assert_eq!(image.fate_of(Offset(5), LOG, of_successor), Fate::Kept);
+}
+
+#[test]
+fn objects_from_before_a_log_began_again_stay_unless_it_had_ended() {
+    let start = Offset(50);
+    let begin = RemoteChange::Begin { purpose: Purpose::Tier, start, deleted_until: Timestamp(0) };
+    let mut image = tiered();
+    image.apply(&changed(6, RemoteChange::End));
+    image.apply(&changed(8, begin));
+
+    let name = segment(0, 10).name();
+    let of_lost_log = SegmentName { id: SegmentId { seen: Offset(7), ..name.id }, ..name };
+
+    assert_eq!(image.fate_of(Offset(9), LOG, name), Fate::Garbage);
+    assert_eq!(image.fate_of(Offset(9), LOG, of_lost_log), Fate::Stray);
 }
 
 #[test]

@@ -3,13 +3,13 @@
 //! ```text
 //! owners/<generation>
 //! <store id>/manifests/<generation>-<seen>
-//! <store id>/segments/<topic id>/<partition>/<base>-<generation>-<seen>-<epoch>-<attempt>
+//! <store id>/segments/<topic id>/<partition>/<base>-<end>-<generation>-<seen>-<epoch>-<attempt>
 //! ```
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use serde::{Deserialize, Serialize};
 
-use crate::remote::segment::SegmentId;
+use crate::remote::segment::{SegmentId, SegmentName};
 
 /// The directory of the objects that say who owns the prefix.
 pub const OWNERS: &str = "owners";
@@ -37,7 +37,7 @@ pub struct ManifestId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
     /// Records of a partition.
-    Segment(LogId, SegmentId),
+    Segment(LogId, SegmentName),
     /// The metadata of the cluster.
     Manifest(ManifestId),
 }
@@ -68,12 +68,22 @@ impl Owner {
         format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.seen.0)
     }
 
-    /// Returns the key of a segment.
-    pub fn segment_key(&self, log: LogId, id: SegmentId) -> String {
-        let SegmentId { base, generation, seen, epoch, attempt } = id;
-        let name = format!("{:020}-{generation}-{seen}-{epoch}-{attempt}", base.0);
+    /// Returns the directory of a partition's segments.
+    pub fn segments(&self, log: LogId) -> String {
+        format!("{}/segments/{}/{}", self.id, log.topic, log.partition)
+    }
 
-        format!("{}/segments/{}/{}/{name}", self.id, log.topic, log.partition)
+    /// Returns what the keys of a partition's segments with this base offset begin with.
+    pub fn segments_at(&self, log: LogId, base: Offset) -> String {
+        format!("{}/{:020}", self.segments(log), base.0)
+    }
+
+    /// Returns the key of a segment.
+    pub fn segment_key(&self, log: LogId, name: SegmentName) -> String {
+        let SegmentId { base, generation, seen, epoch, attempt } = name.id;
+        let start = self.segments_at(log, base);
+
+        format!("{start}-{}-{generation}-{seen}-{epoch}-{attempt}", name.end)
     }
 
     /// Parses a key. Returns `None` for any that this owner would not write.
@@ -88,7 +98,10 @@ impl Owner {
 
                 (self.manifest_key(id) == key).then_some(Named::Manifest(id))
             }
-            ([_, "segments", topic, partition, _], [base, generation, seen, epoch, attempt]) => {
+            (
+                [_, "segments", topic, partition, _],
+                [base, end, generation, seen, epoch, attempt],
+            ) => {
                 let topic = TopicId::parse(topic)?;
                 let log = LogId { topic, partition: partition.parse().ok()? };
                 let id = SegmentId {
@@ -98,8 +111,9 @@ impl Owner {
                     epoch: LeaderEpoch(epoch.parse().ok()?),
                     attempt: attempt.parse().ok()?,
                 };
+                let name = SegmentName { id, end: Offset(end.parse().ok()?) };
 
-                (self.segment_key(log, id) == key).then_some(Named::Segment(log, id))
+                (self.segment_key(log, name) == key).then_some(Named::Segment(log, name))
             }
             _ => None,
         }
@@ -117,11 +131,12 @@ fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
         epoch: LeaderEpoch(4),
         attempt: 5,
     };
+    let name = SegmentName { id, end: Offset(25) };
     let key =
-        "AAAAAAAAAAAAAAAAAAAAAQ/segments/AAAAAAAAAAAAAAAAAAAAAA/3/00000000000000000010-1-77-4-5";
+        "AAAAAAAAAAAAAAAAAAAAAQ/segments/AAAAAAAAAAAAAAAAAAAAAA/3/00000000000000000010-25-1-77-4-5";
 
-    assert_eq!(owner.segment_key(log, id), key);
-    assert_eq!(owner.parse(key), Some(Named::Segment(log, id)));
+    assert_eq!(owner.segment_key(log, name), key);
+    assert_eq!(owner.parse(key), Some(Named::Segment(log, name)));
     assert_eq!(owner.parse(&format!("{key}.bak")), None);
     assert_eq!(Owner { id: TopicId::ZERO, ..owner }.parse(key), None);
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::files::checksummed_file::{seal, unseal};
+use crate::files::checksummed_file::{FRAME_BYTES, seal_in_place, unseal};
 use crate::remote::store::{RemoteError, RemoteResult};
 
 const VERSION: u32 = 1;
@@ -30,10 +30,13 @@ pub struct Manifest {
 impl Manifest {
     /// Returns the object: a frame with the head in postcard, and then the snapshot.
     pub fn encode(&self) -> Bytes {
-        let mut contents = postcard::to_stdvec(&self.head).expect("plain values always encode");
-        contents.extend_from_slice(&self.snapshot);
+        let frame = postcard::to_extend(&self.head, vec![0; FRAME_BYTES]);
+        let mut frame = frame.expect("plain values always encode");
+        frame.reserve_exact(self.snapshot.len());
+        frame.extend_from_slice(&self.snapshot);
 
-        seal(VERSION, &contents)
+        seal_in_place(VERSION, &mut frame);
+        frame.into()
     }
 
     /// Reads the object with this key.

@@ -13,6 +13,8 @@ pub mod object;
 pub mod orders;
 pub mod owner;
 pub mod read;
+mod salvage;
 pub mod segment;
 pub mod store;
+pub mod survey;
 pub mod upload;

@@ -106,7 +106,7 @@ impl ObjectIndex {
 impl RemoteObject {
     /// Returns its key.
     pub fn key(&self) -> String {
-        self.owner.segment_key(self.log, self.segment.id)
+        self.owner.segment_key(self.log, self.segment.name())
     }
 
     /// Downloads and checks the index.
@@ -123,6 +123,22 @@ impl RemoteObject {
     /// The object is missing or damaged, or the store has failed.
     pub fn read_block(&self, store: &dyn ObjectStore, entry: &BlockEntry) -> RemoteResult<Block> {
         self.check_block(entry, store.get(&self.key(), Some(entry.range()))?)
+    }
+
+    /// Downloads consecutive blocks with one request, and checks each.
+    pub fn read_blocks(
+        &self,
+        store: &dyn ObjectStore,
+        entries: &[BlockEntry],
+    ) -> Vec<RemoteResult<Block>> {
+        let position = entries.first().map_or(0, |first| first.position.into());
+        let sizes: Vec<usize> = entries.iter().map(|entry| entry.bytes as usize).collect();
+        let check = |(entry, bytes)| self.check_block(entry, bytes);
+
+        match store.get_pieces(&self.key(), position, &sizes) {
+            Ok(pieces) => entries.iter().zip(pieces).map(check).collect(),
+            Err(error) => vec![Err(error); entries.len()],
+        }
     }
 
     /// Checks and decodes the bytes of the index.

@@ -3,8 +3,11 @@
 use crate::remote::keys::ManifestId;
 use crate::remote::manifest::Manifest;
 use crate::remote::owner::Claim;
+use crate::remote::salvage;
+use crate::remote::segment::SegmentName;
 use crate::remote::store::{ObjectStore, RemoteResult};
-use crate::remote::upload::{LocalLogs, Upload, Uploaded, put_verified};
+use crate::remote::survey::{Finding, Survey};
+use crate::remote::upload::{BLOCK_BYTES, LocalLogs, Upload, Uploaded, put_verified};
 
 /// A piece of work. Each begins with a check that the prefix belongs to this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +23,10 @@ pub struct RemoteOrder {
 pub enum RemoteWork {
     /// Stores records.
     Upload(Upload),
+    /// Compares the newest segments of a partition in the metadata with the objects.
+    Survey(Survey),
+    /// Stores records that come from one of these objects, or a gap if there are none.
+    Salvage(Upload, Vec<SegmentName>),
     /// Stores the metadata.
     PutManifest(ManifestId, Manifest),
     /// Lists the cluster's objects.
@@ -38,6 +45,8 @@ pub enum RemoteWork {
 pub enum RemoteOutcome {
     /// The records are stored and verified.
     Uploaded(Uploaded),
+    /// What a survey has found.
+    Surveyed(Finding),
     /// The keys, in order.
     Listed(Vec<String>),
     /// The manifest is stored and verified, or the objects are deleted.
@@ -61,8 +70,16 @@ impl RemoteOrder {
             RemoteWork::Upload(upload) => {
                 upload.run(owner, store, local).map(RemoteOutcome::Uploaded)
             }
+            RemoteWork::Survey(survey) => survey.run(owner, store).map(RemoteOutcome::Surveyed),
+            RemoteWork::Salvage(upload, sources) => {
+                salvage::run(upload, sources, owner, store).map(RemoteOutcome::Uploaded)
+            }
             RemoteWork::PutManifest(id, manifest) => {
-                put_verified(store, &owner.manifest_key(*id), &[manifest.encode()])?;
+                let object = manifest.encode();
+                let parts: Vec<_> =
+                    object.chunks(BLOCK_BYTES).map(|part| object.slice_ref(part)).collect();
+
+                put_verified(store, &owner.manifest_key(*id), &parts)?;
                 Ok(RemoteOutcome::Done)
             }
             RemoteWork::List { after, most } => {

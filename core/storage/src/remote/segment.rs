@@ -19,11 +19,20 @@ pub struct SegmentId {
     pub attempt: u32,
 }
 
+/// What the key of an object says of it. The sweep judges objects by that alone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SegmentName {
+    /// The attempt that has stored it.
+    pub id: SegmentId,
+    /// The offset after its last batch.
+    pub end: Offset,
+}
+
 /// An object with consecutive batches of one partition. Its bounds need not be those of a local
 /// segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteSegment {
-    /// Its id, from which its key is made.
+    /// The attempt that has stored it.
     pub id: SegmentId,
     /// The offset after its last batch.
     pub end: Offset,
@@ -38,6 +47,11 @@ pub struct RemoteSegment {
 }
 
 impl RemoteSegment {
+    /// Returns what its key is made from.
+    pub fn name(&self) -> SegmentName {
+        SegmentName { id: self.id, end: self.end }
+    }
+
     /// Returns the time from which its age counts.
     pub fn newest(&self) -> Timestamp {
         if self.max_timestamp.0 >= 0 { self.max_timestamp } else { self.uploaded_at }

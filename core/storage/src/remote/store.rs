@@ -58,6 +58,15 @@ pub trait ObjectStore {
     /// Deletes objects. A missing one is no error.
     fn delete(&self, keys: &[String]) -> RemoteResult<()>;
 
+    /// Reads consecutive pieces of an object with one request. Returns one for each size, which is
+    /// shorter only at the end of the object.
+    fn get_pieces(&self, key: &str, position: u64, sizes: &[usize]) -> RemoteResult<Vec<Bytes>> {
+        let end = position + sizes.iter().sum::<usize>() as u64;
+        let mut rest = self.get(key, Some(position..end))?;
+
+        Ok(sizes.iter().map(|size| rest.split_to(rest.len().min(*size))).collect())
+    }
+
     /// Reads several objects, at the same time if the store can. The results are in the same order.
     fn get_all(&self, wanted: &[ObjectRange]) -> Vec<RemoteResult<Bytes>> {
         wanted.iter().map(|(key, range)| self.get(key, range.clone())).collect()

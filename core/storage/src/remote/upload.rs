@@ -17,7 +17,7 @@ use crate::remote::segment::{RemoteSegment, SegmentId};
 use crate::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 
 /// The size of a block: what a consumer fetches of a partition by default.
-const BLOCK_BYTES: usize = 1 << 20;
+pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 /// The most markers after which an object takes another block. They bound the size of its index.
 const MOST_MARKERS: usize = 16 << 10;
 /// The blocks that one request reads back, and the requests that are sent together.
@@ -97,7 +97,7 @@ impl Upload {
             uploaded_at: self.now,
         };
 
-        let key = owner.segment_key(self.log, self.id);
+        let key = owner.segment_key(self.log, segment.name());
         let mut parts = draft.blocks;
         parts.push(index);
         put_verified(store, &key, &parts)?;

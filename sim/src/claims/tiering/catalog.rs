@@ -15,7 +15,8 @@ use quipu_core::storage::remote::segment::SegmentId;
 use quipu_core::wire;
 
 use super::committed::CommittedBatches;
-use super::{DELETED_WHEN_DUE, IN_SOME_TIER, is_tiered};
+use super::last_copies::LastCopies;
+use super::{DELETED_WHEN_DUE, IN_SOME_TIER, KEEPS_LAST_COPIES, is_tiered};
 use crate::batch::{self, Written};
 use crate::bucket::SimBucket;
 use crate::claims::Verdict;
@@ -32,9 +33,12 @@ pub(crate) struct Catalog {
     /// The end of the metadata in which they last changed.
     pub(crate) changed_at: Offset,
     pub(crate) committed: BTreeMap<LogId, CommittedBatches>,
-    /// The partitions that may have lost committed records. Only the deletions of their objects are
-    /// still judged.
-    pub(crate) excused: BTreeSet<LogId>,
+    /// The partitions that may have lost committed records, each with the end of its objects before
+    /// that. The claims still hold below it.
+    pub(crate) excused: BTreeMap<LogId, Offset>,
+    /// Set once committed metadata may be lost. Only T8 holds from then on.
+    pub(crate) has_lost_metadata: bool,
+    last_copies: LastCopies,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
     /// The claims that have applied, until the caller takes them.
@@ -56,7 +60,9 @@ impl Catalog {
             newest: RemoteCatalog::default(),
             changed_at: Offset(0),
             committed: BTreeMap::new(),
-            excused: BTreeSet::new(),
+            excused: BTreeMap::new(),
+            has_lost_metadata: false,
+            last_copies: LastCopies::default(),
             removed: Vec::new(),
             verdicts: Vec::new(),
             most_objects: 0,
@@ -88,6 +94,11 @@ impl Catalog {
             Effect::Store { op: StoreOp::Append { log, .. }, .. } => (*log, 0),
             Effect::Remote { order, .. } => match &order.work {
                 RemoteWork::Upload(upload) => (upload.log, 0),
+                RemoteWork::Delete(keys) => {
+                    let catalog = scene.broker.image().remote();
+                    let verdict = self.last_copies.check_deletion(&self.bucket, catalog, keys);
+                    return self.verdicts.extend(verdict.map(|it| (KEEPS_LAST_COPIES, it)));
+                }
                 _ => return,
             },
             Effect::Store { op: StoreOp::Replace { log, with }, .. } => {
@@ -120,14 +131,25 @@ impl Catalog {
         }
 
         let logs = self.newest.logs().keys().chain(scene.broker.image().remote().logs().keys());
-        self.excused.extend(logs.filter(|log| !is_claimed(**log)));
+        for log in logs.filter(|log| !is_claimed(**log)) {
+            let end = self.newest.log(*log).map(|remote| remote.end).unwrap_or_default();
+            self.excused.entry(*log).or_insert(end);
+        }
 
-        for key in deleted {
-            self.check_deletion(&key);
+        if !self.has_lost_metadata {
+            deleted.iter().for_each(|key| self.check_deletion(key));
         }
         if is_newer {
             self.position = scene.broker.metadata_position();
             self.follow(scene);
+        }
+    }
+
+    /// Returns the offset below which the objects of a partition must have the committed records.
+    pub(crate) fn claimed_below(&self, log: LogId) -> Offset {
+        match self.has_lost_metadata {
+            true => Offset(0),
+            false => self.excused.get(&log).copied().unwrap_or(Offset(i64::MAX)),
         }
     }
 
@@ -138,6 +160,7 @@ impl Catalog {
         }
         let before = std::mem::replace(&mut self.newest, image.remote().clone());
         self.changed_at = self.position;
+        self.last_copies.note(&self.newest);
 
         for (log, remote) in image.remote().logs() {
             let earlier = before.log(*log);
@@ -152,15 +175,19 @@ impl Catalog {
                 let partition = TopicPartition::new(topic.name.as_str(), log.partition);
                 self.removed.push((partition, remote.start.0));
             }
-            if self.excused.contains(log) {
+            let below = self.claimed_below(*log);
+            if from >= below.0 {
                 continue;
             }
 
             let named = |why| format!("{}-{}: {why}", topic.name, log.partition);
-            let verdict = self.check_objects(*log, remote).map_err(named);
+            let verdict = self.check_objects(*log, remote, below).map_err(named);
             self.verdicts.extend((!remote.segments.is_empty()).then_some((IN_SOME_TIER, verdict)));
 
-            if has_deleted {
+            // The size of a log that has lost records is not known.
+            let is_known = !self.excused.contains_key(log)
+                || remote.start <= below && !topic.configs.contains_key("retention.bytes");
+            if has_deleted && is_known {
                 let verdict = self.check_start(topic, *log, from, remote.start.0);
                 self.verdicts.push((DELETED_WHEN_DUE, verdict.map_err(named)));
             }
@@ -168,11 +195,15 @@ impl Catalog {
     }
 
     /// The objects must follow each other, and the new ones must have the committed batches.
-    fn check_objects(&mut self, log: LogId, remote: &RemoteLog) -> Verdict {
+    fn check_objects(&mut self, log: LogId, remote: &RemoteLog, below: Offset) -> Verdict {
         let committed = self.committed.entry(log).or_default();
         let mut next = remote.start;
 
         for segment in remote.segments.after(remote.start) {
+            if next >= below {
+                return Ok(());
+            }
+
             // The copy of a log may have a gap for a moment, where retention has overtaken it.
             if segment.id.base > next && remote.purpose == Purpose::Tier {
                 return Err(format!(
@@ -188,12 +219,12 @@ impl Catalog {
                 let bytes = object.get(..segment.bytes as usize).filter(|it| batch::are_sound(it));
 
                 let found = batch::read_all(bytes.ok_or(format!("{key} is damaged"))?);
-                let verdict = committed.are(&found, segment.id.base.0, segment.end.0);
+                let verdict = committed.are(&found, segment.id.base.0, segment.end.min(below).0);
                 verdict.map_err(|why| format!("{key}: {why}"))?;
             }
         }
 
-        match next < remote.end {
+        match next < remote.end.min(below) {
             true => Err(format!("the objects end at {next}, and not at {}", remote.end)),
             false => Ok(()),
         }
@@ -223,7 +254,7 @@ impl Catalog {
 
         let ends = [image.remote(), &self.newest].map(|it| it.tier(log).map(|tier| tier.end));
         let end = ends.into_iter().flatten().max().unwrap_or_default();
-        if start > end && !self.excused.contains(&log) {
+        if start > end && end < self.claimed_below(log) {
             let story = format!(
                 "broker {} deletes {}-{} up to {start}, but the objects end at {end}",
                 scene.server + 1,
@@ -234,10 +265,10 @@ impl Catalog {
         }
     }
 
-    /// No damage of a disk excuses the deletion of an object that is in use.
+    /// No damage of a log excuses the deletion of an object that is in use.
     fn check_deletion(&mut self, key: &str) {
-        if let Some(Key::Segment(log, id)) = self.newest.owner.and_then(|owner| owner.parse(key))
-            && self.newest.log(log).is_some_and(|remote| remote.segments.contains(id))
+        if let Some(Key::Segment(log, name)) = self.newest.owner.and_then(|owner| owner.parse(key))
+            && self.newest.log(log).is_some_and(|remote| remote.segments.contains(name))
         {
             self.verdicts.push((IN_SOME_TIER, Err(format!("{key} is in use, and was deleted"))));
         }

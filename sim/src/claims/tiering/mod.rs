@@ -2,6 +2,7 @@
 
 pub(crate) mod catalog;
 pub(crate) mod committed;
+pub(crate) mod last_copies;
 pub(crate) mod outcome;
 pub(crate) mod restore;
 pub(crate) mod whole_transactions;
@@ -23,9 +24,13 @@ pub(crate) const RESTORES_TRANSACTIONS: Named =
     ("T6", "a transaction is restored whole, with its offsets, or not at all");
 pub(crate) const RESTORES_KEYS: Named =
     ("T7", "a restored compacted topic has the newest value of every key, and no deleted key");
+pub(crate) const KEEPS_LAST_COPIES: Named = (
+    "T8",
+    "the objects of tiered records stay and are found, even if the metadata goes back in time",
+);
 
 /// The ids of these claims.
-pub(crate) const IDS: [&str; 7] = ["T1", "T2", "T3", "T4", "T5", "T6", "T7"];
+pub(crate) const IDS: [&str; 8] = ["T1", "T2", "T3", "T4", "T5", "T6", "T7", "T8"];
 
 /// Returns whether a topic keeps its old records only in the remote storage.
 pub(crate) fn is_tiered(topic: &Topic) -> bool {

@@ -14,7 +14,7 @@ const MANIFESTS: usize = 2;
 /// Describes something that a leader has yet to upload.
 pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<String> {
     let copies = broker.remote_config().upload_interval_ms.is_some();
-    let is_claimed = |log: &Log| broker.leads(log.id()) && !catalog.excused.contains(&log.id());
+    let is_claimed = |log: &Log| broker.leads(log.id()) && !catalog.excused.contains_key(&log.id());
 
     broker.logs().filter(|(log, ..)| is_claimed(log)).find_map(|(log, name, _)| {
         let topic = broker.image().topic_by_id(log.id().topic)?;
@@ -57,9 +57,12 @@ pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
             manifests += 1;
             manifests > MANIFESTS
         }
-        Some(Key::Segment(log, id)) => catalog.newest.log(log).is_none_or(|remote| {
-            let mut segments = remote.segments.after(remote.start.max(id.base));
-            !segments.any(|segment| segment.id == id)
+        Some(Key::Segment(log, name)) => catalog.newest.log(log).is_none_or(|remote| {
+            // It may be the only copy of records that the partition has lost.
+            let is_beyond = name.end > remote.end && catalog.excused.contains_key(&log);
+            let mut segments = remote.segments.after(remote.start.max(name.id.base));
+
+            !is_beyond && !segments.any(|segment| segment.name() == name)
         }),
         None => true,
     });

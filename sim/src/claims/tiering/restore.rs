@@ -105,7 +105,7 @@ impl Restored {
 
     /// Checks T5.
     pub(crate) fn has_prefixes(&self, catalog: &Catalog) -> Verdict {
-        let is_claimed = |log: &RestoredLog| !catalog.excused.contains(&log.id);
+        let is_claimed = |log: &RestoredLog| log.offsets.start < catalog.claimed_below(log.id).0;
 
         for partition in self.report.partitions.iter().filter(|it| !it.lost.is_empty()) {
             let of = TopicPartition::new(partition.topic.as_str(), partition.partition);
@@ -167,7 +167,9 @@ impl Restored {
         if let Some(marker) = log.written.iter().filter(commits).find(|it| it.base >= end) {
             return Err(format!("it has a commit marker of its own: {marker:?}"));
         }
-        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, end))
+
+        let below = end.min(catalog.claimed_below(log.id).0);
+        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, below))
     }
 }
 

@@ -1,8 +1,9 @@
 //! Gives a plan a faulty bucket, tiered topics, and copies for a restore. The rest of the plan is that
-//! of the same seed without them.
+//! of the same seed without them, except that a single broker may lose metadata.
 
 use super::pair;
 use crate::bucket::BucketFaults;
+use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
 use crate::plan::{BucketPlan, Deeds, Plan, UserPlan};
 use crate::rng::Rng;
@@ -32,8 +33,17 @@ impl Plan {
 
         let restores = if copies { 4 } else { 0 };
         let restores_at_ms = (0..restores).map(|_| rng.below(self.load_ms)).collect();
-        self.bucket =
-            Some(BucketPlan { faults: draw_faults(&mut rng, self.load_ms), restores_at_ms });
+        let faults = draw_faults(&mut rng, self.load_ms);
+        let goes_back = self.servers.len() == 1 && rng.percent(40);
+        let keeps_partitions = goes_back && rng.percent(70);
+        self.bucket = Some(BucketPlan { faults, restores_at_ms, keeps_partitions });
+
+        if goes_back {
+            let at_ms = rng.below(self.load_ms / 2);
+            let ms = between(&mut rng, self.load_ms / 10, self.load_ms / 2);
+            let what = Fault::RollBack { server: 0, ms, down_ms: between(&mut rng, 10, 2_000) };
+            self.faults.push(FaultPlan { at_ms, what });
+        }
         self
     }
 }

@@ -33,7 +33,7 @@ impl EitherTier<'_> {
 
         let object = match process.broker.locate(range.log, range.from) {
             Location::Local => return process.reader.of(range.log, |reader| reader.read(range)),
-            Location::Known(result) => return result,
+            Location::Unavailable(why) => return Err(ReadError::Remote(why.to_owned())),
             Location::Remote { object, .. } => Box::new(object),
         };
         let chunks = object.read(self.server.bucket.at(self.now), &range);

@@ -79,6 +79,7 @@ impl Server {
         self.disk.set_synced(self.is_synced);
         StoreOptions {
             synced: self.is_synced,
+            rescan: self.rescans,
             lanes: self.volumes.draw_lanes(config),
             replaced_dirs: self.volumes.replaced.clone(),
             batches_at_once: self.batches_at_once,

@@ -1,0 +1,63 @@
+"""The metadata goes back in time, and the bucket does not."""
+
+import shutil
+
+from cluster import TIERED, until
+
+
+def keys(bucket):
+    return {path.name for path in bucket.glob("*/segments/*/*/*") if "#" not in path.name}
+
+
+def test_a_recovered_quorum_finds_the_objects_that_it_has_forgotten(tmp_path, clusters):
+    cluster = clusters(3, f"file://{tmp_path}/bucket").start()
+    cluster.create("t", TIERED)
+    cluster.quipu("cluster", "reassign", "--topic=t", "--to=1", "--replication-factor=1", "--wait")
+    cluster.quipu("topic", "alter", "t", "--config=min.insync.replicas=1")
+    cluster.fill("t", range(300))
+    until(lambda: cluster.local_start("t") > 190)
+
+    cluster.kill(3)
+    cluster.fill("t", range(300, 900))
+    cluster.quipu("topic", "create", "newer", "--replication-factor=2", *(f"--config={config}" for config in TIERED))
+    cluster.fill("newer", range(300))
+    until(lambda: cluster.local_start("t") > 790 and cluster.local_start("newer") > 190)
+
+    cluster.kill()
+    cluster.start(3, more=["--recover-quorum"])
+    cluster.start(1, 2)
+
+    assert cluster.numbers("t") == list(range(900))
+    until(lambda: "the metadata has gone back in time, and does not know" in cluster.health())
+
+    cluster.fill("t", range(900, 1200))
+    until(lambda: cluster.local_start("t") > 1090)
+    assert cluster.numbers("t") == list(range(1200))
+    assert len(list((tmp_path / "bucket").glob("*/segments/*/0/00000000000000000000-*"))) == 2
+
+
+def test_a_backup_uploads_again_what_was_merged_after_it(tmp_path, clusters):
+    cluster = clusters(1, f"file://{tmp_path}/bucket", "quipu.remote.upload.interval.ms=1000").start()
+    cluster.create("t", TIERED)
+    producer = cluster.producer()
+
+    def add_objects(numbers):
+        for number in numbers:
+            cluster.fill("t", [number], producer)
+            until(lambda number=number: any(key.split("-")[1] == str(number + 1) for key in keys(tmp_path / "bucket")))
+
+    add_objects(range(10))
+    cluster.kill()
+    shutil.copytree(cluster.home / "1", tmp_path / "backup")
+    small = keys(tmp_path / "bucket")
+
+    cluster.start()
+    add_objects(range(10, 35))
+    until(lambda: not small & keys(tmp_path / "bucket"))
+
+    cluster.lose_disk(1)
+    shutil.copytree(tmp_path / "backup", cluster.home / "1")
+    cluster.start().fill("t", range(1000, 1300))
+
+    until(lambda: cluster.local_start("t") > 190)
+    assert cluster.numbers("t") == [*range(10), *range(1000, 1300)]
