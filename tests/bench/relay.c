@@ -2,7 +2,7 @@
  *
  *   relay ROUND_TRIP_US PORT:TARGET_PORT...      prints one line once it listens, and runs until it is killed
  *
- * Each direction holds at most 64 MiB, and bandwidth is not limited otherwise.
+ * Each direction holds at most 64 MiB. With $LINK_MB_S, all connections and directions share so many megabytes a second.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { READ_BYTES = 256 << 10, HELD_BYTES = 64 << 20 };
+enum { SMALL_BYTES = 1500, READ_BYTES = 256 << 10, HELD_BYTES = 64 << 20 };
 
 /* The bytes of one read. A chunk without any is the end of the stream. */
 struct chunk {
@@ -38,10 +38,26 @@ struct route {
 
 static int64_t one_way_us;
 
+static struct {
+    pthread_mutex_t mutex;
+    double bytes_a_us, idle_from_us;
+} wire = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+
 static int64_t now_us(void) {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return now.tv_sec * 1000000LL + now.tv_nsec / 1000;
+}
+
+/* Returns when so many bytes have left, after all that came before them. Requests are small, and pass at once. */
+static int64_t sent_us(ssize_t length) {
+    if (!wire.bytes_a_us || length < SMALL_BYTES) return now_us();
+
+    pthread_mutex_lock(&wire.mutex);
+    if (wire.idle_from_us < now_us()) wire.idle_from_us = now_us();
+    int64_t sent = wire.idle_from_us += length / wire.bytes_a_us;
+    pthread_mutex_unlock(&wire.mutex);
+    return sent;
 }
 
 static struct sockaddr_in loopback(int port) {
@@ -54,7 +70,7 @@ static struct chunk *receive(int socket, char *buffer) {
 
     struct chunk *chunk = malloc(sizeof *chunk + length);
     if (!chunk) abort();
-    *chunk = (struct chunk){.due_us = now_us() + one_way_us, .length = length};
+    *chunk = (struct chunk){.due_us = sent_us(length) + one_way_us, .length = length};
     memcpy(chunk->bytes, buffer, length);
     return chunk;
 }
@@ -153,6 +169,7 @@ int main(int count, char **arguments) {
         return 2;
     }
     one_way_us = atol(arguments[1]) / 2;
+    wire.bytes_a_us = getenv("LINK_MB_S") ? atof(getenv("LINK_MB_S")) : 0;
 
     for (int at = 2; at < count; at++) {
         struct route *route = malloc(sizeof *route);

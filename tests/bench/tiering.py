@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 import pathlib
 import socket
 import statistics
@@ -28,6 +29,8 @@ RECORD_BYTES = 1024
 SEGMENTS = ["segment.bytes=67108864"]
 TIERED = [*SEGMENTS, "remote.storage.enable=true", "local.retention.bytes=1"]
 PAIRS = 3
+# The round trips to the store in milliseconds, and the megabytes a second of the link. Without a limit, the processors are one.
+LINKS = ((0, 250), (30, 250), (0, 0), (30, 0))
 COLD_READERS = 100
 # The pause of a cold reader after each MiB. Without one, the readers take all processors of a small machine.
 COLD_PAUSE_S = 4
@@ -45,10 +48,18 @@ def measure(args: argparse.Namespace, work: pathlib.Path) -> Rows:
             with brokers:
                 yield f"tiering: uploads, {disk}", uploads(Loads(args, work, brokers), s3, f"uploads-{len(environment)}")
 
-        for round_trip_ms in (0, 30):
-            prefix = f"reads-{round_trip_ms}"
-            with delayed(work, s3, round_trip_ms) as port, broker(args, work, prefix, s3.settings(port)) as brokers:
-                yield from reads(Loads(args, work, brokers), s3, prefix, port, round_trip_ms)
+        for round_trip_ms, link_mb_s in LINKS:
+            prefix = f"reads-{round_trip_ms}-{link_mb_s}"
+            link = f"round trip {round_trip_ms} ms" + (f", {link_mb_s} MB/s" if link_mb_s else "")
+
+            with delayed(work, s3, round_trip_ms, link_mb_s) as (port, store):
+                brokers = broker(args, work, prefix, s3.settings(port))
+                loads = Loads(args, work, brokers)
+
+                with brokers, uploaded_topic(loads) as (topic, records):
+                    yield f"tiering: one reader, {link}", one_reader(loads, topic, records, s3, prefix, port)
+                    if (round_trip_ms, link_mb_s) == LINKS[-1]:
+                        yield f"tiering: {COLD_READERS} cold readers", cold_readers(loads, topic, records, store)
 
     yield "tiering: a million objects", million_objects(args, work)
 
@@ -59,17 +70,19 @@ def broker(args: argparse.Namespace, work: pathlib.Path, prefix: str, settings: 
 
 
 @contextlib.contextmanager
-def delayed(work: pathlib.Path, s3: S3Server, round_trip_ms: int) -> Iterator[int]:
-    """Yields a port at which the server is so far away."""
-    if not round_trip_ms:
-        yield s3.port
+def delayed(work: pathlib.Path, s3: S3Server, round_trip_ms: int, link_mb_s: int) -> Iterator[tuple[int, list[int]]]:
+    """Yields a port at which the server is so far away, and the processes behind it."""
+    if not round_trip_ms and not link_mb_s:
+        yield s3.port, [s3.process.pid]
         return
 
     port = free_port()
-    with subprocess.Popen([work / "relay", str(round_trip_ms * 1000), f"{port}:{s3.port}"], stdout=subprocess.PIPE) as relay:
+    command = [str(work / "relay"), str(round_trip_ms * 1000), f"{port}:{s3.port}"]
+
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env={"LINK_MB_S": str(link_mb_s)}) as relay:
         try:
             assert relay.stdout and relay.stdout.readline(), "the relay does not start"
-            yield port
+            yield port, [s3.process.pid, relay.pid]
         finally:
             relay.kill()
 
@@ -107,22 +120,23 @@ def uploads(loads: Loads, s3: S3Server, prefix: str) -> dict[str, float]:
     }
 
 
-def reads(loads: Loads, s3: S3Server, prefix: str, port: int, round_trip_ms: int) -> Rows:
+@contextlib.contextmanager
+def uploaded_topic(loads: Loads) -> Iterator[tuple[str, int]]:
+    """Yields a topic, and the number of its records that are only in the bucket."""
     with loads.topic(1, *TIERED) as topic:
         loads.write(topic, 1, RECORD_BYTES, loads.args.megabytes)
         wait_until(lambda: len(local_segments(loads, topic)) == 1)
-        remote_records = local_segments(loads, topic)[0]
+        yield topic, local_segments(loads, topic)[0]
 
-        turns = [(download(s3, prefix, port), loads.throughput("consume", topic, 1, remote_records)) for _ in range(PAIRS)]
-        yield (
-            f"tiering: one reader, round trip {round_trip_ms} ms",
-            {
-                "curl MB/s": statistics.median(plain for plain, _ in turns),
-                "read, times": statistics.median(read["MB/s"] / plain for plain, read in turns),
-            },
-        )
-        if round_trip_ms:
-            yield f"tiering: {COLD_READERS} cold readers", cold_readers(loads, topic, remote_records)
+
+def one_reader(loads: Loads, topic: str, records: int, s3: S3Server, prefix: str, port: int) -> dict[str, float]:
+    turns = [(download(s3, prefix, port), loads.throughput("consume", topic, 1, records)) for _ in range(PAIRS)]
+
+    return {
+        "curl MB/s": statistics.median(plain for plain, _ in turns),
+        "read, times": statistics.median(read["MB/s"] / plain for plain, read in turns),
+        "CPU s/GB": statistics.median(read["CPU s/GB"] for _, read in turns),
+    }
 
 
 def download(s3: S3Server, prefix: str, port: int) -> float:
@@ -136,7 +150,12 @@ def download(s3: S3Server, prefix: str, port: int) -> float:
     return sum(map(int, sizes.split())) / 1e6 / (time.monotonic() - began)
 
 
-def cold_readers(loads: Loads, topic: str, records: int) -> dict[str, float]:
+def cold_readers(loads: Loads, topic: str, records: int, store: list[int]) -> dict[str, float]:
+    """The readers and the processes of the store stand for other machines: they get the processor time that is left."""
+    for thread in (task for pid in store for task in pathlib.Path(f"/proc/{pid}/task").iterdir()):
+        with contextlib.suppress(ProcessLookupError):
+            run_when_idle(int(thread.name))
+
     def live_p99_ms() -> float:
         with loads.topic(1) as live:
             (*_, p99_us, _), _ = loads.perf("latency", live, RECORD_BYTES, 1000, 2 * loads.args.seconds, "all")
@@ -154,6 +173,10 @@ def cold_readers(loads: Loads, topic: str, records: int) -> dict[str, float]:
     return figures
 
 
+def run_when_idle(thread: int) -> None:
+    os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
+
+
 @contextlib.contextmanager
 def reading(port: int, topic: str, records: int, pause_s: float) -> Iterator[list[int]]:
     """Runs readers at different offsets. Yields the bytes that each has got."""
@@ -161,6 +184,7 @@ def reading(port: int, topic: str, records: int, pause_s: float) -> Iterator[lis
     ends = threading.Event()
 
     def read(number: int) -> None:
+        run_when_idle(threading.get_native_id())
         offset = number * records // COLD_READERS
         ends.wait(pause_s * number / COLD_READERS)
 
