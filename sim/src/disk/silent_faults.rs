@@ -97,8 +97,12 @@ impl SimDisk {
     pub fn roll_back_log(&self, topic: &str) {
         let mut world = self.lock();
         let Some(image) = world.image.take() else { return };
-        let root = world.dirs.get_mut(&ROOT).expect("a root");
 
+        // Without the journal, a power loss would take records from the other logs.
+        world.files.values_mut().for_each(|file| file.sync());
+        world.dirs.values_mut().for_each(|dir| dir.sync());
+
+        let root = world.dirs.get_mut(&ROOT).expect("a root");
         let is_witness = |name: &&String| {
             ["recovery-point", "append-journal", SYNCED_ENDS].iter().any(|it| name.starts_with(it))
         };

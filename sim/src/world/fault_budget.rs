@@ -172,6 +172,12 @@ impl World {
     /// Restores the saved image of a broker's disk, or empties the disk.
     pub(super) fn roll_back(&mut self, server: usize, wiped: bool, down_ms: u64) {
         let kept = if wiped { Vec::new() } else { std::mem::take(&mut self.images[server]) };
+
+        // A rescan would truncate a damaged log, and a broker that is down may need its journal.
+        let keeps_partitions = self.plan.bucket.as_ref().is_some_and(|it| it.keeps_partitions)
+            && self.servers[server].is_up()
+            && !self.watch.damaged[server];
+
         if !wiped {
             self.watch.damage(server);
             self.damage_all_logs(server);
@@ -196,7 +202,6 @@ impl World {
             }
         }
 
-        let keeps_partitions = self.plan.bucket.as_ref().is_some_and(|it| it.keeps_partitions);
         if self.servers[server].is_up() {
             self.end_server(server, wiped || !keeps_partitions, down_ms);
         }
@@ -354,12 +359,12 @@ impl World {
     }
 
     /// Returns the offset up to which the recovery point guarantees the log in a directory. A disk
-    /// that loses writes may have lost the recovery point.
+    /// that loses writes may have lost the recovery point, and a rescan does without it.
     fn vouched(&self, server: usize, dir: &str) -> i64 {
         let now_ms = self.queue.now() / 1000;
         let betrays =
             |f: &FaultPlan| matches!(f.what, Fault::BetrayWrite { .. }) && f.at_ms <= now_ms;
-        if self.plan.faults.iter().any(betrays) {
+        if self.plan.faults.iter().any(betrays) || self.servers[server].rescans {
             return 0;
         }
         self.model_of(server, dir).map_or(0, |log| log.vouched)
