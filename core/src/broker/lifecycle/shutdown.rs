@@ -59,6 +59,12 @@ fn is_left_alone(metadata_log: &MetadataLog, lifecycle: &Lifecycle) -> bool {
 /// Handles the member's deadlines: the next heartbeat and the end of the hand-over.
 pub(crate) fn wake_member(parts: &mut Parts, step: &mut StepContext) {
     let now = step.now.mono;
+
+    // It was decommissioned just before, and has nothing to hand over.
+    if parts.lifecycle.is_leaving() && !parts.lifecycle.is_registered(&parts.metadata) {
+        return stop_at_once(parts, step);
+    }
+
     if parts.lifecycle.leaves_by.is_some_and(|at| at <= now) {
         step.warn(
             "the other brokers have not taken over all partitions that this broker leads; it \
