@@ -2,7 +2,7 @@
 
 import time
 
-from cluster import TIERED, until
+from cluster import TIERED, attempt, until
 from confluent_kafka import TopicPartition
 
 URL = "s3://quipu/p"
@@ -29,6 +29,9 @@ def test_records_outlast_a_leader_and_a_disk(s3, clusters):
     consumer = cluster.consumer()
     assert consumer.get_watermark_offsets(TopicPartition("t", 0), 60) == (0, 1500)
     assert consumer.offsets_for_times([TopicPartition("t", 0, first_ms + 333)], 60)[0].offset == 333
+
+    local = attempt("kafka", "kafka-get-offsets", "--bootstrap-server", cluster.address, "--topic=t", "--time=earliest-local")
+    assert int(local.stdout.removeprefix("t:0:")) > 1300
 
     cluster.quipu("topic", "delete", "t")
     until(lambda: not s3.segments("p"))

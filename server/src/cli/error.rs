@@ -63,7 +63,7 @@ pub(crate) enum ArgumentError {
     NotAPartition { text: String },
     #[error("expected a duration such as PT30M or P1DT2H")]
     NotADuration,
-    #[error("expected latest, earliest, max-timestamp or milliseconds")]
+    #[error("expected milliseconds, or a name such as latest or earliest; --help lists them")]
     InvalidOffsetTime,
     #[error("'{id}' is not a broker id")]
     NotABrokerId { id: String },

@@ -31,7 +31,8 @@ pub(super) struct GetOffsets {
         conflicts_with_all = ["topic", "partitions"]
     )]
     topic_partitions: Vec<(Pattern, Range<i32>)>,
-    /// latest or -1, earliest or -2, max-timestamp or -3, or milliseconds since 1970
+    /// latest or -1, earliest or -2, max-timestamp or -3, earliest-local or -4, latest-tiered or -5,
+    /// earliest-pending-upload or -6, or milliseconds since 1970
     #[arg(long, default_value = "latest", allow_negative_numbers = true, value_parser = time)]
     time: i64,
     /// Leave out internal topics
@@ -103,6 +104,9 @@ fn time(text: &str) -> Result<i64, ArgumentError> {
         "latest" => Ok(END),
         "earliest" => Ok(START),
         "max-timestamp" => Ok(-3),
+        "earliest-local" => Ok(-4),
+        "latest-tiered" => Ok(-5),
+        "earliest-pending-upload" => Ok(-6),
         _ => text.parse().map_err(|_| ArgumentError::InvalidOffsetTime),
     }
 }
