@@ -6,6 +6,7 @@ use quipu_core::config::AlterOp;
 use quipu_core::config::log_levels::{LogLevels, ROOT};
 use quipu_core::config::nearest::nearest;
 use quipu_net::log_filter::LogFilter;
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{EnvFilter, Registry, reload};
@@ -45,7 +46,10 @@ pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<ReloadedFi
     let filter = filter(level)?;
     let initial = filter.to_string();
     let (filter, handle) = reload::Layer::new(filter);
-    let filtered = tracing_subscriber::registry().with(filter);
+
+    // That crate logs each retry. The broker reports a failing store once.
+    let is_wanted = filter_fn(|event| !event.target().starts_with("object_store"));
+    let filtered = tracing_subscriber::registry().with(filter).with(is_wanted);
     let terminal = std::io::stderr().is_terminal();
 
     // A closed standard error must not stop the broker. By default, tracing reports a failed write

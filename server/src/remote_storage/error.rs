@@ -39,7 +39,7 @@ pub(crate) enum StoreError {
          quipu.remote.s3.instance.credentials=true for the role of this instance"
     )]
     NoCredentials,
-    #[error("the authorities for the S3 server cannot be loaded (quipu.remote.s3.ca.file): {0}")]
+    #[error("the authorities for the S3 server cannot be loaded: {}", of_ca_file(.0))]
     Authorities(#[from] SecurityError),
     #[error("the settings of the remote storage are wrong: {0}")]
     Settings(#[from] object_store::Error),
@@ -87,4 +87,9 @@ fn is_unreachable(error: &object_store::Error) -> bool {
 
 fn innermost<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error)
+}
+
+/// The file is loaded like a truststore, but the operator knows it by its own setting.
+fn of_ca_file(error: &SecurityError) -> String {
+    error.to_string().replace("ssl.truststore.location", "quipu.remote.s3.ca.file")
 }

@@ -68,7 +68,9 @@ impl Bucket {
         let timeout = Duration::from_millis(timeout_ms.unwrap_or(30_000));
 
         let store: Arc<dyn object_store::ObjectStore> = match &location {
-            Location::Directory { .. } => Arc::new(LocalFileSystem::new().with_fsync(true)),
+            Location::Directory { .. } => {
+                Arc::new(LocalFileSystem::new().with_fsync(true).with_automatic_cleanup(true))
+            }
             Location::S3 { bucket, .. } => Arc::new(s3::open(settings, bucket, usage, timeout)?),
         };
 
