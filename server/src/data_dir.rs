@@ -3,6 +3,7 @@
 pub(crate) mod error;
 mod foreign;
 mod guard;
+pub(crate) mod unfinished_restore;
 mod volatile;
 
 use std::fs::{self, File, TryLockError};

@@ -10,7 +10,7 @@ use clap::Args;
 use quipu_admin::moment::{self, TimeError};
 use quipu_core::config::remote::REMOTE_URL;
 use quipu_core::config::{ConfigError, Settings};
-use quipu_core::ids::{BrokerId, TopicId};
+use quipu_core::ids::{BrokerId, Offset, TopicId};
 use quipu_core::restore::error::RestoreError;
 use quipu_core::restore::report::RestoreReport;
 use quipu_core::restore::target::{Discard, NewDirectory, Target};
@@ -21,8 +21,8 @@ use quipu_core::time::Timestamp;
 
 use self::output::Progress;
 use crate::cli::table::printable;
-use crate::data_dir::DataDir;
 use crate::data_dir::error::DataDirError;
+use crate::data_dir::{DataDir, unfinished_restore};
 use crate::disk::RealDisk;
 use crate::entropy::{EntropyError, entropy};
 use crate::remote_storage::error::StoreError;
@@ -54,6 +54,10 @@ pub(crate) struct RestoreArgs {
     /// Leave out the records after this time, such as 2026-11-22T01:30:00Z or -2h
     #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     until: Option<Timestamp>,
+
+    /// Restore the manifest with this number, which ends its key, instead of the newest one
+    #[arg(long, value_name = "NUMBER")]
+    manifest: Option<i64>,
 
     /// Fence the old cluster and go on in its prefix; old records of tiered topics stay there
     #[arg(long, conflicts_with = "dry_run")]
@@ -130,6 +134,7 @@ impl RestoreArgs {
         let options = RestoreOptions {
             broker: BrokerId(self.node_id),
             until: self.until,
+            manifest: self.manifest.map(Offset),
             takes_over: self.take_over,
             now: moment::now(),
         };
@@ -145,7 +150,10 @@ impl RestoreArgs {
         };
         let Some(held) = held else { return write(restore, &mut Discard).map_err(Failure::Plan) };
 
+        unfinished_restore::begin(held.path())?;
         let report = write(restore, &mut self.open(&held)?).map_err(Failure::Write)?;
+        unfinished_restore::end(held.path())?;
+
         held.release();
         Ok(report)
     }
@@ -190,6 +198,8 @@ impl RestoreArgs {
 }
 
 fn hold_empty(path: &Path) -> Result<DataDir, Failure> {
+    unfinished_restore::check(path)?;
+
     let is_data =
         |entry: &std::fs::DirEntry| !NO_DATA.iter().any(|name| entry.file_name() == *name);
 

@@ -99,6 +99,11 @@ impl SimBucket {
         self.0.borrow().objects.get(key).cloned()
     }
 
+    /// Deletes an object, whatever the faults are.
+    pub fn remove(&self, key: &str) {
+        self.0.borrow_mut().objects.remove(key);
+    }
+
     /// Returns all keys, in order.
     pub fn keys(&self) -> Vec<String> {
         self.0.borrow().objects.keys().cloned().collect()

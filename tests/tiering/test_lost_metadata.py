@@ -1,8 +1,10 @@
 """The metadata goes back in time, and the bucket does not."""
 
+import re
 import shutil
 
-from cluster import TIERED, until
+from cluster import COPIES, TIERED, attempt, until
+from test_restore import has_copied, restore
 
 
 def keys(bucket):
@@ -28,7 +30,7 @@ def test_a_recovered_quorum_finds_the_objects_that_it_has_forgotten(tmp_path, cl
     cluster.start(1, 2)
 
     assert cluster.numbers("t") == list(range(900))
-    until(lambda: "the metadata has gone back in time, and does not know" in cluster.health())
+    until(lambda: "does not know these objects" in cluster.health())
 
     cluster.fill("t", range(900, 1200))
     until(lambda: cluster.local_start("t") > 1090)
@@ -61,3 +63,33 @@ def test_a_backup_uploads_again_what_was_merged_after_it(tmp_path, clusters):
 
     until(lambda: cluster.local_start("t") > 190)
     assert cluster.numbers("t") == [*range(10), *range(1000, 1300)]
+
+
+def test_both_histories_can_be_restored_after_a_backup(tmp_path, clusters):
+    url = f"file://{tmp_path}/bucket"
+    cluster = clusters(1, url, COPIES).start()
+    cluster.create("t", TIERED)
+    cluster.fill("t", range(10))
+    until(lambda: has_copied(url, [], t=10))
+    cluster.kill()
+    shutil.copytree(cluster.home / "1", tmp_path / "backup")
+
+    cluster.start()
+    for end in range(20, 70, 10):
+        cluster.fill("t", range(end - 10, end))
+        until(lambda end=end: has_copied(url, [], t=end))
+
+    cluster.lose_disk(1)
+    shutil.copytree(tmp_path / "backup", cluster.home / "1")
+    cluster.start().fill("t", range(1000, 1010))
+    until(lambda: has_copied(url, [], t=20) and "--manifest NUMBER" in cluster.health())
+    abandoned = re.findall(r"\S+/manifests/\d+-\d+", cluster.health())
+
+    new, old = (clusters(1, f"file://{tmp_path}/{name}") for name in ("new", "old"))
+    assert restore(url, new).numbers("t") == [*range(10), *range(1000, 1010)]
+    assert restore(url, old, "--manifest", abandoned[-1].rsplit("-", 1)[1]).numbers("t") == list(range(60))
+    assert "no manifest has the number 999" in attempt("restore", "--from", url, "--dry-run", "--manifest=999").stderr
+
+    for key in set(abandoned):
+        (tmp_path / "bucket" / key).unlink()
+    until(cluster.is_healthy)

@@ -1,5 +1,6 @@
 //! The reasons why a restore fails.
 
+use crate::ids::Offset;
 use crate::storage::remote::store::RemoteError;
 
 /// The reason why a restore cannot go on.
@@ -14,6 +15,11 @@ pub enum RestoreError {
          quipu.remote.upload.interval.ms"
     )]
     NoManifest,
+    /// No manifest has the number that was asked for.
+    #[error(
+        "no manifest has the number {0}; a key in the directory manifests ends with its number"
+    )]
+    NoSuchManifest(Offset),
     /// The store has failed, or no manifest can be read.
     #[error(transparent)]
     Remote(#[from] RemoteError),

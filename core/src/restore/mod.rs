@@ -39,6 +39,8 @@ pub struct RestoreOptions {
     pub broker: BrokerId,
     /// The time after which records are left out.
     pub until: Option<Timestamp>,
+    /// The number of the manifest, if it is not the newest.
+    pub manifest: Option<Offset>,
     /// Whether the old cluster is fenced, and the new one goes on in its prefix.
     pub takes_over: bool,
     /// The time now.
@@ -65,13 +67,13 @@ impl<'a> Restore<'a> {
         store: &'a dyn ObjectStore,
         options: RestoreOptions,
     ) -> Result<Restore<'a>, RestoreError> {
-        let mut source = Source::open(store)?;
+        let mut source = Source::open(store, options.manifest)?;
         let mut successor = None;
 
         // The old cluster may delete objects of any manifest but the newest one before the fence.
         if options.takes_over {
             successor = Some(owner::take_over(store, source.owner)?);
-            source = Source::open(store)?;
+            source = Source::open(store, options.manifest)?;
         }
 
         let (cuts, partial_transactions) = cuts::decide(&mut source, options.until)?;
@@ -99,7 +101,7 @@ impl<'a> Restore<'a> {
     }
 
     /// Downloads the records and writes the data directory. `progress` gets the bytes of each
-    /// object. A directory that lacks the last write, that of the metadata, does not start.
+    /// object. The caller must keep a broker from starting on a directory that is not finished.
     ///
     /// # Errors
     /// The store or the disk has failed. Missing and damaged objects are in the report instead.

@@ -2,9 +2,9 @@
 
 use crate::cluster::image::MetadataImage;
 use crate::cluster::remote::remote_log::{RemoteCatalog, RemoteLog};
-use crate::ids::LogId;
+use crate::ids::{LogId, Offset};
 use crate::restore::error::RestoreError;
-use crate::storage::remote::keys::{Named, Owner};
+use crate::storage::remote::keys::{ManifestId, Named, Owner};
 use crate::storage::remote::manifest::{Manifest, ManifestHead};
 use crate::storage::remote::object::RemoteObject;
 use crate::storage::remote::owner;
@@ -24,20 +24,25 @@ pub(super) struct Source<'a> {
     /// The metadata that is restored.
     pub(super) image: MetadataImage,
     pub(super) damaged_manifests: Vec<RemoteError>,
+    /// The number of the manifest, if the operator has chosen it. Later ones may have other records.
+    number: Option<Offset>,
     /// The catalog of a later manifest, once an object was missing.
     later: Option<RemoteCatalog>,
 }
 
 impl<'a> Source<'a> {
-    /// Reads the newest manifest that is intact.
-    pub(super) fn open(store: &'a dyn ObjectStore) -> Result<Source<'a>, RestoreError> {
+    /// Reads the manifest with this number, or the newest one that is intact.
+    pub(super) fn open(
+        store: &'a dyn ObjectStore,
+        number: Option<Offset>,
+    ) -> Result<Source<'a>, RestoreError> {
         let owner = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
         let mut damaged_manifests = Vec::new();
 
         'listing: for _ in 0..LISTINGS {
             damaged_manifests.clear();
 
-            for key in manifest_keys(store, owner)?.iter().rev() {
+            for key in manifest_keys(store, owner, number)?.iter().rev() {
                 match read_manifest(store, key) {
                     Ok((head, image)) => {
                         return Ok(Source {
@@ -46,6 +51,7 @@ impl<'a> Source<'a> {
                             head,
                             image,
                             damaged_manifests,
+                            number,
                             later: None,
                         });
                     }
@@ -57,7 +63,8 @@ impl<'a> Source<'a> {
             break;
         }
 
-        Err(damaged_manifests.into_iter().next().map_or(RestoreError::NoManifest, Into::into))
+        let missing = number.map_or(RestoreError::NoManifest, RestoreError::NoSuchManifest);
+        Err(damaged_manifests.into_iter().next().map_or(missing, Into::into))
     }
 
     /// Returns the newest known objects of a partition, unless it has been deleted.
@@ -76,14 +83,18 @@ impl<'a> Source<'a> {
             source.log(object.log).is_some_and(|it| it.segments.contains(object.segment.name()))
         };
 
-        if is_named(self) {
-            self.later = Some(Source::open(self.store)?.image.remote().clone());
+        if is_named(self) && self.number.is_none() {
+            self.later = Some(Source::open(self.store, None)?.image.remote().clone());
         }
         Ok(!is_named(self))
     }
 }
 
-fn manifest_keys(store: &dyn ObjectStore, owner: Owner) -> RemoteResult<Vec<String>> {
+fn manifest_keys(
+    store: &dyn ObjectStore,
+    owner: Owner,
+    number: Option<Offset>,
+) -> RemoteResult<Vec<String>> {
     let mut keys: Vec<String> = Vec::new();
 
     loop {
@@ -92,7 +103,10 @@ fn manifest_keys(store: &dyn ObjectStore, owner: Owner) -> RemoteResult<Vec<Stri
         keys.extend(page);
 
         if is_last {
-            keys.retain(|key| matches!(owner.parse(key), Some(Named::Manifest(_))));
+            let is_wanted = |id: ManifestId| number.is_none_or(|number| id.number == number);
+            keys.retain(
+                |key| matches!(owner.parse(key), Some(Named::Manifest(id)) if is_wanted(id)),
+            );
             return Ok(keys);
         }
     }

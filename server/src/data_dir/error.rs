@@ -25,6 +25,11 @@ pub(crate) enum DataDirError {
          --data-dir. If the volumes of two containers are swapped, swap them back"
     )]
     OfAnotherBroker { path: String, owner: String, node_id: i32 },
+    #[error(
+        "`quipu restore` has not finished writing {path}; unless it still runs, empty the directory \
+         and run it again"
+    )]
+    UnfinishedRestore { path: PathBuf },
     #[error("another directory has taken the place of {path}")]
     Replaced { path: String },
     #[error("the data directory {path} was moved or deleted")]

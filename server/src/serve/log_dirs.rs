@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use super::error::ServeError;
 use crate::cli::ServeArgs;
 use crate::data_dir::error::DataDirError;
-use crate::data_dir::{DataDir, Guard, GuardedDisk, OnLoss};
+use crate::data_dir::{DataDir, Guard, GuardedDisk, OnLoss, unfinished_restore};
 use crate::descriptors::Descriptors;
 use crate::disk::RealDisk;
 use crate::entropy::entropy;
@@ -36,6 +36,7 @@ impl HeldDirs {
     /// Locks all directories. The storage decides whether the broker can start without one.
     pub(super) fn hold(plan: &Plan) -> Result<HeldDirs, DataDirError> {
         let hold = |path: &Path| {
+            unfinished_restore::check(path)?;
             DataDir::check_broker(path, plan.config.node_id.0)?;
             DataDir::hold(path)
         };

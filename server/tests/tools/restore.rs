@@ -1,7 +1,7 @@
 //! Tests of `quipu restore` with a directory as the store.
 
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use crate::broker::{Broker, quipu};
@@ -70,4 +70,26 @@ fn restore_needs_a_cluster_and_an_empty_directory() {
     std::fs::write(directory.path().join("notes"), "mine").unwrap();
     let into = ["--data-dir", directory.path().to_str().unwrap()];
     assert!(refusal(restore(Path::new(FROZEN), &into)).contains("is not empty"));
+}
+
+#[test]
+fn interrupted_restore_is_neither_served_nor_continued() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+
+    // The first file of more than 512 bytes ends the restore.
+    let url = format!("file://{FROZEN}");
+    let script = r#"ulimit -f 1; exec "$0" restore --from "$1" --data-dir "$2""#;
+    let mut limited = Command::new("sh");
+    limited.args(["-c", script, env!("CARGO_BIN_EXE_quipu"), &url]).arg(&data);
+    assert!(!limited.output().unwrap().status.success());
+
+    let again = restore(Path::new(FROZEN), &["--data-dir", data.to_str().unwrap()]);
+    let serve =
+        quipu().args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(&data).output();
+
+    for output in [again, serve.unwrap()] {
+        let refusal = String::from_utf8(output.stderr).unwrap();
+        assert!(refusal.contains("`quipu restore` has not finished writing"), "{refusal}");
+    }
 }

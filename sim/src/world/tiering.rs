@@ -9,7 +9,9 @@ use crate::bucket::SimBucket;
 use crate::claims::Verdict;
 use crate::claims::load::Named;
 use crate::claims::tiering::catalog::Catalog;
-use crate::claims::tiering::last_copies::forgotten_object;
+use crate::claims::tiering::last_copies::{
+    delete_abandoned_manifests, forgotten_object, manifest_ahead,
+};
 use crate::claims::tiering::restore::Restored;
 use crate::claims::tiering::{
     CATCHES_UP, KEEPS_LAST_COPIES, NO_LEAKS, RESTORES_KEYS, RESTORES_PREFIXES,
@@ -81,7 +83,11 @@ impl BucketChecks<'_> {
         let upload = self.servers.brokers().find_map(|it| outcome::missing_upload(catalog, it));
         let copies = self.plan.config("quipu.remote.upload.interval.ms", 0) > 0;
         let missing = upload.or_else(|| outcome::old_manifest(catalog).filter(|_| copies));
-        let forgotten = self.servers.brokers().find_map(|it| forgotten_object(&catalog.bucket, it));
+        let is_single = self.servers.len() == 1;
+        let forgotten = self.servers.brokers().find_map(|broker| {
+            let manifest = manifest_ahead(&catalog.bucket, broker).filter(|_| is_single);
+            manifest.or_else(|| forgotten_object(&catalog.bucket, broker))
+        });
         let findings = [(CATCHES_UP, missing), (NO_LEAKS, outcome::leak(catalog))];
 
         let is_in_order = findings.iter().all(|(_, problem)| problem.is_none());
@@ -92,7 +98,7 @@ impl BucketChecks<'_> {
         }
 
         // A cluster that has lost metadata may never agree again, and a single broker does at once.
-        let is_claimed = self.servers.len() == 1 || !self.history.lost_metadata;
+        let is_claimed = is_single || !self.history.lost_metadata;
         if let Some(story) = forgotten.filter(|_| is_claimed) {
             if now > since + FOUND_IN {
                 self.watch.check(KEEPS_LAST_COPIES, Err(story));
@@ -102,12 +108,18 @@ impl BucketChecks<'_> {
         is_in_order || self.history.lost_metadata
     }
 
-    /// Restores the cluster from its bucket into a disk of its own. Checks claims T5 to T7.
+    /// Restores the cluster from its bucket into a disk of its own. Checks claims T5 to T7. After
+    /// a loss of metadata, the operator deletes the manifests from before instead.
     pub(super) fn rehearse_restore(&mut self) {
         let now = self.now;
         let Some(catalog) = &self.watch.catalog else { return };
         let wall: Timestamp = self.servers[0].clock.at(now).wall;
         catalog.bucket.at(now);
+
+        if self.history.lost_metadata {
+            let brokers = self.servers.brokers();
+            return brokers.for_each(|broker| delete_abandoned_manifests(&catalog.bucket, broker));
+        }
 
         let restored = match Restored::from(catalog, wall) {
             Ok(Some(restored)) => restored,

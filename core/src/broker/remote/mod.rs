@@ -13,6 +13,7 @@ pub(super) mod reads;
 mod repairs;
 mod retention;
 pub(super) mod state;
+mod strays;
 pub(super) mod tasks;
 pub(super) mod time_search;
 mod upkeep;

@@ -37,7 +37,7 @@ pub(crate) struct Problems {
     lost: BTreeMap<ObjectPart, String>,
     unreadable: BTreeMap<LogId, String>,
     behind: BTreeMap<LogId, String>,
-    strays: Option<String>,
+    strays: Vec<String>,
     /// Set while this broker leads a partition that needs a store, and has none.
     pub(super) lacks_store: bool,
 }
@@ -116,26 +116,18 @@ impl Problems {
         set(&mut self.behind, step, log, log, text);
     }
 
-    /// Notes the first object from lost metadata that a sweep has found, and their number.
-    pub(super) fn set_strays(&mut self, step: &mut StepContext, found: Option<(String, u64)>) {
-        let text = found.map(|(key, count)| {
-            format!(
-                "the metadata has gone back in time, and does not know {count} of the objects in the \
-                 remote storage, such as {key}. Copy the bucket, from which `quipu restore` may get \
-                 their records, and then delete them"
-            )
-        });
-
-        if let Some(text) = text.as_ref().filter(|_| self.strays.is_none()) {
+    /// Notes what a sweep has found of lost metadata.
+    pub(super) fn set_strays(&mut self, step: &mut StepContext, texts: Vec<String>) {
+        for text in texts.iter().filter(|text| !self.strays.contains(text)) {
             step.warn(text.clone());
         }
-        self.strays = text;
+        self.strays = texts;
     }
 
     /// Forgets the problems of the work for the whole cluster.
     pub(super) fn forget_upkeep(&mut self) {
         self.failing.retain(|work, _| matches!(work, Work::Uploads | Work::Downloads));
-        self.strays = None;
+        self.strays.clear();
     }
 
     /// Forgets the problems of objects that are not in use any more, of partitions that are not led

@@ -45,22 +45,19 @@ pub(super) fn survey(catalog: &RemoteCatalog, source: &Source<'_>) -> Survey {
 pub(super) fn review(led: &mut LedLog, epoch: LeaderEpoch, source: &Source<'_>) {
     let Source { remote, local, .. } = *source;
     let has_gap = remote.leaves_gap_to(local);
+    let has_begun_anew = remote.rewritten_to == Some(remote.start) || remote.segments.is_empty();
     let sound = Some((epoch, SOUND));
 
     match led.finding(epoch) {
         None if remote.segments.is_empty() && !has_gap => led.surveyed = sound,
         None => {}
-        Some(_) if needs_rewrite(led, epoch, source) => {
-            if remote.rewritten_to == Some(remote.start) || remote.segments.is_empty() {
-                led.surveyed = sound;
-            }
-        }
+        Some(_) if needs_rewrite(led, epoch, source) && has_begun_anew => led.surveyed = sound,
+        Some(_) if needs_rewrite(led, epoch, source) => {}
         Some(Finding::Nothing { .. }) => led.surveyed = sound.filter(|_| !has_gap),
-        Some(Finding::OnDisk(from)) => {
-            if *from < local.start().max(remote.start) {
-                led.surveyed = None;
-            }
+        Some(Finding::OnDisk(from)) if *from < local.start().max(remote.start) => {
+            led.surveyed = None;
         }
+        Some(Finding::OnDisk(_)) => {}
         Some(Finding::Gap { from, below, sources }) => {
             if *from < remote.start || remote.purpose == Purpose::Copy {
                 led.surveyed = None;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::broker::interface::Effect;
 use crate::broker::remote::problems::Problems;
+use crate::broker::remote::strays::Strays;
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
 use crate::ids::{LeaderEpoch, LoadId, LogId, Offset};
@@ -78,8 +79,8 @@ pub(super) struct Proposals {
 pub(super) struct Uploads {
     /// The partitions that wait for their turn.
     pub(super) queue: VecDeque<LogId>,
-    /// The number of uploads that this run has begun.
-    pub(super) attempts: u32,
+    /// The number of the next attempt, once the first has been drawn.
+    pub(super) attempt: Option<u32>,
     /// The number of failures since the last success.
     pub(super) failures: u32,
     /// Until when none begins, after a failure or because of the quota.
@@ -97,10 +98,9 @@ pub(super) struct Upkeep {
     pub(super) sweep_at: Instant,
     /// The last key that the sweep under way has listed, and the number of its pages.
     pub(super) listed: Option<(String, i64)>,
-    /// The keys to delete, each with the end of the metadata by which it is garbage.
+    /// The keys to delete, each with the number of the first manifest by which it is garbage.
     pub(super) garbage: VecDeque<(Offset, String)>,
-    /// The first object from lost metadata that the sweep under way has found, and their number.
-    pub(super) strays: Option<(String, u64)>,
+    pub(super) strays: Strays,
 }
 
 /// An order under way.

@@ -7,8 +7,10 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
-use crate::cluster::remote::changes::Fate;
-use crate::storage::remote::keys::{ManifestId, Named};
+use crate::cluster::remote::changes::{Fate, RemoteProposal};
+use crate::cluster::remote::remote_log::RemoteChange;
+use crate::ids::{LeaderEpoch, LogId};
+use crate::storage::remote::keys::{ManifestId, Named, Owner};
 use crate::storage::remote::manifest::{Manifest, ManifestHead};
 use crate::storage::remote::orders::RemoteWork;
 use crate::storage::remote::owner::Claim;
@@ -55,7 +57,7 @@ impl Remote {
             && let Some(old) = upkeep.manifests.pop_front()
             && let Some(owner) = metadata.image().remote().owner
         {
-            upkeep.garbage.push_front((old.seen, owner.manifest_key(old)));
+            upkeep.garbage.push_front((old.number, owner.manifest_key(old)));
         }
     }
 
@@ -73,13 +75,7 @@ impl Remote {
         let is_full = keys.len() >= metadata.bounds().reports_at_once;
         let last = keys.last().filter(|_| is_full).cloned();
 
-        for key in keys {
-            match self.fate_of(metadata, &key) {
-                Some(Fate::Garbage) => self.upkeep.garbage.push_back((metadata.position().0, key)),
-                Some(Fate::Stray) => self.upkeep.strays.get_or_insert((key, 0)).1 += 1,
-                Some(Fate::Kept) | None => {}
-            }
-        }
+        keys.into_iter().for_each(|key| self.judge(metadata, key));
 
         let pages = 1 + self.upkeep.listed.take().map_or(0, |(_, pages)| pages);
         self.upkeep.listed = last.map(|last| (last, pages));
@@ -87,7 +83,7 @@ impl Remote {
         if self.upkeep.listed.is_none() {
             let intervals = (pages / PAGES_AN_INTERVAL).max(1);
             self.upkeep.sweep_at = now.after_ms(interval_ms.saturating_mul(intervals));
-            self.problems.set_strays(step, self.upkeep.strays.take());
+            self.problems.set_strays(step, self.upkeep.strays.end_sweep());
         }
     }
 
@@ -98,19 +94,57 @@ impl Remote {
         }
     }
 
-    /// Returns `None` for a key that is not the cluster's.
-    fn fate_of(&self, metadata: &Metadata, key: &str) -> Option<Fate> {
-        let owner = metadata.image().remote().owner?;
+    /// Decides what becomes of a listed object. Keys that the cluster would not write are left alone.
+    fn judge(&mut self, metadata: &Metadata, key: String) {
+        let Some(owner) = metadata.image().remote().owner else { return };
         let position = metadata.position().0;
-        let current = ManifestId { generation: owner.generation, seen: position };
 
-        Some(match owner.parse(key)? {
-            Named::Segment(log, name) => metadata.image().fate_of(position, log, name),
-            // A restore would prefer it to the newer ones.
-            Named::Manifest(id) if id > current => Fate::Stray,
-            Named::Manifest(id) if Some(&id) < self.upkeep.manifests.front() => Fate::Garbage,
-            Named::Manifest(_) => Fate::Kept,
-        })
+        let is_garbage = match owner.parse(&key) {
+            None => false,
+            Some(Named::Manifest(id)) => self.judge_manifest(metadata, owner, id),
+            Some(Named::Segment(log, name)) => {
+                let fate = metadata.image().fate_of(position, log, name);
+                let strays = &mut self.upkeep.strays;
+
+                if fate == Fate::Stray || fate == Fate::Ahead && strays.stays_ahead(name.id.seen) {
+                    strays.add_segments(match metadata.image().topic_by_id(log.topic) {
+                        Some(_) => key.clone(),
+                        None => owner.segments_of_topic(log.topic),
+                    });
+                }
+                fate == Fate::Garbage
+            }
+        };
+
+        if is_garbage && !self.upkeep.strays.holds_objects {
+            self.upkeep.garbage.push_back((manifest_id(metadata, owner).number, key));
+        }
+    }
+
+    /// Returns whether a manifest is garbage. One that is ahead of the metadata must be overtaken, or a
+    /// restore would prefer it to the newer ones.
+    fn judge_manifest(&mut self, metadata: &Metadata, owner: Owner, id: ManifestId) -> bool {
+        let is_current = id.generation == owner.generation;
+
+        if is_current && metadata.image().remote().manifests.is_abandoned(id.number) {
+            self.upkeep.strays.add_manifest(owner.manifest_key(id));
+        } else if is_current && id > manifest_id(metadata, owner) {
+            // Only the controller can tell whether this broker merely lags. Keys come in order, and the
+            // highest number counts. The next sweep proposes it again.
+            let unsent = &mut self.proposals.unsent;
+            unsent.retain(|proposal| proposal.log != LogId::METADATA);
+            unsent.push(RemoteProposal {
+                log: LogId::METADATA,
+                epoch: LeaderEpoch::default(),
+                seen: metadata.position().0,
+                change: RemoteChange::Overtake(id.number),
+            });
+        } else {
+            return Some(&id) < self.upkeep.manifests.front();
+        }
+
+        self.upkeep.strays.holds_objects = true;
+        false
     }
 
     fn manifest_due(&self, metadata: &Metadata) -> Option<Instant> {
@@ -136,7 +170,7 @@ impl Remote {
         };
         self.upkeep.manifest_at = step.now.mono.after_ms(period_ms);
 
-        let id = ManifestId { generation: claim.owner.generation, seen: metadata.position().0 };
+        let id = manifest_id(metadata, claim.owner);
         if self.upkeep.manifests.back() != Some(&id) {
             let head = ManifestHead { written_at: step.now.wall, interval_ms };
             let manifest = Manifest { head, snapshot: metadata.image().encode().into() };
@@ -146,7 +180,7 @@ impl Remote {
 
     fn delete_garbage(&mut self, metadata: &Metadata, step: &mut StepContext, claim: Claim) {
         let has_manifests = metadata.config().remote.upload_interval_ms.is_some();
-        let stored = self.upkeep.manifests.back().map(|manifest| manifest.seen);
+        let stored = self.upkeep.manifests.back().map(|manifest| manifest.number);
 
         let garbage = self.upkeep.garbage.iter().take(metadata.bounds().reports_at_once);
         let count = garbage.take_while(|(at, _)| !has_manifests || Some(*at) <= stored).count();
@@ -159,6 +193,12 @@ impl Remote {
     fn is_doing(&self, is_meant: impl Fn(&Job) -> bool) -> bool {
         self.jobs.values().any(is_meant)
     }
+}
+
+/// Returns the id of a manifest with the committed metadata.
+fn manifest_id(metadata: &Metadata, owner: Owner) -> ManifestId {
+    let number = metadata.image().remote().manifests.at(metadata.position().0);
+    ManifestId { generation: owner.generation, number }
 }
 
 /// Returns the cluster's claim if this broker does the work: it has the lowest id of the active ones.

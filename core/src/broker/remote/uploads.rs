@@ -36,6 +36,7 @@ impl Remote {
             return;
         };
         self.uploads.paused_until.take_if(|until| *until <= step.now.mono);
+        self.uploads.attempt.get_or_insert_with(|| step.draw() as u32);
 
         while self.uploads.paused_until.is_none()
             && let Some(log) = self.uploads.queue.front().copied()
@@ -51,7 +52,7 @@ impl Remote {
 
             if let Some((job, work)) = planned {
                 led.is_uploading = true;
-                self.uploads.attempts = self.uploads.attempts.wrapping_add(1);
+                self.uploads.attempt = self.uploads.attempt.map(|last| last.wrapping_add(1));
                 self.order(step, claim, job, work);
             }
         }
@@ -184,7 +185,7 @@ impl Remote {
             generation: catalog.owner?.generation,
             seen: metadata.position().0,
             epoch: replica.epoch,
-            attempt: self.uploads.attempts.wrapping_add(1),
+            attempt: self.uploads.attempt?,
         };
         let mut upload = Upload {
             log,

@@ -36,12 +36,18 @@ pub enum Fate {
     Garbage,
     /// It comes from metadata that was lost. Only an operator may delete it.
     Stray,
+    /// Its uploader had newer metadata, with a partition that this one lacks.
+    Ahead,
 }
 
 impl MetadataImage {
     /// Returns whether a proposal may be decided. It may not once it is applied.
     pub fn accepts(&self, proposal: &RemoteProposal) -> bool {
         let RemoteProposal { log, epoch, seen, change } = *proposal;
+        if let RemoteChange::Overtake(found) = change {
+            let numbers = self.remote.manifests;
+            return found > numbers.at(seen) && !numbers.is_abandoned(found);
+        }
         if self.partition(log).is_none_or(|state| state.leader_epoch != epoch) {
             return false;
         }
@@ -54,6 +60,7 @@ impl MetadataImage {
             RemoteChange::RaiseStart(start, _) => start > remote.start,
             RemoteChange::Add(segment, _) => is_current && segment.end > remote.start,
             RemoteChange::Begin { .. } | RemoteChange::Rewrite(_) | RemoteChange::End => is_current,
+            RemoteChange::Overtake(_) => false,
         }
     }
 
@@ -65,6 +72,9 @@ impl MetadataImage {
 
         // A later cluster, or a broker with newer metadata, may know more topics.
         let is_newer = (id.generation, id.seen) > (owner.generation, position);
+        if is_newer && remote.is_none() {
+            return Fate::Ahead;
+        }
         if is_newer || remote.is_some_and(|remote| remote.segments.contains(name)) {
             return Fate::Kept;
         }

@@ -2,6 +2,7 @@
 //! so an object counts once the record that names it is committed.
 
 pub mod changes;
+pub mod manifest_numbers;
 pub mod remote_log;
 pub mod segment_list;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::remote::manifest_numbers::ManifestNumbers;
 use crate::cluster::remote::segment_list::SegmentList;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use crate::log::Log;
@@ -21,6 +22,8 @@ const MOST_GIVEN_UP: usize = 10_000;
 pub struct RemoteCatalog {
     /// This cluster as the owner of its prefix, once a broker has had a store.
     pub owner: Option<Owner>,
+    /// The numbers of its manifests.
+    pub manifests: ManifestNumbers,
     logs: BTreeMap<LogId, RemoteLog>,
     /// The number of logs that have segments.
     logs_with_objects: u64,
@@ -93,6 +96,8 @@ pub enum RemoteChange {
     Rewrite(Timestamp),
     /// It ends, and its objects are given up.
     End,
+    /// The remote storage has a manifest with this number. This is a change of the metadata log's copy.
+    Overtake(Offset),
 }
 
 /// A record of the metadata log.
@@ -154,6 +159,9 @@ impl RemoteCatalog {
     pub(in crate::cluster) fn apply(&mut self, record: &RemoteRecord) {
         let (log, at, change) = match *record {
             RemoteRecord::Identified(owner) => return self.owner = Some(owner),
+            RemoteRecord::Changed { at, change: RemoteChange::Overtake(found), .. } => {
+                return self.manifests.overtake(at, found);
+            }
             RemoteRecord::Changed { log, at, change } => (log, at, change),
         };
 
@@ -270,7 +278,7 @@ impl RemoteLog {
                 self.rewritten_to = Some(self.start);
                 self.deleted_until = self.deleted_until.max(deleted_until);
             }
-            RemoteChange::End => {}
+            RemoteChange::End | RemoteChange::Overtake(_) => {}
         }
 
         // Retention moves the start all the time, and must not keep a slow upload from counting.

@@ -121,8 +121,8 @@ fn objects_of_a_topic_are_garbage_only_if_it_was_deleted() {
 
     assert_eq!(image.fate_of(Offset(5), LOG, name), Fate::Garbage);
     assert_eq!(image.fate_of(Offset(5), unknown, name), Fate::Stray);
-    assert_eq!(image.fate_of(Offset(4), LOG, name), Fate::Kept);
-    assert_eq!(image.fate_of(Offset(5), LOG, of_successor), Fate::Kept);
+    assert_eq!(image.fate_of(Offset(4), LOG, name), Fate::Ahead);
+    assert_eq!(image.fate_of(Offset(5), LOG, of_successor), Fate::Ahead);
 }
 
 #[test]

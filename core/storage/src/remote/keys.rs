@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! owners/<generation>
-//! <store id>/manifests/<generation>-<seen>
+//! <store id>/manifests/<generation>-<number>
 //! <store id>/segments/<topic id>/<partition>/<base>-<end>-<generation>-<seen>-<epoch>-<attempt>
 //! ```
 
@@ -29,8 +29,9 @@ pub struct Owner {
 pub struct ManifestId {
     /// The generation of the owner.
     pub generation: u32,
-    /// The end of the committed metadata that it holds.
-    pub seen: Offset,
+    /// The end of the committed metadata that it holds. Metadata that has gone back in time adds as
+    /// much as it has lost.
+    pub number: Offset,
 }
 
 /// What a key names.
@@ -65,12 +66,17 @@ impl Owner {
 
     /// Returns the key of a manifest.
     pub fn manifest_key(&self, id: ManifestId) -> String {
-        format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.seen.0)
+        format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.number.0)
+    }
+
+    /// Returns the directory of a topic's segments.
+    pub fn segments_of_topic(&self, topic: TopicId) -> String {
+        format!("{}/segments/{topic}", self.id)
     }
 
     /// Returns the directory of a partition's segments.
     pub fn segments(&self, log: LogId) -> String {
-        format!("{}/segments/{}/{}", self.id, log.topic, log.partition)
+        format!("{}/{}", self.segments_of_topic(log.topic), log.partition)
     }
 
     /// Returns what the keys of a partition's segments with this base offset begin with.
@@ -92,9 +98,9 @@ impl Owner {
         let numbers: Vec<&str> = path.last()?.split('-').collect();
 
         match (&path[..], &numbers[..]) {
-            ([_, "manifests", _], [generation, seen]) => {
+            ([_, "manifests", _], [generation, number]) => {
                 let generation = generation.parse().ok()?;
-                let id = ManifestId { generation, seen: Offset(seen.parse().ok()?) };
+                let id = ManifestId { generation, number: Offset(number.parse().ok()?) };
 
                 (self.manifest_key(id) == key).then_some(Named::Manifest(id))
             }
@@ -140,7 +146,7 @@ fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
     assert_eq!(owner.parse(&format!("{key}.bak")), None);
     assert_eq!(Owner { id: TopicId::ZERO, ..owner }.parse(key), None);
 
-    let manifest = ManifestId { generation: 2, seen: Offset(9) };
+    let manifest = ManifestId { generation: 2, number: Offset(9) };
     let key = "AAAAAAAAAAAAAAAAAAAAAQ/manifests/0000000002-00000000000000000009";
     assert_eq!(owner.parse(key), Some(Named::Manifest(manifest)));
     assert_eq!(owner.key(), "owners/0000000002");

@@ -15,7 +15,8 @@ pub struct SegmentId {
     pub seen: Offset,
     /// The epoch in which the broker led the partition.
     pub epoch: LeaderEpoch,
-    /// The number of the attempt in that run of the broker.
+    /// The number of the attempt. Each run of a broker begins at a random one, since the other fields
+    /// repeat after a backup is restored.
     pub attempt: u32,
 }
 

@@ -83,6 +83,31 @@ pub(crate) fn forgotten_object(bucket: &SimBucket, broker: &Broker) -> Option<St
     })
 }
 
+/// Describes a manifest from lost metadata that a restore would prefer to those of a single broker.
+pub(crate) fn manifest_ahead(bucket: &SimBucket, broker: &Broker) -> Option<String> {
+    let catalog = broker.image().remote();
+    let owner = catalog.owner?;
+    let own = catalog.manifests.at(broker.metadata_position());
+    let newest = bucket.keys_in(&owner.manifests()).pop()?;
+
+    let is_lost = |number| number > own || catalog.manifests.is_abandoned(number);
+    matches!(owner.parse(&newest)?, Key::Manifest(id) if is_lost(id.number))
+        .then(|| format!("a restore would take {newest}, and the broker is at {own}"))
+}
+
+/// Deletes the manifests that a broker reports as those of lost metadata, as an operator does.
+pub(crate) fn delete_abandoned_manifests(bucket: &SimBucket, broker: &Broker) {
+    let catalog = broker.image().remote();
+    let Some(owner) = catalog.owner else { return };
+
+    for key in bucket.keys_in(&owner.manifests()) {
+        if matches!(owner.parse(&key), Some(Key::Manifest(id)) if catalog.manifests.is_abandoned(id.number))
+        {
+            bucket.remove(&key);
+        }
+    }
+}
+
 /// Returns the objects of a partition, by their first offsets.
 fn names(bucket: &SimBucket, owner: Owner, log: LogId) -> impl Iterator<Item = SegmentName> {
     bucket.keys_in(&owner.segments(log)).into_iter().filter_map(move |key| {

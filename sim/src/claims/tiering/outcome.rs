@@ -37,7 +37,7 @@ pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<Strin
 /// Describes the newest manifest if it lacks a change of the remote logs.
 pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
     let seen = |key: String| match catalog.newest.owner?.parse(&key)? {
-        Key::Manifest(id) => Some(id.seen),
+        Key::Manifest(id) => Some(id.number),
         Key::Segment(..) => None,
     };
     let newest = catalog.bucket.keys().into_iter().filter_map(seen).max();

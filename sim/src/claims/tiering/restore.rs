@@ -68,7 +68,13 @@ impl Restored {
     /// manifest yet.
     pub(crate) fn from(catalog: &Catalog, now: Timestamp) -> Result<Option<Restored>, String> {
         let bucket = catalog.bucket.copy();
-        let options = RestoreOptions { broker: BrokerId(1), until: None, takes_over: false, now };
+        let options = RestoreOptions {
+            broker: BrokerId(1),
+            until: None,
+            manifest: None,
+            takes_over: false,
+            now,
+        };
         let restore = match Restore::plan(&bucket, options) {
             Err(RestoreError::NoCluster | RestoreError::NoManifest) => return Ok(None),
             planned => planned.map_err(|why| why.to_string())?,
