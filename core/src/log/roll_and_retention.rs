@@ -51,6 +51,8 @@ struct Segment {
     written_at: Timestamp,
     /// The number of markers of transactions that were appended since the broker has started.
     markers: u32,
+    /// Whether its size includes deleted records before its base offset.
+    is_overstated: bool,
 }
 
 /// The state of the active segment before a batch was appended.
@@ -87,7 +89,13 @@ impl Segments {
         assert!(!spans.is_empty(), "a log without a segment");
         let segment = |span: &SegmentSpan| {
             let written_at = written.get(&span.base).copied().unwrap_or(NONE);
-            Segment { span: *span, begun_at: written_at, written_at, markers: 0 }
+            Segment {
+                span: *span,
+                begun_at: written_at,
+                written_at,
+                markers: 0,
+                is_overstated: false,
+            }
         };
 
         Segments {
@@ -244,6 +252,7 @@ impl Segments {
 
         for segment in saved.chain(self.segments.first_mut()).filter(|it| it.span.base == first) {
             segment.span.base = first.max(base);
+            segment.is_overstated |= base > first;
         }
     }
 
@@ -266,9 +275,10 @@ impl Segments {
         self.segments.iter().map(|s| s.span.bytes).sum()
     }
 
-    /// Returns the size of the segments that begin at or after `from`, in bytes.
+    /// Returns the size of the segments that have no record before `from`, in bytes.
     pub fn bytes_from(&self, from: Offset) -> u64 {
-        self.segments.iter().filter(|s| s.span.base >= from).map(|s| s.span.bytes).sum()
+        let counts = |segment: &&Segment| segment.span.base >= from && !segment.is_overstated;
+        self.segments.iter().filter(counts).map(|s| s.span.bytes).sum()
     }
 
     fn active(&self) -> &Segment {
@@ -284,7 +294,7 @@ impl Segment {
     /// Returns an empty segment.
     fn at(base: Offset) -> Segment {
         let span = SegmentSpan { base, bytes: 0, first_timestamp: NONE, max_timestamp: NONE };
-        Segment { span, begun_at: NONE, written_at: NONE, markers: 0 }
+        Segment { span, begun_at: NONE, written_at: NONE, markers: 0, is_overstated: false }
     }
 }
 
@@ -327,6 +337,15 @@ mod tests {
             Some(Offset(30)),
             "nothing is to be kept"
         );
+    }
+
+    #[test]
+    fn deleted_records_of_a_moved_segment_do_not_count_as_local() {
+        let mut moved = segments(&[(100, 0), (30, 0)]);
+        assert_eq!(moved.bytes_from(Offset(0)), 130);
+
+        moved.begin_at(Offset(7));
+        assert_eq!(moved.bytes_from(Offset(7)), 30);
     }
 
     #[test]
