@@ -148,12 +148,16 @@ impl ProgressProbe {
                 }
                 Ok(next)
             }
-            (Response::Fetch(response), Step::Read { written, .. }) => {
+            (Response::Fetch(response), Step::Read { start, written }) => {
                 let told = response.responses.first().and_then(|topic| topic.partitions.first());
                 let told = told.ok_or_else(|| response.error_code.to_string())?;
                 match told.error_code {
                     ErrorCode::NONE if told.high_watermark > written => {
                         Ok(GROUPS.map(Step::Commit).into())
+                    }
+                    // The record had expired by the leader's clock, and the next one would too.
+                    ErrorCode::OFFSET_OUT_OF_RANGE if start == written => {
+                        Ok(vec![Step::Read { start: written + 1, written }])
                     }
                     // The oldest records were deleted meanwhile.
                     ErrorCode::OFFSET_OUT_OF_RANGE => Ok(vec![Step::Write]),
