@@ -44,6 +44,5 @@ fn main() -> Result<(), Box<dyn Error>> {
         image.apply(&MetadataRecord::Remote(record));
     }
 
-    let manifest = Manifest { head, snapshot: image.encode().into() };
-    Ok(std::fs::write(path, manifest.encode())?)
+    Ok(std::fs::write(path, head.seal(|start| image.encode_after(start)))?)
 }

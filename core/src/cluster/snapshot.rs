@@ -58,31 +58,41 @@ pub enum SnapshotError {
 impl MetadataImage {
     /// Encodes the image as a snapshot. The same records give the same bytes.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_after(Vec::new())
+    }
+
+    /// Appends the snapshot to other bytes.
+    pub fn encode_after(&self, before: Vec<u8>) -> Vec<u8> {
+        let start = |format: u8| [before, vec![format]].concat();
         let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
         let balanced = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
 
         if self.remote.owner.is_some() {
-            return postcard::to_extend(&(balanced, &self.remote), vec![TIERED])
-                .expect("an image has a postcard form");
+            // The catalog may take tens of megabytes, and a buffer that doubles would take twice that.
+            let tiered = (balanced, &self.remote);
+            let mut bytes = start(TIERED);
+            bytes.reserve_exact(postcard::experimental::serialized_size(&tiered).unwrap_or(0));
+
+            return postcard::to_extend(&tiered, bytes).expect("an image has a postcard form");
         }
         if self.balancer != BalancerState::default() || !self.added_voters.is_empty() {
-            return postcard::to_extend(&balanced, vec![BALANCED])
+            return postcard::to_extend(&balanced, start(BALANCED))
                 .expect("an image has a postcard form");
         }
         if !self.client_metrics.is_empty() {
-            return postcard::to_extend(&(parts, &self.client_metrics), vec![SUBSCRIBED])
+            return postcard::to_extend(&(parts, &self.client_metrics), start(SUBSCRIBED))
                 .expect("an image has a postcard form");
         }
 
         if !self.compaction_watermarks.is_empty() {
-            return postcard::to_extend(&parts, vec![COMPACTED])
+            return postcard::to_extend(&parts, start(COMPACTED))
                 .expect("an image has a postcard form");
         }
 
         if self.security != SecurityState::default() || !self.group_configs.is_empty() {
             return postcard::to_extend(
                 &(self, &self.security, &self.group_configs),
-                vec![SECURED],
+                start(SECURED),
             )
             .expect("an image has a postcard form");
         }
@@ -90,7 +100,7 @@ impl MetadataImage {
         let first_level = self.level == FeatureLevel::FIRST;
         let format = if first_level { FIRST_LEVEL } else { FORMAT };
         let mut bytes =
-            postcard::to_extend(self, vec![format]).expect("an image has a postcard form");
+            postcard::to_extend(self, start(format)).expect("an image has a postcard form");
 
         if first_level {
             assert!(bytes.ends_with(NO_RUNS), "feature level 1 records no runs");

@@ -11,7 +11,7 @@ use crate::cluster::remote::changes::{Fate, RemoteProposal};
 use crate::cluster::remote::remote_log::RemoteChange;
 use crate::ids::{LeaderEpoch, LogId};
 use crate::storage::remote::keys::{ManifestId, Named, Owner};
-use crate::storage::remote::manifest::{Manifest, ManifestHead};
+use crate::storage::remote::manifest::ManifestHead;
 use crate::storage::remote::orders::RemoteWork;
 use crate::storage::remote::owner::Claim;
 use crate::time::Instant;
@@ -173,7 +173,7 @@ impl Remote {
         let id = manifest_id(metadata, claim.owner);
         if self.upkeep.manifests.back() != Some(&id) {
             let head = ManifestHead { written_at: step.now.wall, interval_ms };
-            let manifest = Manifest { head, snapshot: metadata.image().encode().into() };
+            let manifest = head.seal(|start| metadata.image().encode_after(start));
             self.order(step, claim, Job::Manifest(id), RemoteWork::PutManifest(id, manifest));
         }
     }

@@ -27,18 +27,19 @@ pub struct Manifest {
     pub snapshot: Bytes,
 }
 
-impl Manifest {
-    /// Returns the object: a frame with the head in postcard, and then the snapshot.
-    pub fn encode(&self) -> Bytes {
-        let frame = postcard::to_extend(&self.head, vec![0; FRAME_BYTES]);
-        let mut frame = frame.expect("plain values always encode");
-        frame.reserve_exact(self.snapshot.len());
-        frame.extend_from_slice(&self.snapshot);
+impl ManifestHead {
+    /// Returns the object: a frame with the head in postcard, and then the snapshot. `add_snapshot`
+    /// appends that, so that it is in memory only once.
+    pub fn seal(&self, add_snapshot: impl FnOnce(Vec<u8>) -> Vec<u8>) -> Bytes {
+        let start = postcard::to_extend(self, vec![0; FRAME_BYTES]);
+        let mut frame = add_snapshot(start.expect("plain values always encode"));
 
         seal_in_place(VERSION, &mut frame);
         frame.into()
     }
+}
 
+impl Manifest {
     /// Reads the object with this key.
     ///
     /// # Errors

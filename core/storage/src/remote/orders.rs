@@ -1,7 +1,8 @@
 //! The work that the machine orders in the remote storage, and its results.
 
+use bytes::Bytes;
+
 use crate::remote::keys::ManifestId;
-use crate::remote::manifest::Manifest;
 use crate::remote::owner::Claim;
 use crate::remote::salvage;
 use crate::remote::segment::SegmentName;
@@ -28,7 +29,7 @@ pub enum RemoteWork {
     /// Stores records that come from one of these objects, or a gap if there are none.
     Salvage(Upload, Vec<SegmentName>),
     /// Stores the metadata.
-    PutManifest(ManifestId, Manifest),
+    PutManifest(ManifestId, Bytes),
     /// Lists the cluster's objects.
     List {
         /// The last key of the page before.
@@ -74,8 +75,7 @@ impl RemoteOrder {
             RemoteWork::Salvage(upload, sources) => {
                 salvage::run(upload, sources, owner, store).map(RemoteOutcome::Uploaded)
             }
-            RemoteWork::PutManifest(id, manifest) => {
-                let object = manifest.encode();
+            RemoteWork::PutManifest(id, object) => {
                 let parts: Vec<_> =
                     object.chunks(BLOCK_BYTES).map(|part| object.slice_ref(part)).collect();
 
