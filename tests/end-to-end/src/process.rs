@@ -46,8 +46,10 @@ impl Process {
 
     /// Starts the process and waits until it accepts connections. Returns how long that took.
     pub fn start(&mut self) -> Duration {
-        let started = Instant::now();
+        // The first start may have to build the server.
         self.spawn();
+        let started = Instant::now();
+
         while TcpStream::connect(self.address).is_err() {
             if let Some(status) = self.ended() {
                 panic!("the server ended with {status}:\n{}", self.last_lines(40));
