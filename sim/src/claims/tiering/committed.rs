@@ -46,6 +46,8 @@ impl CommittedBatches {
             let place = found.binary_search_by_key(&written.base, |it| it.base).ok();
             let copy = place.map(|place| Written { epoch: written.epoch, ..found[place] });
 
+            // A restore fills offsets without records with an empty batch of no producer.
+            let copy = copy.filter(|copy| copy == written || copy.count > 0 || copy.producer >= 0);
             let is_left = |copy: Written| copy.is_left_of(written) || written.is_left_of(&copy);
             let is_compacted = written.next <= self.compacted && copy.is_none_or(is_left);
             if copy != Some(*written) && !is_compacted {
@@ -69,4 +71,6 @@ fn only_compaction_may_leave_a_batch_out() {
 
     committed.compacted = 1;
     assert!(committed.are(&all[1..], 0, 3).is_ok());
+    assert!(committed.are(&[Written { count: 0, producer_epoch: 9, ..all[0] }], 0, 1).is_ok());
+    assert!(committed.are(&[Written { count: 0, ..all[1] }], 1, 2).is_err());
 }
