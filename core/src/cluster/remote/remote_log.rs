@@ -96,7 +96,7 @@ pub enum RemoteChange {
     Rewrite(Timestamp),
     /// It ends, and its objects are given up.
     End,
-    /// The remote storage has a manifest with this number. This is a change of the metadata log's copy.
+    /// The remote storage has a manifest with this number. It concerns no partition.
     Overtake(Offset),
 }
 
