@@ -72,19 +72,13 @@ impl Driver {
                 | Effect::Quotas(..)
                 | Effect::ListenerStores(_)
                 | Effect::LogLevels(_)
+                | Effect::Cluster(_)
+                | Effect::Identity { .. }
+                | Effect::OldestProtocol(_)
                 | Effect::Peers(_)
                 | Effect::Voters(_)
                 | Effect::Send { .. } => {
                     unreachable!("these are taken over under the lock")
-                }
-                Effect::Cluster(cluster) => {
-                    self.update_handshakes(|peers| peers.set_cluster(&cluster))
-                }
-                Effect::Identity { directory, incarnation, runs } => {
-                    self.update_handshakes(|peers| peers.set_identity(directory, incarnation, runs))
-                }
-                Effect::OldestProtocol(oldest) => {
-                    self.update_handshakes(|peers| peers.set_oldest_protocol(oldest))
                 }
             }
         }

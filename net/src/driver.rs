@@ -159,7 +159,7 @@ impl Driver {
 
     /// Changes what this broker says in its handshakes. A standalone broker has no links, and makes
     /// none.
-    pub(crate) fn update_handshakes(&self, update: impl FnOnce(&Peers)) {
+    fn update_handshakes(&self, update: impl FnOnce(&Peers)) {
         if let Some(peers) = self.peers.get() {
             update(peers);
         }
@@ -244,6 +244,15 @@ impl Driver {
                 }
                 Effect::LogLevels(levels) => {
                     self.log_filter.iter().for_each(|filter| filter.set(&levels))
+                }
+                Effect::Cluster(cluster) => {
+                    self.update_handshakes(|peers| peers.set_cluster(&cluster))
+                }
+                Effect::Identity { directory, incarnation, runs } => {
+                    self.update_handshakes(|peers| peers.set_identity(directory, incarnation, runs))
+                }
+                Effect::OldestProtocol(oldest) => {
+                    self.update_handshakes(|peers| peers.set_oldest_protocol(oldest))
                 }
                 Effect::Peers(addresses) => self.peers().set_addresses(addresses),
                 Effect::Voters(voters) => self.peers().set_voters(voters),
