@@ -9,10 +9,12 @@ use quipu_end_to_end::manual_cluster::ManualCluster;
 use crate::{THREE, has, three, write, writes_nothing};
 
 pub(crate) const TOPIC: &str = "orders";
+/// Keeps the records above the recovery point, however slowly the test runs.
+pub(crate) const NO_CHECKPOINTS: &str = "log.flush.offset.checkpoint.interval.ms=3600000";
 
 #[test]
 fn damaged_replica_waits_for_the_intact_one() {
-    let (mut cluster, voters) = three(&["broker.session.timeout.ms=3000"]);
+    let (mut cluster, voters) = three(&["broker.session.timeout.ms=3000", NO_CHECKPOINTS]);
     let flags = ["--voters", voters.as_str()];
     let all = cluster.bootstrap(&THREE);
     Admin::new(&all).create_placed(TOPIC, &[&[1, 2]], &[]).expect("a new topic is created");
@@ -34,7 +36,7 @@ fn damaged_replica_waits_for_the_intact_one() {
 
 #[test]
 fn single_broker_names_the_records_that_it_truncates() {
-    let mut cluster = ManualCluster::new(1, &[]);
+    let mut cluster = ManualCluster::new(1, &[NO_CHECKPOINTS]);
     cluster.start(1, &[]);
     let bootstrap = cluster.bootstrap(&[1]);
     Admin::new(&bootstrap).create_placed(TOPIC, &[&[1]], &[]).expect("a new topic is created");
@@ -46,7 +48,8 @@ fn single_broker_names_the_records_that_it_truncates() {
     has(&bootstrap, TOPIC, 0..1);
 
     let kept = "00000000000000000001-00000000000000000005.damaged";
-    let bytes = fs::read(segment.with_file_name(kept)).expect("the truncated bytes are kept");
+    let bytes = fs::read(segment.with_file_name(kept));
+    let bytes = bytes.unwrap_or_else(|why| panic!("{kept}: {why}\n{}", cluster.log(1)));
     assert!(position_of(&bytes, "record 4").is_some());
 
     let health = cluster.quipu(&[1], &["cluster", "health"]);
