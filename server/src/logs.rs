@@ -33,6 +33,10 @@ const LOGGERS: [&str; 8] = [
     "quipu_net.peer",
 ];
 
+/// This crate logs each retry, and the broker reports a failing store once. So it is silent unless
+/// `--log-level` names it.
+const STORE_LOGGER: &str = "object_store";
+
 /// The filter of this process, which can be replaced while it runs.
 #[derive(Debug)]
 pub(crate) struct ReloadedFilter {
@@ -47,8 +51,9 @@ pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<ReloadedFi
     let initial = filter.to_string();
     let (filter, handle) = reload::Layer::new(filter);
 
-    // That crate logs each retry. The broker reports a failing store once.
-    let is_wanted = filter_fn(|event| !event.target().starts_with("object_store"));
+    let names_store = initial.contains(STORE_LOGGER);
+    let is_wanted =
+        filter_fn(move |event| names_store || !event.target().starts_with(STORE_LOGGER));
     let filtered = tracing_subscriber::registry().with(filter).with(is_wanted);
     let terminal = std::io::stderr().is_terminal();
 
