@@ -93,3 +93,35 @@ def test_both_histories_can_be_restored_after_a_backup(tmp_path, clusters):
     for key in set(abandoned):
         (tmp_path / "bucket" / key).unlink()
     until(cluster.is_healthy)
+
+
+def test_a_second_backup_keeps_the_history_that_the_first_has_lost(tmp_path, clusters):
+    url = f"file://{tmp_path}/bucket"
+    cluster = clusters(1, url, COPIES).start()
+    cluster.create("t", TIERED)
+
+    def abandoned():
+        return set(re.findall(r"/manifests/\d+-(\d+)", cluster.health()))
+
+    def write_and_go_back(numbers):
+        cluster.kill()
+        backup = shutil.copytree(cluster.home / "1", tmp_path / f"backup-{numbers[0]}")
+        cluster.start()
+        for end, number in enumerate(numbers, 1):
+            cluster.fill("t", [number])
+            until(lambda end=end: has_copied(url, [], t=end))
+
+        cluster.lose_disk(1)
+        shutil.copytree(backup, cluster.home / "1")
+        cluster.start()
+        until(lambda: has_copied(url, [], t=0))
+
+    write_and_go_back(range(5))
+    until(abandoned)
+    first = max(abandoned())
+    write_and_go_back(range(100, 105))
+    until(lambda: max(abandoned(), default="") > first)
+
+    assert first in abandoned()
+    old = clusters(1, f"file://{tmp_path}/old")
+    assert restore(url, old, "--manifest", first).numbers("t") == list(range(5))

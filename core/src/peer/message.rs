@@ -12,7 +12,7 @@ use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::cluster::registered_broker::DirectoryId;
 use crate::cluster::remote::changes::RemoteProposal;
-use crate::ids::{BrokerId, LeaderEpoch, LogId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
 use crate::record::Batch;
@@ -249,6 +249,9 @@ pub enum ToController {
     /// The broker proposes changes of remote logs that it leads. Without any, it asks only that the
     /// cluster draws its id for the store. Since version 14.
     Remote(Vec<RemoteProposal>),
+    /// The remote storage has a manifest with this number, which is ahead of the broker's metadata.
+    /// Since version 14.
+    ManifestAhead(Offset),
 }
 
 /// The sizes of some logs that a broker leads.
@@ -352,7 +355,9 @@ impl PeerMessage {
         match self {
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }
-            | PeerMessage::ToController(ToController::Remote(_)) => 14,
+            | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {
+                14
+            }
             PeerMessage::LeaderAddress { .. }
             | PeerMessage::ToController(ToController::Usage(_))
             | PeerMessage::FromController(FromController::ReportUsage(_)) => 13,

@@ -79,6 +79,9 @@ pub(crate) fn handle(
         ToController::Remote(proposals) => {
             remote_logs::decide_changes(metadata, logs, step, &proposals)
         }
+        ToController::ManifestAhead(number) => {
+            remote_logs::overtake_manifest(metadata, logs, step, number)
+        }
         ToController::Damaged(run, damaged) => {
             isr_changes::replace_damaged(metadata, controller, logs, step, from, run, damaged)
         }

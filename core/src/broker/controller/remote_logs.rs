@@ -10,7 +10,7 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::remote::changes::RemoteProposal;
 use crate::cluster::remote::remote_log::RemoteRecord;
-use crate::ids::{LogId, TopicId};
+use crate::ids::{LogId, Offset, TopicId};
 use crate::storage::remote::keys::Owner;
 
 /// Decides proposals as the active controller, or as a standalone broker.
@@ -46,4 +46,20 @@ pub(crate) fn decide_changes(
     }
 
     decide_some(metadata, logs, step, records);
+}
+
+/// Lets the numbers of manifests go on above one that a broker has found, unless that broker only lags.
+pub(crate) fn overtake_manifest(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    number: Offset,
+) {
+    let at = logs.partitions[&LogId::METADATA].log.end();
+    let catalog = metadata.draft().remote();
+
+    if catalog.owner.is_some() && number > catalog.manifests.at(at) {
+        let record = MetadataRecord::Remote(RemoteRecord::ManifestOvertaken { at, number });
+        decide_some(metadata, logs, step, vec![record]);
+    }
 }

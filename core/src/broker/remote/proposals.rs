@@ -55,6 +55,16 @@ pub(super) fn send(parts: &mut Parts, step: &mut StepContext, lacks_owner: bool)
         proposals.retry_at.get_or_insert(step.now.mono.after_ms(RETRY_MS));
     }
 
+    match proposals.manifest_ahead.take() {
+        Some(number) if controller.decides_here(metadata) => {
+            remote_logs::overtake_manifest(metadata, logs, step, number)
+        }
+        Some(number) => {
+            to_controller::send(metadata_log, step, ToController::ManifestAhead(number))
+        }
+        None => {}
+    }
+
     let none = (lacks_owner && unsent.is_empty()).then_some(&[][..]);
     for some in unsent.chunks(metadata.bounds().reports_at_once).chain(none) {
         if controller.decides_here(metadata) {

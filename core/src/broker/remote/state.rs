@@ -72,6 +72,8 @@ pub(super) struct Proposals {
     pub(super) unsent: Vec<RemoteProposal>,
     /// When they are sent again.
     pub(super) retry_at: Option<Instant>,
+    /// The number of a manifest that is ahead of the metadata, until the controller is told.
+    pub(super) manifest_ahead: Option<Offset>,
 }
 
 /// The uploads of all partitions.
@@ -83,6 +85,8 @@ pub(super) struct Uploads {
     pub(super) attempt: Option<u32>,
     /// The number of failures since the last success.
     pub(super) failures: u32,
+    /// Whether an upload is among them. A store that can be listed may still refuse objects.
+    pub(super) has_failed_upload: bool,
     /// Until when none begins, after a failure or because of the quota.
     pub(super) paused_until: Option<Instant>,
 }

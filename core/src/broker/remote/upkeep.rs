@@ -7,9 +7,7 @@
 use crate::broker::metadata::state::Metadata;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
-use crate::cluster::remote::changes::{Fate, RemoteProposal};
-use crate::cluster::remote::remote_log::RemoteChange;
-use crate::ids::{LeaderEpoch, LogId};
+use crate::cluster::remote::changes::Fate;
 use crate::storage::remote::keys::{ManifestId, Named, Owner};
 use crate::storage::remote::manifest::ManifestHead;
 use crate::storage::remote::orders::RemoteWork;
@@ -131,14 +129,7 @@ impl Remote {
         } else if is_current && id > manifest_id(metadata, owner) {
             // Only the controller can tell whether this broker merely lags. Keys come in order, and the
             // highest number counts. The next sweep proposes it again.
-            let unsent = &mut self.proposals.unsent;
-            unsent.retain(|proposal| proposal.log != LogId::METADATA);
-            unsent.push(RemoteProposal {
-                log: LogId::METADATA,
-                epoch: LeaderEpoch::default(),
-                seen: metadata.position().0,
-                change: RemoteChange::Overtake(id.number),
-            });
+            self.proposals.manifest_ahead = Some(id.number);
         } else {
             return Some(&id) < self.upkeep.manifests.front();
         }

@@ -73,8 +73,11 @@ impl Remote {
             Ok(finding) => {
                 repairs::warn(metadata, step, log, &finding);
                 self.led.entry(log).and_modify(|led| led.surveyed = Some((epoch, finding)));
-                self.store_works(step);
                 self.touch(log);
+
+                if !self.uploads.has_failed_upload {
+                    self.store_works(step);
+                }
             }
             Err(error) => self.store_fails(step, log, &error),
         }
@@ -136,11 +139,13 @@ impl Remote {
             return self.problems.set_unreadable(step, metadata, upload.log, why);
         }
 
+        self.uploads.has_failed_upload = true;
         self.store_fails(step, upload.log, error);
     }
 
     fn store_works(&mut self, step: &mut StepContext) {
         self.uploads.failures = 0;
+        self.uploads.has_failed_upload = false;
         self.problems.succeeded(step, Work::Uploads);
     }
 

@@ -44,10 +44,6 @@ impl MetadataImage {
     /// Returns whether a proposal may be decided. It may not once it is applied.
     pub fn accepts(&self, proposal: &RemoteProposal) -> bool {
         let RemoteProposal { log, epoch, seen, change } = *proposal;
-        if let RemoteChange::Overtake(found) = change {
-            let numbers = self.remote.manifests;
-            return found > numbers.at(seen) && !numbers.is_abandoned(found);
-        }
         if self.partition(log).is_none_or(|state| state.leader_epoch != epoch) {
             return false;
         }
@@ -60,7 +56,6 @@ impl MetadataImage {
             RemoteChange::RaiseStart(start, _) => start > remote.start,
             RemoteChange::Add(segment, _) => is_current && segment.end > remote.start,
             RemoteChange::Begin { .. } | RemoteChange::Rewrite(_) | RemoteChange::End => is_current,
-            RemoteChange::Overtake(_) => false,
         }
     }
 

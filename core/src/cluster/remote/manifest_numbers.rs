@@ -1,17 +1,22 @@
 //! The numbers of manifests. A restore takes the highest, so they must grow even if the metadata goes
 //! back in time.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::Offset;
 
+/// The most losses of metadata that are told apart. The oldest ones count as one.
+const MOST_LOSSES: usize = 16;
+
 /// How the end of the metadata gives the number of its manifest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestNumbers {
     /// What is added to the end of the metadata.
     lead: i64,
-    /// The last numbers that were skipped: those after the first of these, up to the second.
-    skipped: (Offset, Offset),
+    /// The numbers that were skipped after each loss, the oldest first.
+    skipped: Vec<RangeInclusive<Offset>>,
 }
 
 impl ManifestNumbers {
@@ -22,17 +27,18 @@ impl ManifestNumbers {
 
     /// Returns whether a manifest has metadata that was lost.
     pub fn is_abandoned(&self, number: Offset) -> bool {
-        self.skipped.0 < number && number <= self.skipped.1
+        self.skipped.iter().any(|skipped| skipped.contains(&number))
     }
 
-    /// Goes on above a number that the remote storage had before the record at `at` was decided. If
-    /// that is ahead of the record, it can only come from lost metadata.
+    /// Goes on above a number that is ahead of the record at `at`. It can only come from lost metadata.
     pub(super) fn overtake(&mut self, at: Offset, found: Offset) {
         let own = self.at(at);
+        self.lead = self.lead.saturating_add(found - own);
+        self.skipped.push(Offset(own.0 + 1)..=found);
 
-        if found > own {
-            self.lead = self.lead.saturating_add(found - own);
-            self.skipped = (own, found);
+        if self.skipped.len() > MOST_LOSSES {
+            let oldest = self.skipped.remove(0);
+            self.skipped[0] = *oldest.start()..=*self.skipped[0].end();
         }
     }
 }
@@ -40,13 +46,27 @@ impl ManifestNumbers {
 #[test]
 fn only_a_manifest_ahead_of_the_controller_is_abandoned() {
     let mut numbers = ManifestNumbers::default();
-    numbers.overtake(Offset(20), Offset(20));
-    assert_eq!(numbers, ManifestNumbers::default());
-
     numbers.overtake(Offset(20), Offset(50));
+
     assert_eq!(numbers.at(Offset(21)), Offset(51));
     assert_eq!(
         [20, 21, 50, 51].map(|it| numbers.is_abandoned(Offset(it))),
         [false, true, true, false]
     );
+}
+
+#[test]
+fn manifests_stay_abandoned_after_further_losses() {
+    let mut numbers = ManifestNumbers::default();
+    let mut abandoned = Vec::new();
+
+    for at in (1..40).map(|loss| Offset(loss * 10)) {
+        let own = numbers.at(at);
+        abandoned.push(Offset(own.0 + 5));
+        numbers.overtake(at, Offset(own.0 + 5));
+
+        assert!(abandoned.iter().all(|number| numbers.is_abandoned(*number)));
+        assert!(!numbers.is_abandoned(own));
+    }
+    assert_eq!(numbers.skipped.len(), MOST_LOSSES);
 }

@@ -96,8 +96,6 @@ pub enum RemoteChange {
     Rewrite(Timestamp),
     /// It ends, and its objects are given up.
     End,
-    /// The remote storage has a manifest with this number. It concerns no partition.
-    Overtake(Offset),
 }
 
 /// A record of the metadata log.
@@ -113,6 +111,13 @@ pub enum RemoteRecord {
         at: Offset,
         /// The change.
         change: RemoteChange,
+    },
+    /// The remote storage has a manifest from lost metadata. New ones get higher numbers.
+    ManifestOvertaken {
+        /// The offset of this record in the metadata log.
+        at: Offset,
+        /// The number of that manifest.
+        number: Offset,
     },
 }
 
@@ -159,8 +164,8 @@ impl RemoteCatalog {
     pub(in crate::cluster) fn apply(&mut self, record: &RemoteRecord) {
         let (log, at, change) = match *record {
             RemoteRecord::Identified(owner) => return self.owner = Some(owner),
-            RemoteRecord::Changed { at, change: RemoteChange::Overtake(found), .. } => {
-                return self.manifests.overtake(at, found);
+            RemoteRecord::ManifestOvertaken { at, number } => {
+                return self.manifests.overtake(at, number);
             }
             RemoteRecord::Changed { log, at, change } => (log, at, change),
         };
@@ -278,7 +283,7 @@ impl RemoteLog {
                 self.rewritten_to = Some(self.start);
                 self.deleted_until = self.deleted_until.max(deleted_until);
             }
-            RemoteChange::End | RemoteChange::Overtake(_) => {}
+            RemoteChange::End => {}
         }
 
         // Retention moves the start all the time, and must not keep a slow upload from counting.

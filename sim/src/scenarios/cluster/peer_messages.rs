@@ -44,6 +44,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Compacted(..) => "compacted",
             ToController::Usage(..) => "usage",
             ToController::Remote(_) => "remote",
+            ToController::ManifestAhead(_) => "manifest-ahead",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),
         PeerMessage::ReplicaFetch(_) => "replica-fetch",
