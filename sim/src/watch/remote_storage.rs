@@ -33,10 +33,9 @@ impl Watch {
             _ => self.partitions.get(log).is_some(),
         };
 
-        catalog.has_lost_metadata |= match &self.models[..] {
-            [_] => !is_claimed(LogId::METADATA),
-            _ => self.partitions.forgot,
-        };
+        let is_single = self.models.len() == 1;
+        catalog.is_torn |= !is_single && self.partitions.forgot;
+        catalog.has_lost_metadata |= catalog.is_torn || is_single && !is_claimed(LogId::METADATA);
         catalog.stepped(scene, is_claimed);
         self.removed.append(&mut catalog.removed);
 

@@ -130,7 +130,7 @@ impl BucketChecks<'_> {
         let transactions = whole_transactions::check(&restored, catalog, self.history);
         let keys = restored.has_newest_values(self.history);
 
-        let links_markers = catalog.excused.is_empty() && self.promises_whole_transactions();
+        let links_markers = catalog.impaired.is_empty() && self.promises_whole_transactions();
         self.judge(RESTORES_PREFIXES, Some(prefixes));
         self.judge(RESTORES_TRANSACTIONS, transactions.filter(|_| links_markers));
         self.judge(RESTORES_KEYS, keys);

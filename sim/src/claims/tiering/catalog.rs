@@ -7,7 +7,7 @@ use quipu_client::TopicPartition;
 use quipu_core::broker::interface::{Effect, Input, Note, Request};
 use quipu_core::cluster::image::Topic;
 use quipu_core::cluster::remote::remote_log::{Purpose, RemoteCatalog, RemoteLog};
-use quipu_core::ids::{LogId, Offset};
+use quipu_core::ids::{LeaderEpoch, LogId, Offset};
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::storage::remote::keys::Named as Key;
 use quipu_core::storage::remote::orders::RemoteWork;
@@ -22,7 +22,7 @@ use crate::bucket::SimBucket;
 use crate::claims::Verdict;
 use crate::claims::load::Named;
 use crate::claims::state::retention_and_delete_records::{self, Keep};
-use crate::log_model::BrokerModel;
+use crate::log_model::{BrokerModel, LogModel};
 use crate::scene::Scene;
 
 /// The model of the remote storage.
@@ -33,11 +33,13 @@ pub(crate) struct Catalog {
     /// The end of the metadata in which they last changed.
     pub(crate) changed_at: Offset,
     pub(crate) committed: BTreeMap<LogId, CommittedBatches>,
-    /// The partitions that may have lost committed records, each with the end of its objects before
-    /// that. The claims still hold below it.
-    pub(crate) excused: BTreeMap<LogId, Offset>,
-    /// Set once committed metadata may be lost. Only T8 holds from then on.
+    /// The partitions that may have lost committed records. Beyond their objects, the committed batches
+    /// are those of the newest leader.
+    pub(crate) impaired: BTreeSet<LogId>,
+    /// Set once committed metadata may be lost. Objects may then leave gaps until a leader repairs them.
     pub(crate) has_lost_metadata: bool,
+    /// Set if brokers may then disagree for ever, so that no metadata is the newest.
+    pub(crate) is_torn: bool,
     last_copies: LastCopies,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
@@ -46,6 +48,12 @@ pub(crate) struct Catalog {
     /// The most objects that the bucket has had since the clients have ended.
     pub(crate) most_objects: usize,
     position: Offset,
+    /// The highest epoch in which each partition was led.
+    epochs: BTreeMap<LogId, LeaderEpoch>,
+    /// The highest start of each remote log, also in metadata that is lost.
+    starts: BTreeMap<LogId, Offset>,
+    /// The keys whose deletion was ordered since the metadata last went back.
+    doomed: BTreeSet<String>,
     checked: BTreeSet<(LogId, SegmentId)>,
     /// The highest offsets of DeleteRecords requests.
     asked: BTreeMap<(String, i32), i64>,
@@ -60,13 +68,17 @@ impl Catalog {
             newest: RemoteCatalog::default(),
             changed_at: Offset(0),
             committed: BTreeMap::new(),
-            excused: BTreeMap::new(),
+            impaired: BTreeSet::new(),
             has_lost_metadata: false,
+            is_torn: false,
             last_copies: LastCopies::default(),
             removed: Vec::new(),
             verdicts: Vec::new(),
             most_objects: 0,
             position: Offset(0),
+            epochs: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            doomed: BTreeSet::new(),
             checked: BTreeSet::new(),
             asked: BTreeMap::new(),
             latest_ms: 0,
@@ -94,11 +106,7 @@ impl Catalog {
             Effect::Store { op: StoreOp::Append { log, .. }, .. } => (*log, 0),
             Effect::Remote { order, .. } => match &order.work {
                 RemoteWork::Upload(upload) => (upload.log, 0),
-                RemoteWork::Delete(keys) => {
-                    let catalog = scene.broker.image().remote();
-                    let verdict = self.last_copies.check_deletion(&self.bucket, catalog, keys);
-                    return self.verdicts.extend(verdict.map(|it| (KEEPS_LAST_COPIES, it)));
-                }
+                RemoteWork::Delete(keys) => return self.check_order_to_delete(scene, keys),
                 _ => return,
             },
             Effect::Store { op: StoreOp::Replace { log, with }, .. } => {
@@ -114,10 +122,7 @@ impl Catalog {
         if let Some(known) = model.logs.get(&log)
             && log != LogId::METADATA
         {
-            let committed = self.committed.entry(log).or_default();
-            let is_trusted = scene.broker.leads(log) && is_intact(log);
-
-            committed.extend(known, if is_trusted { high.max(known.committed) } else { 0 });
+            self.note_committed(scene, log, known, high.max(known.committed), is_intact(log));
         }
     }
 
@@ -125,19 +130,26 @@ impl Catalog {
     pub(crate) fn stepped(&mut self, scene: &Scene<'_>, is_claimed: impl Fn(LogId) -> bool) {
         self.latest_ms = self.latest_ms.max(scene.now.wall.0);
         let deleted = self.bucket.take_deleted();
+        if self.is_torn {
+            return self.last_copies.note(scene.broker.image().remote());
+        }
+
+        // A single broker may start with older metadata, while deletions are still on their way.
+        if self.has_lost_metadata && !scene.broker.is_ready() {
+            self.position = Offset(0);
+            self.doomed.clear();
+        }
+
         let is_newer = scene.broker.is_ready() && scene.broker.metadata_position() > self.position;
         if !is_newer && deleted.is_empty() {
             return;
         }
 
         let logs = self.newest.logs().keys().chain(scene.broker.image().remote().logs().keys());
-        for log in logs.filter(|log| !is_claimed(**log)) {
-            let end = self.newest.log(*log).map(|remote| remote.end).unwrap_or_default();
-            self.excused.entry(*log).or_insert(end);
-        }
+        self.impaired.extend(logs.filter(|log| !is_claimed(**log)));
 
-        if !self.has_lost_metadata {
-            deleted.iter().for_each(|key| self.check_deletion(key));
+        for key in deleted.iter().filter(|key| self.doomed.contains(*key)) {
+            self.verdicts.extend(is_unused(&self.newest, key).map(|it| (IN_SOME_TIER, it)));
         }
         if is_newer {
             self.position = scene.broker.metadata_position();
@@ -145,12 +157,31 @@ impl Catalog {
         }
     }
 
-    /// Returns the offset below which the objects of a partition must have the committed records.
-    pub(crate) fn claimed_below(&self, log: LogId) -> Offset {
-        match self.has_lost_metadata {
-            true => Offset(0),
-            false => self.excused.get(&log).copied().unwrap_or(Offset(i64::MAX)),
+    fn note_committed(
+        &mut self,
+        scene: &Scene<'_>,
+        log: LogId,
+        known: &LogModel,
+        high: i64,
+        is_intact: bool,
+    ) {
+        let image = scene.broker.image();
+        let committed = self.committed.entry(log).or_default();
+        let Some(state) = image.partition(log).filter(|_| scene.broker.leads(log)) else {
+            return committed.extend(known, 0);
+        };
+
+        let epoch = self.epochs.entry(log).or_default();
+        *epoch = state.leader_epoch.max(*epoch);
+        let is_newest = state.leader_epoch == *epoch || self.has_lost_metadata;
+
+        let is_impaired = self.impaired.contains(&log) || self.has_lost_metadata;
+        if is_impaired && is_newest {
+            committed.forget_lost(known, image.remote().log(log).map_or(0, |remote| remote.end.0));
         }
+
+        let is_trusted = if is_impaired { is_newest } else { is_intact };
+        committed.extend(known, if is_trusted { high } else { 0 });
     }
 
     fn follow(&mut self, scene: &Scene<'_>) {
@@ -169,43 +200,33 @@ impl Catalog {
                 continue;
             };
 
-            let from = earlier.map_or(0, |earlier| earlier.start.0);
-            let has_deleted = remote.purpose == Purpose::Tier && remote.start.0 > from;
-            if has_deleted {
-                let partition = TopicPartition::new(topic.name.as_str(), log.partition);
-                self.removed.push((partition, remote.start.0));
-            }
-            let below = self.claimed_below(*log);
-            if from >= below.0 {
-                continue;
-            }
-
             let named = |why| format!("{}-{}: {why}", topic.name, log.partition);
-            let verdict = self.check_objects(*log, remote, below).map_err(named);
+            let verdict = self.check_objects(*log, remote).map_err(named);
             self.verdicts.extend((!remote.segments.is_empty()).then_some((IN_SOME_TIER, verdict)));
 
-            // The size of a log that has lost records is not known.
-            let is_known = !self.excused.contains_key(log)
-                || remote.start <= below && !topic.configs.contains_key("retention.bytes");
-            if has_deleted && is_known {
-                let verdict = self.check_start(topic, *log, from, remote.start.0);
+            let highest = self.starts.entry(*log).or_default();
+            let from = std::mem::replace(highest, remote.start.max(*highest));
+            if remote.purpose == Purpose::Tier && remote.start > from {
+                let partition = TopicPartition::new(topic.name.as_str(), log.partition);
+                self.removed.push((partition, remote.start.0));
+
+                // The objects of a tier that the metadata has forgotten are kept, but not served.
+                let from = if self.has_lost_metadata { from.max(remote.began) } else { from };
+                let verdict = self.check_start(topic, *log, from.0, remote.start.0);
                 self.verdicts.push((DELETED_WHEN_DUE, verdict.map_err(named)));
             }
         }
     }
 
     /// The objects must follow each other, and the new ones must have the committed batches.
-    fn check_objects(&mut self, log: LogId, remote: &RemoteLog, below: Offset) -> Verdict {
+    fn check_objects(&mut self, log: LogId, remote: &RemoteLog) -> Verdict {
         let committed = self.committed.entry(log).or_default();
         let mut next = remote.start;
 
         for segment in remote.segments.after(remote.start) {
-            if next >= below {
-                return Ok(());
-            }
-
             // The copy of a log may have a gap for a moment, where retention has overtaken it.
-            if segment.id.base > next && remote.purpose == Purpose::Tier {
+            if segment.id.base > next && remote.purpose == Purpose::Tier && !self.has_lost_metadata
+            {
                 return Err(format!(
                     "no object has the offsets from {next} to {}",
                     segment.id.base
@@ -219,12 +240,16 @@ impl Catalog {
                 let bytes = object.get(..segment.bytes as usize).filter(|it| batch::are_sound(it));
 
                 let found = batch::read_all(bytes.ok_or(format!("{key} is damaged"))?);
-                let verdict = committed.are(&found, segment.id.base.0, segment.end.min(below).0);
+
+                // A repair leaves out the records that lost metadata has deleted.
+                let deleted = self.starts.get(&log).filter(|_| found.is_empty());
+                let from = segment.id.base.max(deleted.copied().unwrap_or_default());
+                let verdict = committed.are(&found, from.0, segment.end.0);
                 verdict.map_err(|why| format!("{key}: {why}"))?;
             }
         }
 
-        match next < remote.end.min(below) {
+        match next < remote.end {
             true => Err(format!("the objects end at {next}, and not at {}", remote.end)),
             false => Ok(()),
         }
@@ -254,7 +279,7 @@ impl Catalog {
 
         let ends = [image.remote(), &self.newest].map(|it| it.tier(log).map(|tier| tier.end));
         let end = ends.into_iter().flatten().max().unwrap_or_default();
-        if start > end && end < self.claimed_below(log) {
+        if start > end {
             let story = format!(
                 "broker {} deletes {}-{} up to {start}, but the objects end at {end}",
                 scene.server + 1,
@@ -265,12 +290,24 @@ impl Catalog {
         }
     }
 
-    /// No damage of a log excuses the deletion of an object that is in use.
-    fn check_deletion(&mut self, key: &str) {
-        if let Some(Key::Segment(log, name)) = self.newest.owner.and_then(|owner| owner.parse(key))
-            && self.newest.log(log).is_some_and(|remote| remote.segments.contains(name))
-        {
-            self.verdicts.push((IN_SOME_TIER, Err(format!("{key} is in use, and was deleted"))));
-        }
+    /// No loss excuses the deletion of an object that the broker's own metadata names.
+    fn check_order_to_delete(&mut self, scene: &Scene<'_>, keys: &[String]) {
+        let catalog = scene.broker.image().remote();
+        let verdict = self.last_copies.check_deletion(&self.bucket, catalog, keys);
+        self.verdicts.extend(verdict.map(|it| (KEEPS_LAST_COPIES, it)));
+
+        let verdicts = keys.iter().filter_map(|key| is_unused(catalog, key));
+        self.verdicts.extend(verdicts.map(|it| (IN_SOME_TIER, it)));
+        self.doomed.extend(keys.iter().cloned());
     }
+}
+
+/// Checks that the metadata does not name a deleted object. Returns `None` if it has no records.
+fn is_unused(catalog: &RemoteCatalog, key: &str) -> Option<Verdict> {
+    let Key::Segment(log, name) = catalog.owner?.parse(key)? else { return None };
+
+    Some(match catalog.log(log).is_some_and(|remote| remote.segments.contains(name)) {
+        true => Err(format!("{key} is in use, and is deleted")),
+        false => Ok(()),
+    })
 }

@@ -11,7 +11,7 @@ pub(crate) struct CommittedBatches {
     pub(crate) batches: Vec<Written>,
     /// Whether some are missing or compacted, because only damaged disks had them at first.
     pub(crate) is_incomplete: bool,
-    /// The most bytes that a replica has had beyond them.
+    /// The most bytes that a replica has had beyond them, including those that are lost.
     pub(crate) most_uncommitted_bytes: u64,
     /// The offset below which some broker has compacted the log.
     pub(crate) compacted: i64,
@@ -28,6 +28,17 @@ impl CommittedBatches {
         self.batches.extend(committed);
         self.most_uncommitted_bytes =
             self.most_uncommitted_bytes.max(rest.iter().map(|it| it.size).sum());
+    }
+
+    /// Forgets the batches from `from` on that a leader has lost, so that others may take their offsets.
+    pub(crate) fn forget_lost(&mut self, log: &LogModel, from: i64) {
+        let from = from.max(log.batches.first().map_or(log.start, |first| first.base));
+        let claimed = self.batches.partition_point(|it| it.base < from);
+        let found = &log.batches[log.batches.partition_point(|it| it.base < from)..];
+        let same = self.batches[claimed..].iter().zip(found).take_while(|(old, new)| old == new);
+
+        let lost = self.batches.drain(claimed + same.count()..);
+        self.most_uncommitted_bytes += lost.map(|it| it.size).sum::<u64>();
     }
 
     pub(crate) fn end(&self) -> i64 {
@@ -73,4 +84,20 @@ fn only_compaction_may_leave_a_batch_out() {
     assert!(committed.are(&all[1..], 0, 3).is_ok());
     assert!(committed.are(&[Written { count: 0, producer_epoch: 9, ..all[0] }], 0, 1).is_ok());
     assert!(committed.are(&[Written { count: 0, ..all[1] }], 1, 2).is_err());
+}
+
+#[test]
+fn only_lost_offsets_may_get_other_batches() {
+    let old: Vec<Written> = (0..4).map(|base| Written::one(base, 1, 7)).collect();
+    let new = vec![old[0], old[1], Written::one(2, 2, 8)];
+    let leader = LogModel::of(new.clone(), 3);
+    let mut committed = CommittedBatches::default();
+    committed.extend(&LogModel::of(old.clone(), 4), 4);
+
+    committed.forget_lost(&leader, 3);
+    assert_eq!(committed.batches, old[..3], "an object has offset 2");
+
+    committed.forget_lost(&leader, 0);
+    committed.extend(&leader, 3);
+    assert_eq!((committed.batches, committed.most_uncommitted_bytes), (new, 200));
 }

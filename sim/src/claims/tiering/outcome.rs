@@ -2,7 +2,6 @@
 
 use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
-use quipu_core::log::Log;
 use quipu_core::storage::remote::keys::{Named as Key, OWNERS};
 
 use super::catalog::Catalog;
@@ -14,9 +13,8 @@ const MANIFESTS: usize = 2;
 /// Describes something that a leader has yet to upload.
 pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<String> {
     let copies = broker.remote_config().upload_interval_ms.is_some();
-    let is_claimed = |log: &Log| broker.leads(log.id()) && !catalog.excused.contains_key(&log.id());
 
-    broker.logs().filter(|(log, ..)| is_claimed(log)).find_map(|(log, name, _)| {
+    broker.logs().filter(|(log, ..)| broker.leads(log.id())).find_map(|(log, name, _)| {
         let topic = broker.image().topic_by_id(log.id().topic)?;
         let has_lag = topic.configs.keys().any(|config| config.starts_with("remote.copy.lag"));
 
@@ -29,9 +27,18 @@ pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<Strin
         let due = due.min(log.last_stable_offset());
         let end = catalog.newest.log(log.id()).map(|remote| remote.end);
 
-        (end < Some(due))
-            .then(|| format!("{name}-{} is uploaded to {end:?}, of {due}", log.id().partition))
+        let partition = format!("{name}-{}", log.id().partition);
+        let is_excused = || catalog.impaired.contains(&log.id()) && is_reported(broker, &partition);
+
+        (end < Some(due) && !is_excused())
+            .then(|| format!("{partition} is uploaded to {end:?}, of {due}"))
     })
+}
+
+/// Returns whether health says that a partition is not uploaded, as after damage on its disk.
+fn is_reported(broker: &Broker, partition: &str) -> bool {
+    let problems = broker.summary().remote_problems;
+    problems.iter().any(|problem| problem.split(' ').next() == Some(partition))
 }
 
 /// Describes the newest manifest if it lacks a change of the remote logs.
@@ -59,7 +66,7 @@ pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
         }
         Some(Key::Segment(log, name)) => catalog.newest.log(log).is_none_or(|remote| {
             // It may be the only copy of records that the partition has lost.
-            let is_beyond = name.end > remote.end && catalog.excused.contains_key(&log);
+            let is_beyond = name.end > remote.end && catalog.impaired.contains(&log);
             let mut segments = remote.segments.after(remote.start.max(name.id.base));
 
             !is_beyond && !segments.any(|segment| segment.name() == name)

@@ -111,16 +111,11 @@ impl Restored {
 
     /// Checks T5.
     pub(crate) fn has_prefixes(&self, catalog: &Catalog) -> Verdict {
-        let is_claimed = |log: &RestoredLog| log.offsets.start < catalog.claimed_below(log.id).0;
-
-        for partition in self.report.partitions.iter().filter(|it| !it.lost.is_empty()) {
-            let of = TopicPartition::new(partition.topic.as_str(), partition.partition);
-            if self.logs.get(&of).is_some_and(is_claimed) {
-                return Err(format!("{of} lacks {:?}", partition.lost));
-            }
+        if let Some(it) = self.report.partitions.iter().find(|it| !it.lost.is_empty()) {
+            return Err(format!("{}-{} lacks {:?}", it.topic, it.partition, it.lost));
         }
 
-        for (of, log) in self.logs.iter().filter(|(_, log)| is_claimed(log)) {
+        for (of, log) in &self.logs {
             self.is_prefix(catalog, log).map_err(|why| format!("{of} after a restore: {why}"))?;
         }
         Ok(())
@@ -174,8 +169,7 @@ impl Restored {
             return Err(format!("it has a commit marker of its own: {marker:?}"));
         }
 
-        let below = end.min(catalog.claimed_below(log.id).0);
-        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, below))
+        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, end))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Gives a plan a faulty bucket, tiered topics, and copies for a restore. The rest of the plan is that
-//! of the same seed without them, except that a single broker may lose metadata.
+//! of the same seed without them, except that a single broker may lose metadata, and that clocks mostly
+//! agree where there are transactions.
 
-use super::pair;
+use super::{CLOCKS_AGREE_MS, pair};
 use crate::bucket::BucketFaults;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
@@ -18,7 +19,8 @@ impl Plan {
 
         // The previous release refuses tiered topics.
         let tiers = self.servers.iter().all(|server| server.upgraded_at_ms == 0);
-        let copies = !tiers || rng.percent(70);
+        let has_transactions = self.users.iter().any(|it| matches!(it.does, Deeds::Process(_)));
+        let copies = !tiers || rng.percent(70) || has_transactions;
 
         let configs = draw_broker_configs(&mut rng, self.load_ms, copies);
         self.servers.iter_mut().for_each(|server| server.configs.extend(configs.clone()));
@@ -44,7 +46,16 @@ impl Plan {
             let what = Fault::RollBack { server: 0, ms, down_ms: between(&mut rng, 10, 2_000) };
             self.faults.push(FaultPlan { at_ms, what });
         }
+        if has_transactions && rng.percent(85) {
+            self.let_clocks_agree();
+        }
         self
+    }
+
+    /// A restore promises whole transactions only then.
+    fn let_clocks_agree(&mut self) {
+        self.servers.iter_mut().for_each(|server| server.off_ms %= CLOCKS_AGREE_MS);
+        self.faults.retain(|fault| !matches!(fault.what, Fault::Jump { .. }));
     }
 }
 
