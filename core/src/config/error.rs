@@ -78,6 +78,15 @@ pub enum ConfigError {
          set local.retention.ms and local.retention.bytes to -2 with it"
     )]
     LocalRetentionWithoutCopies,
+    /// Uploads would wait for longer than the disks keep the records.
+    #[error(
+        "remote.copy.lag.{unit} must not be greater than local.retention.{unit}; lower it, or set it \
+         to -1"
+    )]
+    CopyLag {
+        /// The end of both names.
+        unit: &'static str,
+    },
     /// A compacted topic would be tiered.
     #[error(
         "remote.storage.enable needs cleanup.policy=delete: compacted topics stay complete on the \

@@ -145,7 +145,32 @@ impl TopicTiering {
             _ if keeps_less && self.is_copy_disabled => {
                 Err(ConfigError::LocalRetentionWithoutCopies)
             }
-            _ => Ok(()),
+            _ => self.check_lags(ms, bytes),
         }
     }
+
+    fn check_lags(&self, ms: Option<i64>, bytes: Option<u64>) -> Result<(), ConfigError> {
+        let lag_bytes = u64::try_from(self.lag_bytes).unwrap_or(0);
+
+        if self.local_age_ms(ms).is_some_and(|local| self.lag_ms > local) {
+            return Err(ConfigError::CopyLag { unit: "ms" });
+        }
+        if self.local_size(bytes).is_some_and(|local| lag_bytes > local) {
+            return Err(ConfigError::CopyLag { unit: "bytes" });
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn uploads_may_not_lag_beyond_the_local_retention() {
+    let lagging = TopicTiering { lag_ms: 20, lag_bytes: 30, ..TopicTiering::OFF };
+
+    assert_eq!(lagging.check(None, None), Ok(()));
+    assert_eq!(lagging.check(Some(20), Some(30)), Ok(()));
+    assert_eq!(lagging.check(Some(19), None), Err(ConfigError::CopyLag { unit: "ms" }));
+    assert_eq!(
+        TopicTiering { local_bytes: 29, ..lagging }.check(None, None),
+        Err(ConfigError::CopyLag { unit: "bytes" })
+    );
 }
