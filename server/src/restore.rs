@@ -33,7 +33,7 @@ use crate::{descriptors, signals};
 /// The exit code of a restore that has left out missing or damaged objects.
 const INCOMPLETE: u8 = 3;
 /// What an empty directory may have all the same.
-const NO_DATA: [&str; 2] = ["lost+found", ".lock"];
+const NO_DATA: [&str; 3] = ["lost+found", ".lock", unfinished_restore::MARKER];
 
 /// Flags of `quipu restore`.
 #[derive(Args, Debug)]
@@ -150,7 +150,6 @@ impl RestoreArgs {
         };
         let Some(held) = held else { return write(restore, &mut Discard).map_err(Failure::Plan) };
 
-        unfinished_restore::begin(held.path())?;
         let report = write(restore, &mut self.open(&held)?).map_err(Failure::Write)?;
         unfinished_restore::end(held.path())?;
 
@@ -197,14 +196,16 @@ impl RestoreArgs {
     }
 }
 
+/// Locks an empty directory and marks it, so that no broker starts there before the restore has ended.
 fn hold_empty(path: &Path) -> Result<DataDir, Failure> {
-    unfinished_restore::check(path)?;
-
     let is_data =
         |entry: &std::fs::DirEntry| !NO_DATA.iter().any(|name| entry.file_name() == *name);
 
     match std::fs::read_dir(path).map(|entries| entries.flatten().any(|entry| is_data(&entry))) {
-        Ok(true) => return Err(Failure::NotEmpty(path.to_path_buf())),
+        Ok(true) => {
+            unfinished_restore::check(path)?;
+            return Err(Failure::NotEmpty(path.to_path_buf()));
+        }
         Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
             return Err(Failure::Unreadable { path: path.to_path_buf(), cause });
         }
@@ -212,7 +213,9 @@ fn hold_empty(path: &Path) -> Result<DataDir, Failure> {
     }
 
     file_modes::close_new_files();
-    Ok(DataDir::hold(path)?)
+    let held = DataDir::hold(path)?;
+    unfinished_restore::begin(held.path())?;
+    Ok(held)
 }
 
 fn time(text: &str) -> Result<Timestamp, TimeError> {

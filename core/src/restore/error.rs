@@ -17,9 +17,15 @@ pub enum RestoreError {
     NoManifest,
     /// No manifest has the number that was asked for.
     #[error(
-        "no manifest has the number {0}; a key in the directory manifests ends with its number"
+        "no manifest has the number {wanted}; there are: {}",
+        .found.iter().map(Offset::to_string).collect::<Vec<_>>().join(", ")
     )]
-    NoSuchManifest(Offset),
+    NoSuchManifest {
+        /// That number.
+        wanted: Offset,
+        /// The numbers of all manifests.
+        found: Vec<Offset>,
+    },
     /// The store has failed, or no manifest can be read.
     #[error(transparent)]
     Remote(#[from] RemoteError),

@@ -42,8 +42,8 @@ impl<'a> Source<'a> {
         'listing: for _ in 0..LISTINGS {
             damaged_manifests.clear();
 
-            for key in manifest_keys(store, owner, number)?.iter().rev() {
-                match read_manifest(store, key) {
+            for id in wanted(list_manifests(store, owner)?, number)?.into_iter().rev() {
+                match read_manifest(store, &owner.manifest_key(id)) {
                     Ok((head, image)) => {
                         return Ok(Source {
                             store,
@@ -63,8 +63,7 @@ impl<'a> Source<'a> {
             break;
         }
 
-        let missing = number.map_or(RestoreError::NoManifest, RestoreError::NoSuchManifest);
-        Err(damaged_manifests.into_iter().next().map_or(missing, Into::into))
+        Err(damaged_manifests.into_iter().next().map_or(RestoreError::NoManifest, Into::into))
     }
 
     /// Returns the newest known objects of a partition, unless it has been deleted.
@@ -90,11 +89,18 @@ impl<'a> Source<'a> {
     }
 }
 
-fn manifest_keys(
-    store: &dyn ObjectStore,
-    owner: Owner,
-    number: Option<Offset>,
-) -> RemoteResult<Vec<String>> {
+/// Returns the manifests with this number, or all.
+fn wanted(all: Vec<ManifestId>, number: Option<Offset>) -> Result<Vec<ManifestId>, RestoreError> {
+    let Some(wanted) = number.filter(|_| !all.is_empty()) else { return Ok(all) };
+    let found: Vec<Offset> = all.iter().map(|id| id.number).collect();
+
+    match found.contains(&wanted) {
+        true => Ok(all.into_iter().filter(|id| id.number == wanted).collect()),
+        false => Err(RestoreError::NoSuchManifest { wanted, found }),
+    }
+}
+
+fn list_manifests(store: &dyn ObjectStore, owner: Owner) -> RemoteResult<Vec<ManifestId>> {
     let mut keys: Vec<String> = Vec::new();
 
     loop {
@@ -103,11 +109,11 @@ fn manifest_keys(
         keys.extend(page);
 
         if is_last {
-            let is_wanted = |id: ManifestId| number.is_none_or(|number| id.number == number);
-            keys.retain(
-                |key| matches!(owner.parse(key), Some(Named::Manifest(id)) if is_wanted(id)),
-            );
-            return Ok(keys);
+            let id_of = |key: &String| match owner.parse(key)? {
+                Named::Manifest(id) => Some(id),
+                Named::Segment(..) => None,
+            };
+            return Ok(keys.iter().filter_map(id_of).collect());
         }
     }
 }

@@ -7,7 +7,8 @@ use std::{fs, io};
 use super::error::DataDirError;
 use crate::disk::sync_directory;
 
-const MARKER: &str = "restore-is-unfinished";
+/// The name of the file.
+pub(crate) const MARKER: &str = "restore-is-unfinished";
 
 /// Refuses a directory that a restore has not finished.
 pub(crate) fn check(directory: &Path) -> Result<(), DataDirError> {

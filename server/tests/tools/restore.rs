@@ -93,3 +93,20 @@ fn interrupted_restore_is_neither_served_nor_continued() {
         assert!(refusal.contains("`quipu restore` has not finished writing"), "{refusal}");
     }
 }
+
+#[test]
+fn restore_that_ends_before_its_first_write_is_not_served_and_can_be_repeated() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    let into = ["--data-dir", data.to_str().unwrap()];
+
+    let failed = restore(Path::new(FROZEN), &[&into[..], &["--manifest", "999"]].concat());
+    let refusal = String::from_utf8(failed.stderr).unwrap();
+    assert!(refusal.contains("no manifest has the number 999; there are: 10, 13"), "{refusal}");
+
+    let serve = quipu().args(["serve", "--listen", "127.0.0.1:0"]).args(into).output().unwrap();
+    let refusal = String::from_utf8(serve.stderr).unwrap();
+    assert!(refusal.contains("`quipu restore` has not finished writing"), "{refusal}");
+
+    assert!(restore(Path::new(FROZEN), &into).status.success());
+}
