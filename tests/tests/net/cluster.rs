@@ -316,6 +316,13 @@ fn node_with_its_own_cluster_is_refused_with_advice() {
         let told = |why: &str| why.contains("made-up-by-4") && why.contains("empty data directory");
         links.len() == 3 && links.values().all(|link| link.last_error.as_deref().is_some_and(told))
     });
+
+    // Until it had read its metadata, it greeted without a cluster. The members see the end of that
+    // connection and refuse the next one in either order.
+    wait_until("no member has a link to it", || {
+        members.iter().all(|m| !m.node().links().contains_key(&BrokerId(4)))
+    });
     assert_eq!(other.node().phase(), Phase::Starting);
-    assert!(members.iter().all(|m| !m.node().links().contains_key(&BrokerId(4))));
+    assert_eq!(other.cluster().as_deref(), Some("made-up-by-4"));
+    assert_eq!(other.leader(), None);
 }
