@@ -3,7 +3,9 @@
 //! This file uses only `std` and `rustix`, so that `cargo xtask test platforms` can compile it for
 //! other targets in seconds. No other file of the server depends on the target.
 
-pub(crate) use system::{max_open_files, socket_address, sync_all, sync_data};
+pub(crate) use system::{
+    lower_thread_priority, max_open_files, socket_address, sync_all, sync_data,
+};
 
 #[cfg(target_os = "linux")]
 mod system {
@@ -12,6 +14,8 @@ mod system {
     use std::io;
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::SocketAddr;
+
+    use rustix::process::{getpid, getpriority_process, setpriority_process};
 
     /// Makes the contents and the length of a file durable.
     pub(crate) fn sync_data(file: &File) -> io::Result<()> {
@@ -33,6 +37,13 @@ mod system {
         match name.as_encoded_bytes().strip_prefix(b"@") {
             Some(name) => SocketAddr::from_abstract_name(name),
             None => SocketAddr::from_pathname(name),
+        }
+    }
+
+    /// Makes this thread nicer than its process by so much, if the system allows it.
+    pub(crate) fn lower_thread_priority(niceness: i32) {
+        if let Ok(usual) = getpriority_process(Some(getpid())) {
+            let _ = setpriority_process(None, usual + niceness);
         }
     }
 }
@@ -76,4 +87,7 @@ mod system {
     pub(crate) fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
         SocketAddr::from_pathname(name)
     }
+
+    /// Does nothing: here all threads of a process have the same niceness.
+    pub(crate) fn lower_thread_priority(_niceness: i32) {}
 }

@@ -27,6 +27,7 @@ use tokio::runtime::Runtime;
 use self::directory::Listing;
 use self::error::{ENDPOINT, StoreError, explain};
 use self::location::Location;
+use crate::platform;
 
 const TIMEOUT: &str = "quipu.remote.request.timeout.ms";
 /// A transfer may take as long as at this rate, besides the time limit of a request.
@@ -77,7 +78,7 @@ impl Bucket {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().thread_name("quipu-remote");
         if usage == Use::Broker {
-            builder.on_thread_start(yield_to_other_threads);
+            builder.on_thread_start(|| platform::lower_thread_priority(NICENESS));
         }
         let runtime = Box::leak(Box::new(builder.build().map_err(StoreError::Threads)?));
 
@@ -251,16 +252,5 @@ impl ObjectStore for Bucket {
 impl RemoteStorage for Bucket {
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
         self.runtime.spawn_blocking(work);
-    }
-}
-
-/// Only Linux has a priority for each thread. The work is right without it.
-fn yield_to_other_threads() {
-    use rustix::process::{getpid, getpriority_process, setpriority_process};
-
-    if cfg!(target_os = "linux")
-        && let Ok(usual) = getpriority_process(Some(getpid()))
-    {
-        let _ = setpriority_process(None, usual + NICENESS);
     }
 }
