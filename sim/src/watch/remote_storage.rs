@@ -7,6 +7,8 @@ use quipu_core::storage::ops::StoreOp;
 
 use super::Watch;
 use crate::claims::tiering::is_tiered;
+use crate::committed_partitions::CommittedPartitions;
+use crate::log_model::BrokerModel;
 use crate::scene::Scene;
 
 impl Watch {
@@ -21,17 +23,15 @@ impl Watch {
 
         if let Some(catalog) = &mut self.catalog {
             let is_intact = |log| !self.partitions.replicas.is_damaged(log, scene.server);
-            catalog.told(scene, &self.models[scene.server], effect, is_intact);
+            let is_claimed = |log| is_claimed(&self.models, &self.partitions, scene, log);
+            catalog.told(scene, &self.models[scene.server], effect, is_intact, is_claimed);
         }
     }
 
     /// Checks the claims T1 and T2 after a step.
     pub(super) fn check_tiers(&mut self, scene: &Scene<'_>) {
         let Some(catalog) = &mut self.catalog else { return };
-        let is_claimed = |log: LogId| match &self.models[..] {
-            [only] => !scene.is_damaged(only, log),
-            _ => self.partitions.get(log).is_some(),
-        };
+        let is_claimed = |log| is_claimed(&self.models, &self.partitions, scene, log);
 
         let is_single = self.models.len() == 1;
         catalog.is_torn |= !is_single && self.partitions.forgot;
@@ -43,5 +43,18 @@ impl Watch {
             self.applied.insert(claim.0);
             self.check(claim, verdict);
         }
+    }
+}
+
+/// Returns whether a log must still have all its committed records.
+fn is_claimed(
+    models: &[BrokerModel],
+    partitions: &CommittedPartitions,
+    scene: &Scene<'_>,
+    log: LogId,
+) -> bool {
+    match models {
+        [only] => !scene.is_damaged(only, log),
+        _ => partitions.get(log).is_some(),
     }
 }

@@ -93,13 +93,15 @@ impl Catalog {
         }
     }
 
-    /// Notes an effect that `model` includes. `is_intact` says whether the broker's log can be trusted.
+    /// Notes an effect that `model` includes. `is_intact` says whether the broker's log can be trusted,
+    /// and `is_claimed` whether the partition still has all committed records.
     pub(crate) fn told(
         &mut self,
         scene: &Scene<'_>,
         model: &BrokerModel,
         effect: &Effect,
         is_intact: impl Fn(LogId) -> bool,
+        is_claimed: impl Fn(LogId) -> bool,
     ) {
         let (log, high) = match effect {
             Effect::Note(Note::Committed { log, high }) => (*log, high.0),
@@ -119,6 +121,9 @@ impl Catalog {
             _ => return,
         };
 
+        if self.newest.log(log).is_some() && !is_claimed(log) {
+            self.impaired.insert(log);
+        }
         if let Some(known) = model.logs.get(&log)
             && log != LogId::METADATA
         {
@@ -130,12 +135,9 @@ impl Catalog {
     pub(crate) fn stepped(&mut self, scene: &Scene<'_>, is_claimed: impl Fn(LogId) -> bool) {
         self.latest_ms = self.latest_ms.max(scene.now.wall.0);
         let deleted = self.bucket.take_deleted();
-        if self.is_torn {
-            return self.last_copies.note(scene.broker.image().remote());
-        }
 
         // A single broker may start with older metadata, while deletions are still on their way.
-        if self.has_lost_metadata && !scene.broker.is_ready() {
+        if self.has_lost_metadata && !self.is_torn && !scene.broker.is_ready() {
             self.position = Offset(0);
             self.doomed.clear();
         }
@@ -148,12 +150,16 @@ impl Catalog {
         let logs = self.newest.logs().keys().chain(scene.broker.image().remote().logs().keys());
         self.impaired.extend(logs.filter(|log| !is_claimed(**log)));
 
+        let others = self.verdicts.len();
         for key in deleted.iter().filter(|key| self.doomed.contains(*key)) {
             self.verdicts.extend(is_unused(&self.newest, key).map(|it| (IN_SOME_TIER, it)));
         }
         if is_newer {
             self.position = scene.broker.metadata_position();
             self.follow(scene);
+        }
+        if self.is_torn {
+            self.verdicts.truncate(others);
         }
     }
 
