@@ -53,7 +53,14 @@ pub(super) fn review(led: &mut LedLog, epoch: LeaderEpoch, source: &Source<'_>) 
         None => {}
         Some(_) if needs_rewrite(led, epoch, source) && has_begun_anew => led.surveyed = sound,
         Some(_) if needs_rewrite(led, epoch, source) => {}
-        Some(Finding::Nothing { .. }) => led.surveyed = sound.filter(|_| !has_gap),
+        Some(Finding::Nothing { has_later_objects }) => {
+            // The object of an interrupted upload is kept until others have its records, and its
+            // segment may stay open for days.
+            if *has_later_objects {
+                led.copy_to = led.copy_to.max(local.end());
+            }
+            led.surveyed = sound.filter(|_| !has_gap);
+        }
         Some(Finding::OnDisk(from)) if *from < local.start().max(remote.start) => {
             led.surveyed = None;
         }
