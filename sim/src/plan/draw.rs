@@ -76,6 +76,7 @@ impl Plan {
             bucket: None,
         }
         .tuned()
+        .with_writable_dead_letters()
         .with_strict_limits()
         .with_logins()
         .with_disks()

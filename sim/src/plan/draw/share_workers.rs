@@ -2,10 +2,14 @@
 //! so all other plans are the same with and without it.
 
 use super::pair;
-use crate::plan::{Deeds, ServerPlan, UserPlan};
+use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::share_worker::{DEAD_LETTER_TOPIC, ShareWorkerPlan};
 use crate::workload::topic_plan::TopicPlan;
+
+/// The most by which two clocks differ before they jump, with their drift, in milliseconds.
+const CLOCKS_BEGIN_APART_MS: i64 = 3 * 3_600_000;
 
 /// Draws the workers. In a long plan their sessions would end between any two requests.
 pub(super) fn draw_share_workers(
@@ -52,6 +56,26 @@ pub(super) fn draw_share_workers(
         users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Share(plan), login: None });
     }
     draw_limits(&mut rng, servers);
+}
+
+impl Plan {
+    /// Lets the dead-letter topic take the timestamps of every broker. No jump of a clock is healed,
+    /// and a group waits for as long as its letters are refused.
+    pub(super) fn with_writable_dead_letters(mut self) -> Plan {
+        let jump_ms = |fault: &FaultPlan| match fault.what {
+            Fault::Jump { by_ms, .. } => by_ms.abs(),
+            _ => 0,
+        };
+        let apart_ms = CLOCKS_BEGIN_APART_MS + self.faults.iter().map(jump_ms).sum::<i64>();
+        let has_group = self.users.iter().any(|user| matches!(user.does, Deeds::Share(_)));
+
+        for (name, value) in self.servers.iter_mut().flat_map(|server| &mut server.configs) {
+            if has_group && name == "log.message.timestamp.after.max.ms" {
+                *value = value.parse().unwrap_or(0).max(apart_ms).to_string();
+            }
+        }
+        self
+    }
 }
 
 /// Gives most groups a dead-letter topic. Returns it, unless the brokers create it.
