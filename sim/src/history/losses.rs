@@ -39,6 +39,17 @@ impl History {
         self.lost_metadata || !self.impaired.is_empty()
     }
 
+    /// Returns the highest start that a partition has had, if lost metadata may have taken it back, or
+    /// else 0. The records that were deleted then do not return.
+    pub fn forgotten_start(&self, partition: &TopicPartition) -> i64 {
+        if !self.lost_metadata {
+            return 0;
+        }
+
+        let observed = self.trims.iter().filter(|it| it.partition == *partition && !it.is_asked);
+        observed.map(|trim| trim.offset).max().unwrap_or(0)
+    }
+
     /// Records that the records of a partition may be lost from an offset on.
     pub fn excuse_from(&mut self, partition: TopicPartition, from: i64) {
         self.impaired.insert(partition.clone());

@@ -17,6 +17,7 @@ pub fn check(history: &History) -> Verdict {
         }
         let found: BTreeMap<u64, i64> =
             log.records.iter().map(|(offset, number, _)| (*number, *offset)).collect();
+        let start = log.start.max(history.forgotten_start(of));
         let sends = history
             .sends
             .iter()
@@ -25,10 +26,10 @@ pub fn check(history: &History) -> Verdict {
         for (number, sent) in sends {
             let Fate::Done(offset) = sent.fate else { continue };
             let deleted = match offset {
-                Some(offset) => offset < log.start,
+                Some(offset) => offset < start,
                 // The record was acknowledged late, as a duplicate whose offset the broker no
                 // longer knew.
-                None => log.start > 0,
+                None => start > 0,
             };
             let from = history.excused.get(of).copied().unwrap_or(i64::MAX);
             let shared =
@@ -116,6 +117,7 @@ fn is_there(number: u64, sent: &Sent, told: Option<i64>, found: Option<i64>) -> 
 mod tests {
     use super::*;
     use crate::claims::history::tests::{log, sent};
+    use crate::history::Trim;
 
     fn history(fate: Fate, records: &[(i64, u64)], start: i64) -> History {
         let mut history = History { sends: vec![sent(fate)], ..History::default() };
@@ -127,6 +129,25 @@ mod tests {
     fn lost_acknowledged_record_breaks_the_claim() {
         assert!(check(&history(Fate::Done(Some(0)), &[], 0)).is_err());
         assert!(check(&history(Fate::Done(Some(0)), &[(0, 7), (1, 0)], 0)).is_err());
+    }
+
+    #[test]
+    fn deleted_record_need_not_return_with_older_metadata() {
+        let deleted_below = |offset, lost_metadata| {
+            let partition = sent(Fate::Open).partition;
+            let fate = Fate::Done(Some(offset));
+            let trim = Trim { partition, offset, at: 0, done_at: 0, fate, is_asked: false };
+
+            check(&History {
+                trims: vec![trim],
+                lost_metadata,
+                ..history(Fate::Done(Some(3)), &[], 0)
+            })
+        };
+
+        assert!(deleted_below(4, true).is_ok());
+        assert!(deleted_below(3, true).is_err());
+        assert!(deleted_below(4, false).is_err());
     }
 
     #[test]

@@ -23,13 +23,21 @@ pub fn check(history: &History) -> Verdict {
         // ledger, a record that the progress probe has sent twice supersedes its first copy.
         let may_skip =
             is_compacted(of) || transactional.contains(&of.topic) || &*of.topic == COMPACTED_LEDGER;
-        in_order(log.records.iter().map(|r| r.0), may_skip)
+        let gaps_below = if may_skip { i64::MAX } else { history.forgotten_start(of) };
+        in_order(log.records.iter().map(|r| r.0), gaps_below)
             .map_err(|why| format!("{of}: {why}"))?;
     }
     let mut last: BTreeMap<(usize, u64, u64, &TopicPartition), i64> = BTreeMap::new();
+    let mut forgotten: BTreeMap<&TopicPartition, i64> = BTreeMap::new();
     for poll in &history.polls {
         let of = (poll.by.0, poll.by.1, poll.run, &poll.partition);
-        follows(poll, last.insert(of, poll.next))?;
+        let gaps_below = match is_compacted(&poll.partition) {
+            true => i64::MAX,
+            false => *forgotten
+                .entry(&poll.partition)
+                .or_insert_with(|| history.forgotten_start(&poll.partition)),
+        };
+        follows(poll, last.insert(of, poll.next), gaps_below)?;
         // Other records may take the offsets of records that a damaged disk has lost.
         let lost = history.excused.get(&poll.partition).copied().unwrap_or(i64::MAX);
         for (offset, number) in poll.records.iter().filter(|(offset, _)| *offset < lost) {
@@ -47,13 +55,13 @@ pub fn check(history: &History) -> Verdict {
 
 /// Checks that a poll has no gaps, and continues where the previous poll of the same reader and run
 /// ended.
-fn follows(poll: &Poll, before: Option<i64>) -> Verdict {
+fn follows(poll: &Poll, before: Option<i64>, gaps_below: i64) -> Verdict {
     let of = format!("{} as user {:?} reads it", poll.partition, poll.by);
     let offsets = poll.records.iter().map(|r| r.0);
-    in_order(offsets, is_compacted(&poll.partition)).map_err(|why| format!("{of}: {why}"))?;
+    in_order(offsets, gaps_below).map_err(|why| format!("{of}: {why}"))?;
     let first = poll.records.first().map_or(poll.next, |r| r.0);
     match before {
-        Some(before) if before != first && !(is_compacted(&poll.partition) && before < first) => {
+        Some(before) if before != first && !(before < first && first <= gaps_below) => {
             Err(format!("{of}: offset {first} follows, but {before} was next"))
         }
         _ => Ok(()),
@@ -65,11 +73,11 @@ fn is_compacted(partition: &TopicPartition) -> bool {
     &*partition.topic == COMPACTED
 }
 
-/// Checks that offsets follow each other. With `may_skip`, some may be missing.
-fn in_order(offsets: impl Iterator<Item = i64>, may_skip: bool) -> Verdict {
+/// Checks that offsets follow each other. Those below `gaps_below` may be missing.
+fn in_order(offsets: impl Iterator<Item = i64>, gaps_below: i64) -> Verdict {
     let mut last: Option<i64> = None;
     for offset in offsets {
-        let follows = |last: i64| last + 1 == offset || may_skip && last < offset;
+        let follows = |last: i64| last + 1 == offset || last < offset && offset <= gaps_below;
         if let Some(last) = last.filter(|last| !follows(*last)) {
             return Err(format!("offset {offset} follows {last}"));
         }
@@ -93,6 +101,13 @@ mod tests {
             next,
             end: 9,
         }
+    }
+
+    #[test]
+    fn only_deleted_offsets_may_be_skipped() {
+        assert!(in_order([3, 7, 8].into_iter(), 7).is_ok());
+        assert!(in_order([3, 8].into_iter(), 7).is_err());
+        assert!(in_order([3, 2].into_iter(), 7).is_err());
     }
 
     fn read(polls: &[Poll]) -> Verdict {
