@@ -1,6 +1,5 @@
 //! The links between brokers on madsim: two brokers exchange messages, are cut off from one
 //! another, and exchange messages again. Then one of them is killed and comes back.
-#![cfg(madsim)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

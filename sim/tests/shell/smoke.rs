@@ -1,6 +1,5 @@
 //! The real shell on madsim: a node serves a client over simulated TCP, is killed and starts again,
 //! and the record is still there.
-#![cfg(madsim)]
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Runs whole nodes and real clients on madsim with `quipu-sim shell`: each seed in its own
 //! process, and every tenth one twice.
-#![cfg(madsim)]
 
 use std::process::Command;
 
