@@ -1,5 +1,5 @@
 //! Planted bugs: each patch in `sim/mutants` plants a historical bug in a copy of the sources,
-//! which a claim must detect.
+//! which a claim must detect. The copy is built once, with each bug behind a switch.
 //!
 //! A claim named in the patch detects the bug if it breaks in a seed in which nothing breaks
 //! without the bug.
@@ -7,7 +7,10 @@
 mod check;
 mod patch;
 mod pipe;
+mod record;
 mod search;
+mod stored_plan;
+mod switches;
 mod table;
 mod verdict;
 mod workshop;
@@ -16,19 +19,21 @@ use std::path::Path;
 
 pub use check::check_types;
 pub use patch::PlantedBug;
-pub use search::serve;
+pub use search::{serve, serve_stored};
 pub use table::Table;
 pub use verdict::{Detection, Row};
 pub use workshop::Workshop;
 
 use crate::batch;
+use crate::plan::Plan;
 use crate::rng::Rng;
-use crate::run;
+use record::Recorder;
+use search::Program;
 
 /// The effort to spend on detecting a bug.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The first seed.
+    /// The first seed of a search. A stored plan has its own.
     pub from: u64,
     /// The number of seeds after which a bug counts as undetected.
     pub limit: u64,
@@ -64,36 +69,57 @@ pub fn check_apply(root: &Path) -> Result<(), String> {
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 
-/// Plants a bug, and searches for a seed in which a claim that should detect it breaks.
+/// Where the plans come from that should detect a bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Plans {
+    /// The stored plan of the bug runs under its own seed, and then under the following ones.
+    Stored,
+    /// Each seed draws a plan.
+    Drawn,
+}
+
+/// Builds the workshop with only this bug, and searches drawn seeds for it.
+#[deprecated(note = "build all bugs at once with `Workshop::with_switches`, and call `detect`")]
 pub fn judge(bug: PlantedBug, workshop: &Workshop, options: &Options) -> Row {
-    let outcome = detect(&bug, workshop, options);
-    Row { bug, outcome }
+    let bugs = std::slice::from_ref(&bug);
+    let built = workshop.update(bugs).and_then(|()| workshop.build(bugs, options.jobs));
+
+    let detected = built.and_then(|()| detect(&bug, workshop, Plans::Drawn, options));
+    Row { bug, outcome: detected.map(|(detection, _)| detection) }
 }
 
-fn detect(bug: &PlantedBug, workshop: &Workshop, options: &Options) -> Result<Detection, String> {
-    let program = workshop.build(bug, options.jobs)?;
-    let seeds = options.from..options.from.saturating_add(options.limit);
-    let found = search::search(&program, bug, &seeds, options.jobs)?;
+/// Runs seeds until a claim breaks that should detect the bug. Also returns the plan in which it
+/// broke. The workshop must have been built.
+pub fn detect(
+    bug: &PlantedBug,
+    workshop: &Workshop,
+    plans: Plans,
+    options: &Options,
+) -> Result<(Detection, Plan), String> {
+    let file = (plans == Plans::Stored).then(|| bug.plan_path());
+    let file = file.as_deref();
+    let from = file.map(stored_plan::read).transpose()?.map_or(options.from, |plan| plan.seed);
+    let seeds = from..from.saturating_add(options.limit);
 
-    verdict::of_seeds(bug, &seeds, found, |seed| clean(bug, workshop, seed))
+    let program = Program { path: workshop.program(bug), bug };
+    let mut found = program.with_bug(file, &seeds, options.jobs)?;
+    let plan = found.plan.take().unwrap_or_default();
+
+    let detection = verdict::of_seeds(bug, &seeds, found, |seed| {
+        program.without_bug(file, seed).map_or_else(Some, |clean| clean.first_broken())
+    })?;
+    let plan = serde_json::from_str(&plan).map_err(|e| format!("the reported plan: {e}"))?;
+    Ok((detection, plan))
 }
 
-/// Returns the claim that breaks in a seed without the bug, if any. The runner was built from the
-/// unchanged sources, but without the shell.
-fn clean(bug: &PlantedBug, workshop: &Workshop, seed: u64) -> Option<String> {
-    if !bug.in_shell {
-        let broken = run::run(bug.brokers.plan(seed), false).broken;
-        return broken.map(|b| format!("{}: {}", b.claim, b.story));
-    }
-    let built = workshop.build_clean(true, 1);
-    let found = built.and_then(|program| search::search(&program, bug, &(seed..seed + 1), 1));
-    match found {
-        Ok(found) => found
-            .seen
-            .into_iter()
-            .chain(found.others)
-            .next()
-            .map(|(_, b)| format!("{}: {}", b.claim, b.story)),
-        Err(why) => Some(why),
-    }
+/// Shrinks a plan that detects the bug for about `events` simulated events, and stores it.
+pub fn record(
+    bug: &PlantedBug,
+    workshop: &Workshop,
+    plan: Plan,
+    events: u64,
+) -> Result<(), String> {
+    let program = Program { path: workshop.program(bug), bug };
+    let shrunk = Recorder::new(&program, workshop.trial_plan(bug), plan, events).shrink();
+    stored_plan::write(&bug.plan_path(), &shrunk)
 }

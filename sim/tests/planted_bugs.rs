@@ -23,6 +23,10 @@ fn every_planted_bug_applies() {
     if let Err(why) = planted_bugs::check_apply(root()) {
         panic!("planted bugs are to be brought up to date:\n{why}");
     }
+
+    let target = TempDir::new().expect("a temporary directory");
+    let all = planted_bugs::named(root(), &[]).expect("the list of planted bugs");
+    Workshop::with_switches(root(), target.path(), &all).expect("each bug fits behind a switch");
 }
 
 #[test]
@@ -196,10 +200,9 @@ fn checkout_sees_its_changes_after_a_check_of_the_copy() {
     bench.write("examples/until_broken.rs", "fn main() {}\n");
     assert!(bench.cargo(&["generate-lockfile"]));
 
-    // The bug is outside the library. Removing it would otherwise touch the copy's `lib.rs`, and
-    // make cargo compile the library again in any case.
+    bench.write("src/a.rs", "fn a() {\n    two();\n}\n");
     let workshop = bench.open();
-    let bug = bench.patch("two", "2");
+    let bug = bench.patch_file("src/a.rs", "@@ -1,3 +1,2 @@\n fn a() {\n-    two();\n }\n");
     assert_eq!(planted_bugs::check_types(&[bug], &workshop, 1), Vec::<String>::new());
 
     bench.write("src/lib.rs", "this is no Rust\n");
@@ -207,4 +210,25 @@ fn checkout_sees_its_changes_after_a_check_of_the_copy() {
 
     bench.write("src/lib.rs", "pub const A: u8 = 2;\n");
     assert!(bench.cargo(&["check"]));
+}
+
+#[test]
+#[ignore = "needs git; run `cargo test -- --ignored`"]
+fn bug_acts_only_while_its_switch_is_on() {
+    let bench = Bench::new();
+    bench.write("src/a.rs", "fn main() {\n    print!(\"right\");\n}\n");
+    bench.open();
+
+    let hunk = "@@ -2,2 +2,2 @@\n-    print!(\"right\");\n+    print!(\"wrong\");\n }\n";
+    let bugs = [bench.patch_file("src/a.rs", hunk)];
+    Workshop::with_switches(&bench.sources, &bench.target, &bugs).expect("it can be planted");
+
+    let mut rustc = Command::new("rustc");
+    rustc.arg("mutants/tree/src/a.rs").current_dir(&bench.target);
+    assert!(rustc.status().expect("rustc is there").success());
+
+    for (switch, expected) in [("X01", b"wrong"), ("X02", b"right"), ("", b"right")] {
+        let ran = Command::new(bench.target.join("a")).env("QUIPU_PLANTED_BUG", switch).output();
+        assert_eq!(ran.expect("the program runs").stdout, expected);
+    }
 }

@@ -1,15 +1,16 @@
-//! `cargo xtask fuzz`, and the search of `cargo xtask prove` that runs every fuzz target.
+//! `cargo xtask fuzz`, and the steps that run every fuzz target.
 //!
 //! The targets are built on stable Rust. A sanitizer would need nightly, and no fuzzed code is
 //! `unsafe`.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::builds;
-use crate::process::{Tally, command, root, run};
+use crate::process::{Tally, root, run};
 use crate::report::Outcome;
+use crate::{builds, planted_bugs};
 
 /// The time limit of the build, on a slow machine.
 const BUILD_LIMIT: Duration = Duration::from_secs(3600);
@@ -19,6 +20,25 @@ const INPUT_LIMIT_SECONDS: u64 = 60;
 
 /// The time that a target may take beyond its own, to read its corpus and to finish its last input.
 const GRACE: Duration = Duration::from_secs(600);
+
+/// The time limit of a counted run. Only a hang may reach it, however busy the machine is.
+const COUNTED_LIMIT: Duration = Duration::from_secs(3600);
+
+/// The number of inputs that each target runs in about eight CPU seconds.
+const RUNS: [(&str, u64); 12] = [
+    ("batch", 1_000),
+    ("config", 1_000),
+    ("disk", 1_000),
+    ("frame", 1_000),
+    ("jaas", 1_000),
+    ("keystore", 1_000),
+    ("machine", 1_000),
+    ("mapping_rules", 1_000),
+    ("peer", 1_000),
+    ("response", 1_000),
+    ("rights", 1_000),
+    ("sasl", 1_000),
+];
 
 /// Runs `cargo xtask fuzz TARGET [--seconds N]`.
 pub(crate) fn fuzz(target: &str, args: &[&str]) -> Result<(), String> {
@@ -38,36 +58,39 @@ pub(crate) fn fuzz(target: &str, args: &[&str]) -> Result<(), String> {
         ));
     }
 
+    run(builds::simulator(), BUILD_LIMIT).1?;
     run(build(), BUILD_LIMIT).1?;
     fuzz_for(target, seconds)
 }
 
-/// Returns the command that builds all targets. Cargo keeps the instrumented packages apart from
-/// those of the simulator, and both share the compiled dependencies.
+/// Returns the command that builds all targets. They share the build of the planted bugs.
 pub(crate) fn build() -> Command {
-    let targets = targets().expect("the repository has its fuzz targets");
-    let targets: Vec<&str> = targets.iter().map(String::as_str).collect();
-
-    let mut build = builds::optimized(&["quipu-fuzz"], &targets);
-    build.args(["--features", "quipu-fuzz/libfuzzer"]);
-    build.env("RUSTC_WORKSPACE_WRAPPER", root().join("fuzz/instrument"));
-    build
+    planted_bugs::build()
 }
 
-/// Runs each target for an equal part of the time. The tally counts the targets.
+/// Runs each target with the same number of inputs on every machine.
+pub(crate) fn from_seeds() -> (Tally, Outcome) {
+    counted(1, 1)
+}
+
+/// Runs each target for `times` its number of [`RUNS`]. `seed` determines the mutations.
+pub(crate) fn counted(seed: u32, times: u64) -> (Tally, Outcome) {
+    each_target(|target, runs| fuzz_counted(target, seed, runs * times))
+}
+
+/// Runs each target for an equal part of the time.
 pub(crate) fn search(time: Duration) -> (Tally, Outcome) {
-    let targets = match targets() {
-        Ok(targets) => targets,
-        Err(why) => return (Tally::default(), Outcome::Failed(why)),
-    };
-
     // libFuzzer takes a limit of 0 seconds for no limit.
-    let seconds = (time.as_secs() / targets.len() as u64).max(1);
-    let failures: Vec<String> =
-        targets.iter().filter_map(|target| fuzz_for(target, seconds).err()).collect();
+    let seconds = (time.as_secs() / RUNS.len() as u64).max(1);
+    each_target(|target, _| fuzz_for(target, seconds))
+}
 
-    let tally =
-        Tally { passed: targets.len() - failures.len(), failed: failures.len(), skipped: 0 };
+/// Calls `fuzz` with each entry of [`RUNS`]. The tally counts the targets.
+fn each_target(fuzz: impl Fn(&str, u64) -> Result<(), String>) -> (Tally, Outcome) {
+    let failures: Vec<String> =
+        RUNS.iter().filter_map(|(target, runs)| fuzz(target, *runs).err()).collect();
+
+    let tally = Tally { passed: RUNS.len() - failures.len(), failed: failures.len(), skipped: 0 };
     let outcome =
         if failures.is_empty() { Outcome::Passed } else { Outcome::Failed(failures.join("; ")) };
     (tally, outcome)
@@ -89,34 +112,80 @@ fn targets() -> Result<Vec<String>, String> {
 /// Runs a target that is built. It starts from its seeds, and from the inputs that earlier runs
 /// have kept.
 fn fuzz_for(target: &str, seconds: u64) -> Result<(), String> {
-    let corpus = format!("fuzz/corpus/{target}");
-    let artifacts = format!("fuzz/artifacts/{target}/");
-    for directory in [&corpus, &artifacts] {
-        fs::create_dir_all(root().join(directory))
-            .map_err(|error| format!("{directory}: {error}"))?;
+    println!("fuzz: {target} for {seconds} s");
+
+    let corpus = root().join("fuzz/corpus").join(target);
+    let options = [format!("-max_total_time={seconds}"), format!("-timeout={INPUT_LIMIT_SECONDS}")];
+    run_target(target, &corpus, &options, Duration::from_secs(seconds).saturating_add(GRACE))
+}
+
+/// Runs a target that is built for a number of inputs. It starts from its seeds only.
+fn fuzz_counted(target: &str, seed: u32, runs: u64) -> Result<(), String> {
+    println!("fuzz: {target} for {runs} inputs");
+
+    let corpus = builds::target().join("mutants/corpus").join(target);
+    if corpus.exists() {
+        fs::remove_dir_all(&corpus).map_err(|error| format!("{}: {error}", corpus.display()))?;
     }
 
-    let program = builds::target().join("sim").join(target);
-    let mut fuzzer = command(
-        &program.to_string_lossy(),
-        &["-verbosity=0", "-print_funcs=0", "-print_final_stats=1"],
-    );
+    // libFuzzer takes the seed 0 from the clock, and reloads its corpus by the clock. The compared
+    // values include addresses, which differ from run to run.
+    let options = [
+        format!("-seed={}", seed.max(1)),
+        format!("-runs={runs}"),
+        "-reload=0".to_string(),
+        "-use_cmp=0".to_string(),
+    ];
+    run_target(target, &corpus, &options, COUNTED_LIMIT)
+}
+
+/// Runs libFuzzer, which keeps new inputs in `corpus`.
+fn run_target(
+    target: &str,
+    corpus: &Path,
+    options: &[String],
+    limit: Duration,
+) -> Result<(), String> {
+    let artifacts = format!("fuzz/artifacts/{target}/");
+    for directory in [corpus, &root().join(&artifacts)] {
+        fs::create_dir_all(directory)
+            .map_err(|error| format!("{}: {error}", directory.display()))?;
+    }
+
+    let mut fuzzer =
+        planted_bugs::checked(target, &["-verbosity=0", "-print_funcs=0", "-print_final_stats=1"]);
     // Ranking the inputs by their rare counters takes a quarter of the time of the targets that run
     // a broker.
-    fuzzer.arg("-entropic=0");
-    fuzzer.arg(format!("-max_total_time={seconds}"));
-    fuzzer.arg(format!("-timeout={INPUT_LIMIT_SECONDS}"));
+    fuzzer.arg("-entropic=0").args(options);
     fuzzer.arg(format!("-artifact_prefix={artifacts}"));
-    fuzzer.arg(&corpus).arg(format!("fuzz/seeds/{target}"));
+    fuzzer.arg(format!("-seed_inputs={}", seeds(target)?.join(","))).arg(corpus);
 
-    println!("fuzz: {target} for {seconds} s");
-    let (_, result) = run(fuzzer, Duration::from_secs(seconds).saturating_add(GRACE));
+    let (_, result) = run(fuzzer, limit);
     result.map_err(|why| {
         format!(
             "{why}; to repeat, copy the input from {artifacts} to fuzz/regressions/{target}/ and \
              run `cargo test -p quipu-fuzz`"
         )
     })
+}
+
+/// Returns the paths of a target's seeds, in an order that does not depend on the file system.
+fn seeds(target: &str) -> Result<Vec<String>, String> {
+    let directory = format!("fuzz/seeds/{target}");
+    let entries = fs::read_dir(root().join(&directory));
+    let entries = entries.map_err(|error| format!("{directory}: {error}"))?;
+
+    let mut paths: Vec<String> = entries
+        .flatten()
+        .map(|entry| format!("{directory}/{}", entry.file_name().display()))
+        .collect();
+    paths.sort();
+    Ok(paths)
+}
+
+#[test]
+fn every_target_has_a_number_of_runs() {
+    assert_eq!(targets().expect("the fuzz targets"), RUNS.map(|(target, _)| target));
 }
 
 #[test]

@@ -1,19 +1,50 @@
-//! A search of `cargo xtask prove`: a claim of the simulator must detect each planted bug.
+//! The planted bugs, each of which a claim of the simulator must detect, and the build that has them.
 
+use std::process::Command;
 use std::time::Duration;
 
-use crate::process::{Ending, Tally, follow};
+use crate::builds;
+use crate::process::{Ending, Tally, command, follow};
 use crate::report::Outcome;
-use crate::simulators::mutants;
+use crate::simulators::{mutants, simulator};
 
-/// The approximate time to plant a bug, build the simulator and detect the bug.
+/// The approximate time until drawn seeds detect a rare bug.
 const ONE_BUG: Duration = Duration::from_secs(60);
 
 /// More bugs than there are, so that all are planted, in an order that depends on the commit.
 const ALL: usize = 10_000;
 
-/// Plants one bug after the other until the time is over. The last bug does not count if it is
-/// still running then.
+/// Builds a copy of the sources with overflow checks, libFuzzer's counters, and each bug behind a
+/// switch. The simulator must have been built.
+pub(crate) fn build() -> Command {
+    simulator(&["mutants", "--build"])
+}
+
+/// Runs a program of that build with every bug switched off: `quipu-sim`, or a fuzz target.
+pub(crate) fn checked(program: &str, arguments: &[&str]) -> Command {
+    let path = builds::target().join("mutants/release").join(program);
+    let mut checked = command(&path.to_string_lossy(), arguments);
+    checked.env_remove("QUIPU_PLANTED_BUG");
+    checked
+}
+
+/// Runs the simulator that has overflow checks.
+pub(crate) fn checked_simulator(arguments: &[&str]) -> Command {
+    checked("quipu-sim", arguments)
+}
+
+/// Runs the stored plan of each bug.
+pub(crate) fn replay() -> Command {
+    simulator(&["mutants", "--no-build"])
+}
+
+/// Searches drawn seeds for each bug. A rare one takes thousands.
+pub(crate) fn search(from: u64) -> Command {
+    simulator(&["mutants", "--no-build", "--limit", "20000", "--from", &from.to_string()])
+}
+
+/// Searches drawn seeds for one bug after the other until the time is over. A bug does not count if
+/// its search is still running then.
 pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
     if ONE_BUG > time {
         let why = format!(
@@ -23,9 +54,13 @@ pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
         );
         return (Tally::default(), Outcome::Skipped(why));
     }
+
+    let mut search = mutants(ALL);
+    search.arg("--search");
+
     let mut seen = 0;
     let mut unseen = Vec::new();
-    let (_, ending) = follow(mutants(ALL), time, |line| {
+    let (_, ending) = follow(search, time, |line| {
         match judged(line) {
             Some((_, true)) => seen += 1,
             Some((id, false)) => unseen.push(id.to_string()),
@@ -37,7 +72,7 @@ pub(crate) fn plant(time: Duration) -> (Tally, Outcome) {
     let outcome = match ending {
         _ if !unseen.is_empty() => {
             let ids = unseen.join(" ");
-            let again = format!("cargo run --profile sim -p quipu-sim -- mutants {ids}");
+            let again = format!("cargo run --release --bin quipu-sim -- mutants --search {ids}");
             Outcome::Failed(format!("no check detects {ids}; to repeat: {again}"))
         }
         Ending::Failed(why) => Outcome::Failed(why),

@@ -168,7 +168,7 @@ pub enum Command {
         #[arg(long)]
         jobs: Option<usize>,
     },
-    /// Plant historical bugs in a copy of the sources, then run seeds until each bug is detected.
+    /// Plant historical bugs in a copy of the sources, and run the plan that detects each.
     ///
     /// Each patch in sim/mutants plants one bug, and names the claims that should detect it. The
     /// result is a table. A bug that none of them detects is a failure.

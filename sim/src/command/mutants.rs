@@ -1,11 +1,12 @@
 //! `quipu-sim mutants`: plants historical bugs, and requires that a claim detects each.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc;
 
 use clap::Args;
 
-use crate::planted_bugs::{self, PlantedBug, Row, Table, Workshop};
+use crate::planted_bugs::{self, Detection, Options, Plans, PlantedBug, Row, Table, Workshop};
 
 /// Which bugs to plant, and how long to look for them.
 #[derive(Debug, Args)]
@@ -16,9 +17,18 @@ pub struct Mutants {
     /// How many seeds to run before a bug counts as undetected.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: u64,
-    /// The first seed.
-    #[arg(long, value_name = "SEED", default_value_t = 0)]
-    from: u64,
+    /// Search drawn seeds instead of running the stored plans.
+    #[arg(long, alias = "sweep")]
+    search: bool,
+    /// Search drawn seeds from this one on [default: 0].
+    #[arg(long, value_name = "SEED")]
+    from: Option<u64>,
+    /// Shrink the plan that detects each bug, and store it in sim/mutants.
+    #[arg(long)]
+    record: bool,
+    /// How many millions of events to simulate for shrinking a plan.
+    #[arg(long, value_name = "N", default_value_t = 10, requires = "record")]
+    effort: u64,
     /// How many seeds to run at once [default: as many as there are processors].
     #[arg(long)]
     jobs: Option<usize>,
@@ -29,11 +39,14 @@ pub struct Mutants {
     /// draws the same bugs.
     #[arg(long, value_name = "TEXT", requires = "drawn")]
     by: Option<String>,
-    /// Accepted for older scripts: seeds are swept for every bug.
-    #[arg(long, hide = true)]
-    sweep: bool,
+    /// Only build the copy: its simulator, and the fuzz targets too.
+    #[arg(long, conflicts_with_all = ["limit", "from", "search", "record", "check"])]
+    build: bool,
+    /// Use the copy as it was last built.
+    #[arg(long, conflicts_with_all = ["build", "check"])]
+    no_build: bool,
     /// Only check whether the sources compile with each bug.
-    #[arg(long, conflicts_with_all = ["limit", "from", "sweep"])]
+    #[arg(long, conflicts_with_all = ["limit", "from", "search", "record"])]
     check: bool,
     /// The root of the sources [default: the one this is run in].
     #[arg(long, value_name = "DIR")]
@@ -51,43 +64,83 @@ impl Mutants {
 
         let jobs = self.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from));
         let jobs = jobs.unwrap_or(1).max(1);
-        let options = planted_bugs::Options { from: self.from, limit: self.limit, jobs };
 
         let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-        let workshop = Workshop::open(&root, &root.join(target))?;
+        let target = root.join(target);
+        let workshop = Workshop::as_it_is(&root, &target)?;
         if self.check {
             return Ok(check_all(&chosen, &workshop, jobs));
         }
-        Ok(judge_all(chosen, &workshop, &options))
-    }
-}
 
-fn judge_all(
-    chosen: Vec<PlantedBug>,
-    workshop: &Workshop,
-    options: &planted_bugs::Options,
-) -> bool {
-    let mut table = Table::of(&chosen);
-    let mut good = true;
-    let mut remarks = Vec::new();
-
-    println!("{}", table.head());
-    for bug in chosen {
-        let row = planted_bugs::judge(bug, workshop, options);
-        println!("{}", table.row(&row));
-        // Each bug takes a minute, so a pipe should get the row at once. If the pipe is closed, the
-        // last line says so.
-        let _ = std::io::stdout().flush();
-        good &= row.is_seen();
-        if let Some(remark) = remark_on(&row) {
-            // Remarks are also printed at once, for people who wait for the rest.
-            eprintln!("{remark}");
-            remarks.push(remark);
+        if !self.no_build {
+            // The copy has all bugs, so that another choice needs no other build.
+            let all = planted_bugs::named(&root, &[])?;
+            eprintln!("building a copy of the sources with {} planted bugs", all.len());
+            Workshop::with_switches(&root, &target, &all)?.build(&chosen, jobs)?;
         }
+        if self.build {
+            return workshop.build_fuzz_targets(jobs).map(|()| true);
+        }
+        Ok(self.judge_all(&chosen, &workshop, jobs))
     }
-    remarks.iter().for_each(|remark| println!("{remark}"));
-    println!("{}", table.foot());
-    good
+
+    /// Judges several bugs at once, each in its own process. Threads would contend for the counters
+    /// of the fuzzer, so they only use the jobs that are left over.
+    fn judge_all(&self, chosen: &[PlantedBug], workshop: &Workshop, jobs: usize) -> bool {
+        let threads = (jobs / chosen.len().max(1)).max(1);
+        let options = &Options { from: self.from.unwrap_or(0), limit: self.limit, jobs: threads };
+        let next = &AtomicUsize::new(0);
+        let (sender, rows) = mpsc::channel();
+
+        std::thread::scope(|scope| {
+            for sender in vec![sender; jobs] {
+                scope.spawn(move || {
+                    while let Some(bug) = chosen.get(next.fetch_add(1, Relaxed)) {
+                        let outcome = self.judge(bug, workshop, options);
+                        sender.send(Row { bug: bug.clone(), outcome }).expect("rows are printed");
+                    }
+                });
+            }
+            self.print_table(Table::of(chosen), rows)
+        })
+    }
+
+    fn judge(
+        &self,
+        bug: &PlantedBug,
+        workshop: &Workshop,
+        options: &Options,
+    ) -> Result<Detection, String> {
+        let (detection, plan) = planted_bugs::detect(bug, workshop, self.plans(), options)?;
+        if self.record {
+            planted_bugs::record(bug, workshop, plan, self.effort.saturating_mul(1_000_000))?;
+        }
+        Ok(detection)
+    }
+
+    fn plans(&self) -> Plans {
+        if self.search || self.from.is_some() { Plans::Drawn } else { Plans::Stored }
+    }
+
+    /// Prints each row as it arrives. Returns true if every bug was detected.
+    fn print_table(&self, mut table: Table, rows: mpsc::Receiver<Row>) -> bool {
+        let mut good = true;
+        let mut remarks = Vec::new();
+
+        println!("{}", table.head());
+        for row in rows {
+            println!("{}", table.row(&row));
+            good &= row.is_seen();
+            remarks.extend(remark_on(&row));
+        }
+
+        remarks.iter().for_each(|remark| println!("{remark}"));
+        if !good && self.plans() == Plans::Stored {
+            println!("to store another plan: quipu-sim mutants --search --record ID");
+        }
+        println!("{}", table.foot());
+        good
+    }
 }
 
 fn remark_on(row: &Row) -> Option<String> {
@@ -102,7 +155,9 @@ fn remark_on(row: &Row) -> Option<String> {
 fn check_all(chosen: &[PlantedBug], workshop: &Workshop, jobs: usize) -> bool {
     let wrong = planted_bugs::check_types(chosen, workshop, jobs);
     wrong.iter().for_each(|why| println!("{why}"));
-    println!("checks: {} passed, {} failed, 0 skipped", chosen.len() - wrong.len(), wrong.len());
+
+    let passed = if wrong.is_empty() { chosen.len() } else { 0 };
+    println!("checks: {passed} passed, {} failed, 0 skipped", wrong.len());
     wrong.is_empty()
 }
 

@@ -87,6 +87,11 @@ impl PlantedBug {
         })
     }
 
+    /// Returns the path of the stored plan that detects it.
+    pub fn plan_path(&self) -> PathBuf {
+        self.path.with_extension("json")
+    }
+
     /// Returns true if a claim that broke is one that should detect this bug.
     pub fn intends(&self, claim: &str, story: &str) -> bool {
         let words = self.panics.is_empty() || self.panics.iter().any(|words| story.contains(words));

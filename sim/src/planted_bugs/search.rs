@@ -2,27 +2,36 @@
 //! the runner and the program that it has built.
 
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::patch::PlantedBug;
-use super::pipe;
+use super::switches::SWITCH;
+use super::{pipe, stored_plan};
+use crate::plan::Plan;
 use crate::run::run;
 use crate::watch::Broken;
 
 /// How long it may take until the next seed ends. A bug that keeps seeds from ending proves
-/// nothing.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// nothing. Only a hang may reach this limit, however busy the machine is.
+const PATIENCE: Duration = Duration::from_secs(1_200);
 
 /// A seed has ended. This is a line of the pipe.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Ended {
     pub(super) seed: u64,
     pub(super) broken: Option<Claimed>,
+    /// The plan as JSON, if a claim broke. The runner cannot draw the plans of the shell.
+    plan: Option<String>,
+    events: u64,
+    /// The CPU time of the program so far.
+    cpu: Duration,
 }
 
 /// A claim that broke.
@@ -39,11 +48,38 @@ pub(super) struct Found {
     pub(super) seen: Option<(u64, Claimed)>,
     /// Other claims that broke during the search.
     pub(super) others: Vec<(u64, Claimed)>,
+    /// The plan of the seed in `seen`, as JSON.
+    pub(super) plan: Option<String>,
+    /// The number of simulated events in all seeds.
+    pub(super) events: u64,
+    /// The CPU time of all seeds. It is reported, and decides nothing.
+    pub(super) cpu: Duration,
 }
 
 /// Runs seeds, in the program, until one breaks a claim that should detect the bug. Reports each
 /// seed that has ended.
 pub fn serve(bug: &PlantedBug, seeds: Range<u64>, jobs: usize) {
+    serve_plans(bug, seeds, jobs, |seed| drawn_plan(bug, seed));
+}
+
+/// Like [`serve`], but runs the plan in a file under each of the seeds.
+pub fn serve_stored(
+    bug: &PlantedBug,
+    seeds: Range<u64>,
+    jobs: usize,
+    file: &Path,
+) -> Result<(), String> {
+    let plan = stored_plan::read(file)?;
+    serve_plans(bug, seeds, jobs, |seed| Plan { seed, ..plan.clone() });
+    Ok(())
+}
+
+fn serve_plans(
+    bug: &PlantedBug,
+    seeds: Range<u64>,
+    jobs: usize,
+    plan_of: impl Fn(u64) -> Plan + Sync,
+) {
     // A panic counts as a broken claim, and the story has its message.
     crate::panics::keep_quiet();
 
@@ -58,14 +94,13 @@ pub fn serve(bug: &PlantedBug, seeds: Range<u64>, jobs: usize) {
                     if seed >= first.load(Relaxed) {
                         return;
                     }
-                    let broken = broken_in(bug, seed);
-                    let broken =
-                        broken.map(|b| Claimed { claim: b.claim.to_string(), story: b.story });
-                    if broken.as_ref().is_some_and(|b| bug.intends(&b.claim, &b.story)) {
+
+                    let ended = run_seed(bug, seed, &plan_of(seed));
+                    if ended.broken.as_ref().is_some_and(|b| bug.intends(&b.claim, &b.story)) {
                         first.fetch_min(seed, Relaxed);
                     }
                     // If nobody reads the pipe any more, nothing is left to do.
-                    if !pipe::tell(&Ended { seed, broken }) {
+                    if !pipe::tell(&ended) {
                         return;
                     }
                 }
@@ -74,28 +109,72 @@ pub fn serve(bug: &PlantedBug, seeds: Range<u64>, jobs: usize) {
     });
 }
 
-/// Runs a seed with the sources that this program was built from. Returns the claim that broke, if
-/// any.
-fn broken_in(bug: &PlantedBug, seed: u64) -> Option<Broken> {
+fn drawn_plan(bug: &PlantedBug, seed: u64) -> Plan {
     #[cfg(madsim)]
     if bug.in_shell {
-        return crate::shell::run(crate::shell::plan_of(seed), false).broken;
+        return crate::shell::plan_of(seed);
     }
-    assert!(!bug.in_shell, "{} is in the shell, but this program was built without it", bug.id);
-    run(bug.brokers.plan(seed), false).broken
+    bug.brokers.plan(seed)
 }
 
-/// Starts the program, in the runner, and reads its results.
-pub(super) fn search(
-    program: &Path,
-    bug: &PlantedBug,
-    seeds: &Range<u64>,
-    jobs: usize,
-) -> Result<Found, String> {
-    let mut command = Command::new(program);
-    command.arg(&bug.path);
-    command.args([seeds.start, seeds.end, jobs as u64].map(|n| n.to_string()));
-    hear(command, bug, PATIENCE)
+fn run_seed(bug: &PlantedBug, seed: u64, plan: &Plan) -> Ended {
+    let (broken, events) = simulate(bug, plan.clone());
+    let broken = broken.map(|b| Claimed { claim: b.claim.to_string(), story: b.story });
+    let plan = broken.is_some().then(|| serde_json::to_string(plan).expect("plain values"));
+
+    let cpu = clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default();
+    Ended { seed, broken, plan, events, cpu }
+}
+
+/// Runs a plan. Returns the claim that broke, if any, and the number of events.
+fn simulate(bug: &PlantedBug, plan: Plan) -> (Option<Broken>, u64) {
+    #[cfg(madsim)]
+    if bug.in_shell {
+        // madsim does not count events. A client causes about one in a millisecond.
+        let events = plan.load_ms * plan.users.len() as u64;
+        return (crate::shell::run(plan, false).broken, events);
+    }
+    assert!(!bug.in_shell, "{} is in the shell, but this program was built without it", bug.id);
+
+    let outcome = run(plan, false);
+    (outcome.broken, outcome.events)
+}
+
+/// The program that has a bug behind its switch, as the runner sees it.
+pub(super) struct Program<'a> {
+    pub(super) path: PathBuf,
+    pub(super) bug: &'a PlantedBug,
+}
+
+impl Program<'_> {
+    /// Runs seeds until one detects the bug. Without the file of a plan, each seed draws its own.
+    pub(super) fn with_bug(
+        &self,
+        plan: Option<&Path>,
+        seeds: &Range<u64>,
+        jobs: usize,
+    ) -> Result<Found, String> {
+        let mut command = self.command(plan, seeds, jobs);
+        command.env(SWITCH, &self.bug.id);
+        hear(command, self.bug, PATIENCE)
+    }
+
+    /// Runs one seed with every switch off.
+    pub(super) fn without_bug(&self, plan: Option<&Path>, seed: u64) -> Result<Found, String> {
+        let mut command = self.command(plan, &(seed..seed + 1), 1);
+        command.env_remove(SWITCH);
+        hear(command, self.bug, PATIENCE)
+    }
+
+    fn command(&self, plan: Option<&Path>, seeds: &Range<u64>, jobs: usize) -> Command {
+        // Threads would make the runs on madsim depend on each other's timing.
+        let jobs = if self.bug.in_shell { 1 } else { jobs as u64 };
+
+        let mut command = Command::new(&self.path);
+        command.arg(&self.bug.path);
+        command.args([seeds.start, seeds.end, jobs].map(|n| n.to_string())).args(plan);
+        command
+    }
 }
 
 fn hear(command: Command, bug: &PlantedBug, patience: Duration) -> Result<Found, String> {
@@ -107,12 +186,22 @@ fn hear(command: Command, bug: &PlantedBug, patience: Duration) -> Result<Found,
 }
 
 impl Found {
+    /// Describes a claim that broke, whether or not it should detect the bug.
+    pub(super) fn first_broken(&self) -> Option<String> {
+        let (_, broken) = self.seen.iter().chain(&self.others).next()?;
+        Some(format!("{}: {}", broken.claim, broken.story))
+    }
+
     fn note(&mut self, bug: &PlantedBug, ended: Ended) {
-        let Ended { seed, broken: Some(broken) } = ended else { return };
+        self.events += ended.events;
+        self.cpu = self.cpu.max(ended.cpu);
+
+        let Ended { seed, broken: Some(broken), plan, .. } = ended else { return };
         if !bug.intends(&broken.claim, &broken.story) {
             self.others.push((seed, broken));
         } else if self.seen.as_ref().is_none_or(|(before, _)| seed < *before) {
             self.seen = Some((seed, broken));
+            self.plan = plan;
         }
     }
 
@@ -136,7 +225,7 @@ mod tests {
 
     fn line(seed: u64, claim: &str) -> String {
         let broken = Some(Claimed { claim: claim.into(), story: String::new() });
-        serde_json::to_string(&Ended { seed, broken }).expect("plain values")
+        serde_json::to_string(&Ended { seed, broken, ..Ended::default() }).expect("plain values")
     }
 
     #[test]

@@ -2,13 +2,13 @@
 
 use super::{PlantedBug, Row};
 
-const HEAD: [&str; 6] = ["id", "bug", "meant to see it", "seen by", "in seed", "seeds"];
-/// The greatest widths of `seen by`, `in seed` and `seeds`.
-const NARROW: [usize; 3] = [7, 12, 6];
+const HEAD: [&str; 7] = ["id", "bug", "meant to see it", "seen by", "in seed", "seeds", "CPU s"];
+/// The greatest widths of `seen by`, `in seed`, `seeds` and `CPU s`.
+const NARROW: [usize; 4] = [7, 12, 6, 6];
 
 /// A table that is printed line by line.
 pub struct Table {
-    widths: [usize; 6],
+    widths: [usize; 7],
     /// How many seeds it took to detect each bug that was detected.
     seeds: Vec<u64>,
     rows: usize,
@@ -25,7 +25,7 @@ impl Table {
             widest(HEAD[1], &|bug| bug.name.len()),
             widest(HEAD[2], &|bug| bug.checkers.join(" ").len()),
         ];
-        let widths = [words[0], words[1], words[2], NARROW[0], NARROW[1], NARROW[2]];
+        let widths = [words[0], words[1], words[2], NARROW[0], NARROW[1], NARROW[2], NARROW[3]];
         Table { widths, seeds: Vec::new(), rows: 0 }
     }
 
@@ -38,16 +38,21 @@ impl Table {
     /// Returns the line of a bug.
     pub fn row(&mut self, row: &Row) -> String {
         self.rows += 1;
-        let [claim, seed, seeds] = match &row.outcome {
+        let [claim, seed, seeds, cpu] = match &row.outcome {
             Ok(detection) => {
                 self.seeds.push(detection.seeds);
-                [detection.claim.clone(), detection.seed.to_string(), detection.seeds.to_string()]
+                [
+                    detection.claim.clone(),
+                    detection.seed.to_string(),
+                    detection.seeds.to_string(),
+                    format!("{:.2}", detection.cpu.as_secs_f64()),
+                ]
             }
-            Err(_) => ["NOBODY".to_string(), String::new(), String::new()],
+            Err(_) => ["NOBODY".to_string(), String::new(), String::new(), String::new()],
         };
 
         let bug = &row.bug;
-        self.line(&[&bug.id, &bug.name, &bug.checkers.join(" "), &claim, &seed, &seeds])
+        self.line(&[&bug.id, &bug.name, &bug.checkers.join(" "), &claim, &seed, &seeds, &cpu])
     }
 
     /// Returns the last lines.
@@ -67,7 +72,7 @@ impl Table {
         )
     }
 
-    fn line(&self, cells: &[&str; 6]) -> String {
+    fn line(&self, cells: &[&str; 7]) -> String {
         let cells: Vec<String> =
             cells.iter().zip(self.widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
         format!("| {} |", cells.join(" | "))
@@ -86,8 +91,15 @@ mod tests {
         let mut table = Table::of(&all);
         let head = table.head();
 
-        let detection =
-            |seed: u64| Ok(Detection { claim: "H1".into(), seed, seeds: seed + 1, others: vec![] });
+        let detection = |seed: u64| {
+            Ok(Detection {
+                claim: "H1".into(),
+                seed,
+                seeds: seed + 1,
+                others: vec![],
+                cpu: std::time::Duration::ZERO,
+            })
+        };
         let outcomes =
             [detection(6), Err("nothing broke".to_string()), detection(99), detection(0)];
         let rows = all.into_iter().zip(outcomes).map(|(bug, outcome)| Row { bug, outcome });

@@ -1,6 +1,7 @@
 //! Judges the results of a planted bug: what detected it, and what proves nothing.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use super::patch::PlantedBug;
 use super::search::Found;
@@ -19,6 +20,8 @@ pub struct Detection {
     pub seeds: u64,
     /// Claims that broke in earlier seeds, but should not detect the bug.
     pub others: Vec<String>,
+    /// The CPU time of the seeds.
+    pub cpu: Duration,
 }
 
 /// The result for one bug.
@@ -62,7 +65,13 @@ pub(super) fn of_seeds(
         found.others.into_iter().filter(|(at, _)| *at < seed).map(|(_, b)| b.claim).collect();
     others.sort();
     others.dedup();
-    Ok(Detection { claim: broken.claim, seed, seeds: seed - seeds.start + 1, others })
+    Ok(Detection {
+        claim: broken.claim,
+        seed,
+        seeds: seed - seeds.start + 1,
+        others,
+        cpu: found.cpu,
+    })
 }
 
 #[cfg(test)]
@@ -84,9 +93,11 @@ mod tests {
         let found = || Found {
             seen: Some(broke(106, "H1")),
             others: vec![broke(107, "P1"), broke(101, "P1")],
+            ..Found::default()
         };
         let others = vec!["P1".to_string()];
-        let detection = Detection { claim: "H1".into(), seed: 106, seeds: 7, others };
+        let detection =
+            Detection { claim: "H1".into(), seed: 106, seeds: 7, others, cpu: Duration::ZERO };
         assert_eq!(judged(found(), None), Ok(detection));
         assert!(
             judged(found(), Some("S2")).is_err_and(|why| why.contains("without the bug, too: S2"))
@@ -95,8 +106,9 @@ mod tests {
 
     #[test]
     fn unexpected_claim_does_not_detect_a_bug() {
-        let why = judged(Found { seen: None, others: vec![broke(101, "P1")] }, None)
-            .expect_err("no proof");
+        let why =
+            judged(Found { seen: None, others: vec![broke(101, "P1")], ..Found::default() }, None)
+                .expect_err("no proof");
         assert!(
             why.contains("none of S1 H1 broke in 50 seeds; seed 101 broke P1: so it went"),
             "{why}"

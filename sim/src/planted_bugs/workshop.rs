@@ -1,11 +1,12 @@
 //! The workshop, where bugs are planted: a copy of the sources under `target`. It shares the
 //! compiled external packages with the checkout, and nothing else.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::patch::PlantedBug;
+use super::switches::SwitchedFile;
 
 /// The program that is built. It runs seeds until a claim breaks that should detect the bug.
 const PROGRAM: &str = "until_broken";
@@ -13,20 +14,16 @@ const PROGRAM: &str = "until_broken";
 /// The configuration with which cargo builds the shell on madsim, as `cargo simtest` does.
 const MADSIM: &str = ".cargo/madsim.toml";
 
-/// The packages that get small codegen units, so that a bug changes little compiled code. The
-/// program is built from them again for each bug.
-const REBUILT_PACKAGES: [&str; 4] = ["quipu-protocol", "quipu-storage", "quipu-core", "quipu-sim"];
-
-/// The program through which cargo starts rustc for the packages of the copy. It changes nothing
-/// but the names of their artifacts.
+/// The program through which cargo starts rustc for the packages of the copy. It adds overflow
+/// checks and libFuzzer's counters.
 ///
 /// Cargo identifies a package by its path within the workspace, which is the same in the copy and
 /// in the checkout. Without a wrapper, the copy would overwrite the checkout's fingerprints, and
 /// cargo would then look at the copy's files to decide whether the checkout has changed. Cargo
 /// keeps the artifacts of each workspace wrapper apart, as it does for clippy.
-const WORKSPACE_WRAPPER: &str = "env";
+const WORKSPACE_WRAPPER: &str = "fuzz/instrument";
 
-/// A copy of the sources, as they are.
+/// A copy of the sources.
 pub struct Workshop {
     root: PathBuf,
     tree: PathBuf,
@@ -34,31 +31,85 @@ pub struct Workshop {
     target: PathBuf,
 }
 
-/// The result of planting bugs side by side.
-pub(super) struct Together<'a> {
-    /// The bugs that were planted: the first one, and all that do not touch lines of an earlier
-    /// one.
-    pub planted: Vec<&'a PlantedBug>,
-    /// The bugs that were not planted.
-    pub left: Vec<&'a PlantedBug>,
-    /// Whether the sources compile with the planted bugs. The error says why not.
-    pub checked: Result<(), String>,
-}
-
 impl Workshop {
     /// Copies the sources to where they are built, `target`. The copy has the files of the working
     /// tree that are committed or could be. A copy that is already there is only updated, so that
     /// cargo builds no more than has changed.
     pub fn open(root: &Path, target: &Path) -> Result<Workshop, String> {
+        Workshop::with_switches(root, target, &[])
+    }
+
+    /// Copies the sources like [`Workshop::open`], and plants each of the bugs behind a switch.
+    pub fn with_switches(
+        root: &Path,
+        target: &Path,
+        bugs: &[PlantedBug],
+    ) -> Result<Workshop, String> {
+        let workshop = Workshop::as_it_is(root, target)?;
+        workshop.update(bugs)?;
+        Ok(workshop)
+    }
+
+    /// Returns the workshop as the last build has left it.
+    pub fn as_it_is(root: &Path, target: &Path) -> Result<Workshop, String> {
         std::fs::create_dir_all(target).map_err(|e| format!("{}: {e}", target.display()))?;
         let root = absolute(root)?;
         let target = absolute(target)?;
-        let workshop = Workshop { tree: target.join("mutants/tree"), root, target };
+        Ok(Workshop { tree: target.join("mutants/tree"), root, target })
+    }
 
-        let names = workshop.sources()?;
-        workshop.clear(&workshop.tree, &names)?;
-        names.iter().try_for_each(|name| workshop.restore(name))?;
-        Ok(workshop)
+    /// Brings the copy up to date, with exactly these bugs behind switches.
+    pub(super) fn update(&self, bugs: &[PlantedBug]) -> Result<(), String> {
+        let switched = self.switched_files(bugs)?;
+        let mut names = self.sources()?;
+        names.extend(switched.keys().cloned());
+
+        self.clear(&self.tree, &names)?;
+        names.iter().try_for_each(|name| match switched.get(name) {
+            Some(text) => self.write(name, text.as_bytes()),
+            None => self.restore(name),
+        })
+    }
+
+    /// Returns the files that the switches change or add. The error has a line for each bug that
+    /// cannot be planted.
+    fn switched_files(&self, bugs: &[PlantedBug]) -> Result<BTreeMap<PathBuf, String>, String> {
+        // Patches are applied elsewhere, because cargo would build the touched files again.
+        let scratch = Workshop {
+            root: self.root.clone(),
+            tree: self.target.join("mutants/patched"),
+            target: self.target.clone(),
+        };
+
+        let mut files = BTreeMap::new();
+        let errors: Vec<String> =
+            bugs.iter().filter_map(|bug| scratch.merge(bug, &mut files).err()).collect();
+        if !errors.is_empty() {
+            return Err(errors.join("\n"));
+        }
+        Ok(files.into_values().flat_map(SwitchedFile::into_files).collect())
+    }
+
+    /// Plants a bug alone, and adds what it has changed to `files`.
+    fn merge(
+        &self,
+        bug: &PlantedBug,
+        files: &mut BTreeMap<PathBuf, SwitchedFile>,
+    ) -> Result<(), String> {
+        let read = |path: PathBuf| {
+            std::fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))
+        };
+
+        self.uproot(bug).map_err(|why| format!("{}: {why}", bug.id))?;
+        self.plant(bug)?;
+
+        for name in &bug.files {
+            let original = read(self.root.join(name))?;
+            let file =
+                files.entry(name.clone()).or_insert_with(|| SwitchedFile::new(name, original));
+            file.add(&bug.id, &read(self.tree.join(name))?)?;
+        }
+        Ok(())
     }
 
     fn sources(&self) -> Result<BTreeSet<PathBuf>, String> {
@@ -98,9 +149,13 @@ impl Workshop {
     /// Restores a file to what it is in the sources.
     fn restore(&self, name: &Path) -> Result<(), String> {
         let from = self.root.join(name);
-        let to = self.tree.join(name);
-
         let contents = std::fs::read(&from).map_err(|e| format!("{}: {e}", from.display()))?;
+        self.write(name, &contents)
+    }
+
+    /// Writes a file of the copy, unless it has these contents already.
+    fn write(&self, name: &Path, contents: &[u8]) -> Result<(), String> {
+        let to = self.tree.join(name);
         if std::fs::read(&to).is_ok_and(|there| there == contents) {
             return Ok(());
         }
@@ -111,7 +166,8 @@ impl Workshop {
             .map_err(|e| format!("{}: {e}", to.display()))
     }
 
-    /// Plants a bug. Refuses a patch that changes nothing, because it would prove nothing.
+    /// Plants a bug without a switch. Refuses a patch that changes nothing, because it would prove
+    /// nothing.
     pub fn plant(&self, bug: &PlantedBug) -> Result<(), String> {
         apply(&self.tree, bug, false)?;
         let read = |dir: &Path, name: &Path| std::fs::read(dir.join(name)).ok();
@@ -132,96 +188,91 @@ impl Workshop {
         bug.files.iter().try_for_each(|name| self.restore(name))
     }
 
-    /// Plants a bug, builds, and removes the bug again. Returns the path of the program.
-    pub(super) fn build(&self, bug: &PlantedBug, jobs: usize) -> Result<PathBuf, String> {
-        let built = self.plant(bug).and_then(|()| self.compile(bug.in_shell, jobs));
-        self.uproot(bug)?;
-        built
-    }
-
-    /// Builds the sources without any bug.
-    pub(super) fn build_clean(&self, shell: bool, jobs: usize) -> Result<PathBuf, String> {
-        self.compile(shell, jobs)
-    }
-
-    /// Plants as many of these bugs as can be planted side by side, type-checks the sources, and
-    /// removes the bugs again.
-    pub(super) fn check<'a>(&self, bugs: &[&'a PlantedBug], jobs: usize) -> Together<'a> {
-        let mut together = Together { planted: Vec::new(), left: Vec::new(), checked: Ok(()) };
-        for bug in bugs {
-            match self.plant(bug) {
-                Err(why) if together.planted.is_empty() => {
-                    return Together {
-                        planted: vec![bug],
-                        left: bugs[1..].to_vec(),
-                        checked: Err(why),
-                    };
-                }
-                Err(_) => together.left.push(bug),
-                Ok(()) => together.planted.push(bug),
-            }
+    /// Builds the simulator, and the programs that run the plans of these bugs.
+    pub fn build(&self, bugs: &[PlantedBug], jobs: usize) -> Result<(), String> {
+        if bugs.iter().any(|bug| !bug.in_shell) {
+            self.compile(&["--bin", "quipu-sim"], false, jobs)?;
         }
-
-        let shell = together.planted.iter().any(|bug| bug.in_shell);
-        let checked = self.type_check(shell, jobs);
-        let restored = together.planted.iter().try_for_each(|bug| self.uproot(bug));
-        Together { checked: checked.and(restored), ..together }
+        if bugs.iter().any(|bug| bug.in_shell) {
+            let unoptimized = "--config=profile.release.package.quipu-sim.opt-level=0";
+            self.compile(&[unoptimized], true, jobs)?;
+        }
+        Ok(())
     }
 
-    fn compile(&self, shell: bool, jobs: usize) -> Result<PathBuf, String> {
-        // The suite has compiled the dependencies with the server's features.
+    /// Builds the fuzz targets. They need a C++ compiler.
+    pub fn build_fuzz_targets(&self, jobs: usize) -> Result<(), String> {
+        let sources = self.sources()?;
+        let files = sources.iter().filter(|name| name.starts_with("fuzz/fuzz_targets"));
+        let targets = files.filter_map(|name| name.file_stem()?.to_str());
+
+        let mut arguments = vec!["-p", "quipu-fuzz", "--features", "quipu-fuzz/libfuzzer"];
+        arguments.extend(targets.flat_map(|target| ["--bin", target]));
+        self.compile(&arguments, false, jobs)
+    }
+
+    /// Returns the path of the program that runs the plans of a bug, once it is built.
+    pub(super) fn program(&self, bug: &PlantedBug) -> PathBuf {
+        self.programs(bug.in_shell).join("release/examples").join(PROGRAM)
+    }
+
+    /// Returns the path of the file for a plan that is being tried.
+    pub(super) fn trial_plan(&self, bug: &PlantedBug) -> PathBuf {
+        self.target.join(format!("mutants/{}.json", bug.id))
+    }
+
+    fn compile(&self, arguments: &[&str], shell: bool, jobs: usize) -> Result<(), String> {
+        // The checkout has compiled the dependencies with the server's features.
         let mut cargo =
-            self.cargo(&["build", "--profile", "sim", "-p", "quipu-sim", "-p", "quipu"], shell);
-        for package in REBUILT_PACKAGES {
-            cargo.arg("--config").arg(format!("profile.sim.package.{package}.codegen-units=256"));
-        }
-
-        finish(cargo, jobs)?;
-        Ok(self.target(shell).join("sim/examples").join(PROGRAM))
+            self.cargo(&["build", "--release", "-p", "quipu-sim", "-p", "quipu"], shell);
+        cargo.args(arguments);
+        finish(cargo, jobs)
     }
 
     /// Type-checks the copy in the same way as the sources themselves are checked.
-    fn type_check(&self, shell: bool, jobs: usize) -> Result<(), String> {
-        finish(self.cargo(&["check", "--workspace"], shell), jobs)
+    pub(super) fn type_check(&self, shell: bool, jobs: usize) -> Result<(), String> {
+        let mut cargo = self.cargo(&["check", "--workspace"], shell);
+        // A check needs no counters, but still a wrapper.
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", "env");
+        finish(cargo, jobs)
     }
 
-    /// Returns the directory in which the sources themselves are built, because it has all external
-    /// packages already. The programs on madsim have their own, because their names are the same.
-    fn target(&self, shell: bool) -> PathBuf {
-        if shell { self.target.join("madsim") } else { self.target.clone() }
+    /// Returns the directory for the programs. Those of the checkout, of the copy and of the copy
+    /// on madsim have the same names.
+    fn programs(&self, shell: bool) -> PathBuf {
+        self.target.join(if shell { "mutants/madsim" } else { "mutants" })
     }
 
     fn cargo(&self, what: &[&str], shell: bool) -> Command {
         let mut cargo = Command::new("cargo");
-        cargo.args(what).args([
-            "--quiet",
-            "--locked",
-            "--message-format",
-            "short",
-            "--example",
-            PROGRAM,
-        ]);
+        cargo.args(what).args(["--quiet", "--locked", "--message-format=short"]);
+        cargo.args(["--example", PROGRAM]);
         if shell {
             cargo.arg("--config").arg(self.root.join(MADSIM)).env_remove("RUSTC_WRAPPER");
         }
 
+        let shared = std::env::var_os("CARGO_BUILD_BUILD_DIR");
+        let shared = shared.map_or_else(|| self.target.clone(), |dir| self.root.join(dir));
+
         cargo.current_dir(&self.tree);
-        cargo.env("CARGO_TARGET_DIR", self.target(shell)).env("CARGO_INCREMENTAL", "1");
-        cargo.env("RUSTC_WORKSPACE_WRAPPER", WORKSPACE_WRAPPER);
+        cargo.env("CARGO_BUILD_BUILD_DIR", shared).env("CARGO_TARGET_DIR", self.programs(shell));
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", self.root.join(WORKSPACE_WRAPPER));
         cargo
     }
 }
 
-/// Runs cargo. The error is the first one of the compiler.
+/// Runs cargo. The error has those of the compiler. A patched body has the id of its bug in the
+/// name of its file.
 fn finish(mut cargo: Command, jobs: usize) -> Result<(), String> {
     let built =
         cargo.args(["--jobs", &jobs.to_string()]).output().map_err(|e| format!("cargo: {e}"))?;
     if built.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&built.stderr).into_owned();
-    let first = said.lines().find(|line| line.contains("error")).or(said.lines().last());
-    Err(format!("it does not build: {}", first.unwrap_or("cargo does not say why")))
+
+    let said = String::from_utf8_lossy(&built.stderr);
+    let errors: Vec<&str> = said.lines().filter(|line| !line.contains("warning: ")).collect();
+    Err(format!("the copy with the planted bugs does not build:\n{}", errors.join("\n")))
 }
 
 /// Checks that a patch can be applied to the sources.
