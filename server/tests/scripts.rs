@@ -1,14 +1,13 @@
 //! Tests of Kafka's scripts, as processes with a broker for each test. The expected output is that
 //! of Kafka 4.3.
 
-mod broker;
-
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 
-use broker::{Broker, quipu};
 use rustix::process::{Pid, Signal, kill_process};
+
+use crate::broker::{Broker, quipu};
 
 impl Broker {
     /// Returns the arguments of `quipu` for a script's command line, in which `@` stands for this

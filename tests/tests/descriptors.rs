@@ -1,18 +1,13 @@
 //! A broker whose process runs out of file descriptors. The limit is per process, so this test is
 //! alone in its process.
 
-#[allow(dead_code, reason = "shared with the tests beside it, which use all of it")]
-#[path = "net/client.rs"]
-mod client;
-#[allow(dead_code, reason = "shared with the tests beside it, which use all of it")]
-#[path = "net/server.rs"]
-mod server;
-
 use std::net::TcpStream;
 
-use client::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use server::Server;
+
+use crate::client::Client;
+use crate::own_process;
+use crate::server::Server;
 
 /// The number of free descriptors. It is odd, and each connection takes two in this process, so the
 /// last one is not accepted.
@@ -20,6 +15,10 @@ const FREE: u64 = 41;
 
 #[test]
 fn connection_without_a_free_descriptor_is_accepted_later() {
+    own_process::run(exhaust_descriptors);
+}
+
+fn exhaust_descriptors() {
     let server = Server::start(|limits| limits.connections_per_ip = 1_000);
     let mut honest = Client::connect(server.address);
     honest.create_topic("t");

@@ -2,29 +2,52 @@
 #![allow(unsafe_code)] // a counting allocator is an implementation of GlobalAlloc, which is an unsafe trait
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::cell::Cell;
 
 use bytes::Bytes;
 use quipu_core::peer::frame::decode;
 use quipu_core::wire::{ApiKey, decode_request, decode_response};
 
-/// The system's allocator, which also counts the bytes in use and their maximum.
+/// The system's allocator, which also counts the bytes in use and their maximum. It counts for each
+/// thread, because the other tests of this program run at the same time.
 struct Counting;
 
-static IN_USE: AtomicUsize = AtomicUsize::new(0);
-static PEAK: AtomicUsize = AtomicUsize::new(0);
+thread_local! {
+    /// Negative if the thread has freed more than it has allocated.
+    static IN_USE: Cell<isize> = const { Cell::new(0) };
+    static PEAK: Cell<isize> = const { Cell::new(0) };
+}
+
+fn count(allocated: usize, freed: usize) {
+    let most = IN_USE.get() + allocated as isize;
+
+    PEAK.set(PEAK.get().max(most));
+    IN_USE.set(most - freed as isize);
+}
 
 // SAFETY: every call goes to the system's allocator unchanged; the counters are not part of the
 // contract.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        PEAK.fetch_max(IN_USE.fetch_add(layout.size(), Relaxed) + layout.size(), Relaxed);
+        count(layout.size(), 0);
         // SAFETY: the caller keeps the contract of `alloc`, which is the same.
         unsafe { System.alloc(layout) }
     }
 
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count(layout.size(), 0);
+        // SAFETY: the caller keeps the contract of `alloc_zeroed`, which is the same.
+        unsafe { System.alloc_zeroed(layout) }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        count(size, layout.size());
+        // SAFETY: the caller keeps the contract of `realloc`, which is the same.
+        unsafe { System.realloc(block, layout, size) }
+    }
+
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        IN_USE.fetch_sub(layout.size(), Relaxed);
+        count(0, layout.size());
         // SAFETY: the caller keeps the contract of `dealloc`, which is the same.
         unsafe { System.dealloc(block, layout) }
     }
@@ -35,10 +58,10 @@ static COUNTING: Counting = Counting;
 
 /// Returns the most bytes that `work` had in use at once.
 fn peak(work: impl FnOnce()) -> usize {
-    let before = IN_USE.load(Relaxed);
-    PEAK.store(before, Relaxed);
+    IN_USE.set(0);
+    PEAK.set(0);
     work();
-    PEAK.load(Relaxed) - before
+    PEAK.get() as usize
 }
 
 /// The bytes that any frame may cost: the first reservation for one array at each level of nesting,
@@ -58,7 +81,13 @@ fn frame(key: i16, version: i16, rest: &[u8]) -> Bytes {
     frame.into()
 }
 
-// There is only one test, because the allocator would also count tests that run at the same time.
+#[test]
+fn growing_block_counts_with_its_old_and_its_new_size() {
+    let grow = || std::hint::black_box(vec![0_u8; 1000]).reserve_exact(2000);
+
+    assert_eq!(peak(grow), 1000 + 3000);
+}
+
 #[test]
 fn decoding_uses_a_small_multiple_of_the_frame_length() {
     let claims = [

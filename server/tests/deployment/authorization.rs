@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::node::{Node, cluster, start_all};
+use super::node::{Node, cluster, start_all};
 
 /// Requires SCRAM and ACLs. All commands of a node read the file that [`log_in`] writes.
 fn secure(node: &mut Node) {

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use crate::node::{cluster, start_all};
-use crate::security::{broker, certify, client, refused};
+use super::node::{cluster, start_all};
+use super::security::{broker, certify, client, refused};
 
 const AUTHORITY: &str = "openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key";
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::authorization::broker_with_plain_users;
-use crate::node::{Node, start_all};
+use super::authorization::broker_with_plain_users;
+use super::node::{Node, start_all};
 
 #[test]
 fn file_never_leads_to_another_cluster() {

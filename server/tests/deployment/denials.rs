@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::authorization::broker_with_plain_users;
-use crate::node::Node;
+use super::authorization::broker_with_plain_users;
+use super::node::Node;
 
 fn log_in(node: &Node, user: &str) {
     let text = format!(

@@ -1,6 +1,6 @@
 //! The mistakes in compose files that `quipu doctor` finds.
 
-use crate::node::{cluster, start_all};
+use super::node::{cluster, start_all};
 
 /// Returns what the doctor says if each of two brokers advertises the host of this node, and this
 /// port.

@@ -1,8 +1,8 @@
 //! Keystores and truststores that are changed with `kafka-configs`.
 
-use crate::certificates::{issue, sh};
-use crate::node::{Node, cluster, start_all};
-use crate::security::{broker, certify, client, refused};
+use super::certificates::{issue, sh};
+use super::node::{Node, cluster, start_all};
+use super::security::{broker, certify, client, refused};
 
 const TRUSTSTORE: &str = "listener.name.ssl.ssl.truststore.location";
 const KEYSTORE: &str = "listener.name.ssl.ssl.keystore.location";

@@ -1,8 +1,8 @@
 //! Super users and ACLs match a subject in Kafka's spelling, and in that of earlier releases.
 
-use crate::certificates::issue;
-use crate::node::{cluster, start_all};
-use crate::security::{certify, client};
+use super::certificates::issue;
+use super::node::{cluster, start_all};
+use super::security::{certify, client};
 
 const FORMER: &str = "EMAIL=a@b,CN=ann";
 const KAFKAS: &str = "1.2.840.113549.1.9.1=#1603614062,CN=ann";

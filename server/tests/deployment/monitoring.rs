@@ -4,7 +4,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::node::{Node, cluster, start_all};
+use super::node::{Node, cluster, start_all};
 
 /// Waits until the series that begin like this add up to a value, over all nodes that run.
 fn wait_for_sum(nodes: &[Node], series: &str, expected: i64) {

@@ -1,6 +1,6 @@
 //! What the commands say while brokers are down.
 
-use crate::node::{Node, cluster, start_all};
+use super::node::{Node, cluster, start_all};
 
 #[test]
 fn leaderless_partition_and_missing_quorum_are_named() {

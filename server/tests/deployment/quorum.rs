@@ -1,6 +1,6 @@
 //! Clusters with dedicated controllers, bootstrap servers and a given cluster id.
 
-use crate::node::{Node, cluster, start_all};
+use super::node::{Node, cluster, start_all};
 
 #[test]
 fn controllers_are_found_by_address_and_hold_no_partitions() {

@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use crate::node::{Node, start_all};
-use crate::security::{broker, client};
+use super::node::{Node, start_all};
+use super::security::{broker, client};
 
 #[test]
 #[ignore = "needs openssl; run `cargo test -- --ignored`"]

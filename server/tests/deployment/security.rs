@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
-use crate::node::{Node, cluster, start_all};
+use super::node::{Node, cluster, start_all};
 
 const SASL: &str =
     "sasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=bob password=";

@@ -15,7 +15,7 @@ use quipu_core::time::Timestamp;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase};
 use quipu_sim::disk::SimDisk;
 
-use crate::peer::{self, PATIENCE, me};
+use super::peer::{self, PATIENCE, me};
 
 const ALL: [i32; 3] = [1, 2, 3];
 

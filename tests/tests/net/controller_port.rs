@@ -7,8 +7,8 @@ use quipu_core::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
 use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
 use quipu_core::wire::{ApiKey, ErrorCode, Response};
 
+use super::peer::Broker;
 use crate::client::Client;
-use crate::peer::Broker;
 
 #[test]
 fn tool_is_told_to_use_a_broker() {

@@ -13,10 +13,10 @@ use quipu_core::replica::messages::{FetchResult, Incarnation, PartitionAnswer, R
 use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_net::peer::PeerLimits;
 
-use crate::client::Client;
-use crate::peer::{
+use super::peer::{
     Broker, PATIENCE, Stranger, batch, bytes, introduce, me, number, numbered, records,
 };
+use crate::client::Client;
 use crate::server::Server;
 
 /// Starts broker 2, which accepts broker 1. Also returns the listener at broker 1's address, which

@@ -6,7 +6,7 @@ use quipu_core::wire::messages::create_topics::{
 };
 use quipu_core::wire::{ErrorCode, Response};
 
-use crate::TestBroker;
+use super::TestBroker;
 use crate::client::Client;
 
 pub(crate) fn topic(name: &str, partitions: i32, replicas: i16) -> CreatableTopic {

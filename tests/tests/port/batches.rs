@@ -7,7 +7,7 @@ use quipu_core::time::Timestamp;
 use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use quipu_core::wire::{ErrorCode, Response};
 
-use crate::TestBroker;
+use super::TestBroker;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 

@@ -3,8 +3,9 @@
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
+use super::{TestBroker, framed, header};
+use crate::client;
 use crate::server::Server;
-use crate::{TestBroker, client, framed, header};
 
 #[test]
 fn attack_22_a_million_requests_and_no_ear_for_answers() {

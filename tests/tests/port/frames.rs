@@ -6,8 +6,8 @@ use std::time::Duration;
 use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
 use quipu_core::wire::messages::metadata::MetadataRequest;
 
+use super::{TestBroker, framed, header};
 use crate::server::Server;
-use crate::{TestBroker, framed, header};
 
 /// The API key of Metadata, whose versions are flexible from 9 on.
 const METADATA: i16 = 3;

@@ -19,9 +19,9 @@ use quipu_core::wire::messages::offset_commit::{
 };
 use quipu_core::wire::{ErrorCode, Response};
 
-use crate::client::Client;
+use super::{TestBroker, framed, header};
+use crate::client::{self, Client};
 use crate::server::Server;
-use crate::{TestBroker, client, framed, header};
 
 #[test]
 fn attack_16_fetches_of_everything() {
@@ -132,7 +132,7 @@ fn attack_20_names_that_are_meant_for_a_log() {
     };
     let Response::OffsetCommit(told) = attacker.call(request, 7) else { panic!("another answer") };
     assert_eq!(told.topics[0].partitions[0].error_code, ErrorCode::OFFSET_METADATA_TOO_LARGE);
-    let told = crate::admin::created(&mut attacker, crate::admin::topic(&name, 1, 1));
+    let told = super::admin::created(&mut attacker, super::admin::topic(&name, 1, 1));
     let why = told.error_message.unwrap_or_default();
     assert_eq!(told.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     assert!(why.len() < 1_000 && !why.contains(char::is_control), "{why:?}");

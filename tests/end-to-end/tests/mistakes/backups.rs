@@ -5,7 +5,7 @@ use std::fs;
 use quipu_end_to_end::kafka::{Admin, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, copy_over};
 
-use crate::{THREE, has, three, write};
+use super::{THREE, has, three, write};
 
 const TOPIC: &str = "orders";
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
-use crate::{THREE, has, three, write, writes_nothing};
+use super::{THREE, has, three, write, writes_nothing};
 
 pub(crate) const TOPIC: &str = "orders";
 /// Keeps the records above the recovery point, however slowly the test runs.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
-use crate::{THREE, has, three, write};
+use super::{THREE, has, three, write};
 
 const TOPIC: &str = "orders";
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{THREE, has, write, writes_nothing};
+use super::{THREE, has, write, writes_nothing};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
 #[test]

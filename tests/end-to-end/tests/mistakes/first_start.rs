@@ -19,7 +19,7 @@ use quipu_end_to_end::view::View;
 use rdkafka::consumer::{CommitMode, Consumer};
 use rdkafka::producer::Producer;
 
-use crate::{THREE, write};
+use super::{THREE, write};
 
 const TOPIC: &str = "orders";
 const OFFSETS: &str = "__consumer_offsets";

@@ -6,11 +6,11 @@ use std::path::Path;
 use quipu_end_to_end::kafka::{Admin, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 
-use crate::damaged_tail::{
+use super::damaged_tail::{
     TOPIC, assert_names_the_lost_records, damage_second_record, first_segment, first_segment_of,
     forget_the_journal, in_one_line, position_of, write_one_by_one,
 };
-use crate::{THREE, has, three, write, writes_nothing};
+use super::{THREE, has, three, write, writes_nothing};
 
 const METADATA: &str = "__cluster_metadata";
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";

@@ -1,6 +1,6 @@
 //! A member of a running cluster is started without `--voters`, or with a list that lacks a voter.
 
-use crate::{THREE, has, three, write};
+use super::{THREE, has, three, write};
 
 const TOPIC: &str = "orders";
 

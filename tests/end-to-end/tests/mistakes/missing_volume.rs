@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quipu_end_to_end::kafka::Admin;
 
-use crate::{THREE, has, three, write, writes_nothing};
+use super::{THREE, has, three, write, writes_nothing};
 
 const TOPIC: &str = "orders";
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
-use crate::{THREE, three};
+use super::{THREE, three};
 
 /// The number of attempts to pause the broker between losing the old vote and getting the new one.
 /// Each attempt replaces the disk.

@@ -6,11 +6,11 @@ use std::fs;
 use quipu_end_to_end::kafka::{Admin, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 
-use crate::damaged_tail::{
+use super::damaged_tail::{
     TOPIC, damage_second_record, first_segment, position_of, write_one_by_one,
 };
-use crate::forgetful_disks::{forget_all_but_the_first_record, health_says};
-use crate::{THREE, has, three, write};
+use super::forgetful_disks::{forget_all_but_the_first_record, health_says};
+use super::{THREE, has, three, write};
 
 #[test]
 fn single_broker_serves_a_salvaged_log() {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
 
-use crate::{has, write};
+use super::{has, write};
 
 const IN_BACKUP: &str = "orders";
 const NEWER: &str = "payments";

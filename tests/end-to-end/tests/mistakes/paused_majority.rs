@@ -7,7 +7,7 @@ use quipu_core::wire::{Request, Response};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::PATIENCE;
 
-use crate::{THREE, three};
+use super::{THREE, three};
 
 const CREATE_TOPICS: i16 = 5;
 

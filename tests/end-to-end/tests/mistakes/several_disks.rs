@@ -13,7 +13,7 @@ use quipu_end_to_end::kafka::{Admin, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
-use crate::{THREE, has, write};
+use super::{THREE, has, write};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quipu_end_to_end::kafka::Admin;
 
-use crate::{THREE, has, three, write};
+use super::{THREE, has, three, write};
 
 const CONFIGS: [&str; 5] = [
     "log.retention.ms=3600000",

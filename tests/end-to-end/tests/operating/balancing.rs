@@ -7,7 +7,7 @@ use quipu_end_to_end::view::View;
 use rdkafka::Offset;
 use serde_json::Value;
 
-use crate::{THREE, done};
+use super::{THREE, done};
 
 const FOUR: [i32; 4] = [1, 2, 3, 4];
 const PARTITIONS: i32 = 12;

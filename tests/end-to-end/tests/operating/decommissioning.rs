@@ -4,7 +4,7 @@ use quipu_end_to_end::kafka::{Record, read, send_all, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, Told};
 use rdkafka::Offset;
 
-use crate::done;
+use super::done;
 
 const FOUR: [i32; 4] = [1, 2, 3, 4];
 const PARTITIONS: i32 = 4;

@@ -11,8 +11,8 @@ use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 use quipu_end_to_end::pipelines::Pipelines;
 use quipu_end_to_end::view::View;
 
-use crate::balancing::balance;
-use crate::{THREE, done};
+use super::balancing::balance;
+use super::{THREE, done};
 
 const SIX: [i32; 6] = [1, 2, 3, 4, 5, 6];
 const NEW: [i32; 3] = [4, 5, 6];

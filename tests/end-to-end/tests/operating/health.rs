@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quipu_end_to_end::manual_cluster::{ManualCluster, Told};
 
-use crate::THREE;
+use super::THREE;
 
 /// The timeout until the brokers notice that one is down and the commands report it.
 const PATIENCE: Duration = Duration::from_secs(30);

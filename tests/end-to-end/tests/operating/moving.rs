@@ -3,7 +3,7 @@
 use quipu_end_to_end::kafka::{Record, send_all, until};
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE};
 
-use crate::{THREE, done};
+use super::{THREE, done};
 
 /// Starts three voters and a fourth broker without a vote.
 fn four() -> ManualCluster {

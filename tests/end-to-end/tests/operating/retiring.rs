@@ -3,7 +3,7 @@
 use quipu_end_to_end::kafka::until;
 use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, Told};
 
-use crate::{THREE, done};
+use super::{THREE, done};
 
 const FOUR: [i32; 4] = [1, 2, 3, 4];
 

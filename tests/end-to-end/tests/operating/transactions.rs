@@ -4,7 +4,7 @@ use quipu_end_to_end::kafka::{PATIENCE, config};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use crate::{THREE, done};
+use super::{THREE, done};
 
 /// Begins a transaction with one record of the topic orders.
 fn begin(cluster: &ManualCluster, id: &str) -> BaseProducer {

@@ -3,15 +3,9 @@
 
 mod admin;
 mod batches;
-#[allow(dead_code, reason = "shared with the tests beside it, which use all of it")]
-#[path = "../net/client.rs"]
-mod client;
 mod connections;
 mod frames;
 mod groups;
-#[allow(dead_code, reason = "shared with the tests beside it, which use all of it")]
-#[path = "../net/server.rs"]
-mod server;
 
 use std::io::Write;
 

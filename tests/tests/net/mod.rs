@@ -4,7 +4,6 @@
 mod ahead;
 mod bad_input;
 mod bounds;
-mod client;
 mod cluster;
 mod controller_port;
 mod leaving;
@@ -12,5 +11,4 @@ mod order;
 mod peer;
 mod peers;
 mod quotas;
-mod server;
 mod slow_readers;

@@ -1,15 +1,12 @@
 //! Tests of the commands that talk to a cluster, as processes with a broker for each test.
 
-mod broker;
-#[path = "tools/records.rs"]
 mod records;
-#[path = "tools/restore.rs"]
 mod restore;
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
 
-use broker::{Broker, quipu};
+use crate::broker::{Broker, quipu};
 
 /// Returns a socket that is bound but does not listen, and its address.
 fn refusing_address() -> (tokio::net::TcpSocket, String) {

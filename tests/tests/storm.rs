@@ -16,6 +16,7 @@ use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
 
 use crate::client::{self, Client};
+use crate::own_process;
 use crate::server::Server;
 
 const FRAMES: u64 = 100_000;
@@ -28,6 +29,10 @@ const THREADS: u64 = 4;
 
 #[test]
 fn random_frames_neither_crash_the_broker_nor_fill_its_memory() {
+    own_process::run(check_growth);
+}
+
+fn check_growth() {
     let server = Server::start(|_| {});
     let mut honest = Client::connect(server.address);
     honest.create_topic("t");

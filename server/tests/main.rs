@@ -1,0 +1,9 @@
+//! The tests of the `quipu` binary as a process, linked as one program.
+
+mod admin;
+mod broker;
+mod deployment;
+mod dev;
+mod scripts;
+mod serve;
+mod tools;

@@ -1,0 +1,9 @@
+//! The tests of real clients against broker processes, linked as one program.
+
+mod kill9;
+mod librdkafka;
+mod mistakes;
+mod observer;
+mod operating;
+mod unpacking;
+mod use_cases;
