@@ -1,7 +1,5 @@
 //! Tests of `quipu-admin` as a library, against a broker that runs as a process.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,42 +11,16 @@ use quipu_admin::group_view::GroupView;
 use quipu_admin::offset_reset::{OffsetChange, OffsetReset, Position, ResetTarget};
 use quipu_admin::tokens;
 use quipu_admin::topics::{self, NewTopic};
-use quipu_client::{Address, ClientSettings};
+use quipu_client::ClientSettings;
 use quipu_core::wire::ErrorCode;
 use quipu_net::security::{Connector, Handshake, Security, Socket};
 
-/// A broker with its own data directory. Dropping it kills the process.
-struct Broker {
-    child: Child,
-    address: Address,
-    _directory: tempfile::TempDir,
-}
+use crate::broker::Broker;
 
-impl Broker {
-    fn start() -> Broker {
-        let directory = tempfile::tempdir().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(directory.path());
-        let mut child =
-            command.env_clear().stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-
-        let mut banner = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
-        let address = banner.find_map(|line| line.strip_prefix("listening")?.trim().parse().ok());
-        Broker { child, address: address.expect("the broker starts"), _directory: directory }
-    }
-
-    fn connect(&self, security: Security) -> Connection {
-        let usual = ClientSettings::new(vec![self.address.clone()]);
-        let settings = ClientSettings { auto_create_topics: false, ..usual };
-        Connection::open(settings, security, Duration::from_secs(60)).0
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn connect(broker: &Broker, security: Security) -> Connection {
+    let usual = ClientSettings::new(vec![broker.bootstrap.parse().unwrap()]);
+    let settings = ClientSettings { auto_create_topics: false, ..usual };
+    Connection::open(settings, security, Duration::from_secs(60)).0
 }
 
 /// Stands for a login, and counts the sockets that it is used for.
@@ -72,7 +44,7 @@ async fn each_connection_uses_only_its_own_login() {
     let logins = [Arc::new(Login::default()), Arc::new(Login::default())];
     let [first, second] = logins
         .clone()
-        .map(|login| broker.connect(Security { connector: Some(login), ..Security::default() }));
+        .map(|login| connect(&broker, Security { connector: Some(login), ..Security::default() }));
     let uses = || logins.each_ref().map(|login| login.0.load(Ordering::SeqCst));
 
     let metadata = first.metadata(None).await.unwrap();
@@ -87,7 +59,7 @@ async fn each_connection_uses_only_its_own_login() {
 #[tokio::test]
 async fn refusals_carry_their_error_codes() {
     let broker = Broker::start();
-    let cluster = broker.connect(Security::default());
+    let cluster = connect(&broker, Security::default());
     let topic = NewTopic { name: "t".into(), ..NewTopic::default() };
     topics::create(&cluster, topic.clone()).await.unwrap();
 
@@ -104,7 +76,7 @@ async fn refusals_carry_their_error_codes() {
 #[tokio::test]
 async fn preview_of_a_reset_commits_nothing() {
     let broker = Broker::start();
-    let cluster = broker.connect(Security::default());
+    let cluster = connect(&broker, Security::default());
     topics::create(&cluster, NewTopic { name: "t".into(), ..NewTopic::default() }).await.unwrap();
 
     let reset = OffsetReset::prepare(&cluster, "g").await.unwrap();

@@ -1,15 +1,16 @@
 //! A broker as a process, and commands that run against it.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
+
+use quipu_launcher::process::Process;
 
 /// A broker with its own data directory. Dropping it kills the broker and deletes the directory.
 pub(crate) struct Broker {
-    child: Child,
     pub(crate) dir: PathBuf,
     pub(crate) bootstrap: String,
-    _stdout: BufReader<ChildStdout>,
+    _process: Process,
     _parent: tempfile::TempDir,
 }
 
@@ -34,22 +35,11 @@ impl Broker {
         let mut command = quipu();
         command.args(["serve", "--listen", "127.0.0.1:0"]);
         command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-        command.arg("--data-dir").arg(&dir).stdin(Stdio::null()).stderr(Stdio::null());
-        let mut child = command.spawn().unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let mut bootstrap = String::new();
-        let mut line = String::new();
-        while !line.starts_with("durability") {
-            line.clear();
-            assert!(
-                stdout.read_line(&mut line).unwrap() > 0,
-                "the broker ended before it was ready"
-            );
-            if let Some(address) = line.strip_prefix("listening") {
-                bootstrap = address.trim().to_string();
-            }
-        }
-        Broker { child, dir, bootstrap, _stdout: stdout, _parent: parent }
+        command.arg("--data-dir").arg(&dir).stdin(Stdio::null());
+
+        let process = Process::ready(command);
+        let bootstrap = process.banner_value("listening");
+        Broker { dir, bootstrap, _process: process, _parent: parent }
     }
 
     /// Runs a command with this standard input.
@@ -83,12 +73,5 @@ impl Broker {
             String::from_utf8_lossy(&output.stdout)
         );
         String::from_utf8(output.stderr).unwrap()
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

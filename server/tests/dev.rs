@@ -1,15 +1,14 @@
 //! Tests of `quipu dev` and of clusters of `quipu serve` as processes: how they form, stop and
 //! report errors.
 
-use std::io::{BufRead, BufReader, ErrorKind, Read};
-use std::net::TcpListener;
 use std::path::PathBuf;
-use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{Command, Stdio};
 
+use quipu_launcher::addresses;
+use quipu_launcher::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// A directory and an address for one test. Linux gives a process all of 127.0.0.0/8.
+/// A directory and an address for one test.
 struct Place {
     path: PathBuf,
     host: String,
@@ -18,11 +17,8 @@ struct Place {
 
 impl Place {
     fn new() -> Place {
-        static NEXT: AtomicU32 = AtomicU32::new(1);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let [.., a, b] = (std::process::id() % (250 * 250)).to_be_bytes();
         let directory = tempfile::tempdir().unwrap();
-        let host = format!("127.{}.{b}.{}", a.max(1), 100 + number);
+        let host = addresses::free_host().to_string();
         Place { path: directory.path().into(), host, _directory: directory }
     }
 
@@ -33,14 +29,14 @@ impl Place {
         command
     }
 
-    fn dev(&self) -> Running {
+    fn dev(&self) -> Process {
         self.dev_of("3")
     }
 
-    fn dev_of(&self, nodes: &str) -> Running {
+    fn dev_of(&self, nodes: &str) -> Process {
         let listen = format!("{}:9092", self.host);
         let home = self.path.to_str().unwrap();
-        Running::start(self.quipu(&[
+        Process::start(self.quipu(&[
             "dev",
             "--nodes",
             nodes,
@@ -58,46 +54,6 @@ impl Place {
     }
 }
 
-/// A process and its log. Dropping it kills the process.
-struct Running {
-    child: Child,
-    logged: BufReader<ChildStderr>,
-}
-
-impl Running {
-    fn start(mut command: Command) -> Running {
-        let mut child = command.spawn().unwrap();
-        let logged = BufReader::new(child.stderr.take().unwrap());
-        Running { child, logged }
-    }
-
-    /// Reads lines until `found` returns a value for one.
-    fn read_until<T>(&mut self, mut found: impl FnMut(&str) -> Option<T>) -> T {
-        let mut all = String::new();
-        loop {
-            let from = all.len();
-            assert!(self.logged.read_line(&mut all).unwrap() > 0, "it ended:\n{all}");
-            if let Some(found) = found(all[from..].trim_end()) {
-                return found;
-            }
-        }
-    }
-
-    /// Waits for the end of the process. Returns its exit code, and the rest of its log.
-    fn end(mut self) -> (Option<i32>, String) {
-        let mut rest = String::new();
-        self.logged.read_to_string(&mut rest).unwrap();
-        (self.child.wait().unwrap().code(), rest)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 /// Parses a line such as `1 | ... epoch 3, led by broker 2`. Returns the broker that logged it, and
 /// the leader.
 fn leader_in(line: &str) -> Option<(String, String)> {
@@ -112,7 +68,7 @@ fn leader_in(line: &str) -> Option<(String, String)> {
 }
 
 /// Waits until the three brokers have formed their cluster. Returns its leader.
-fn formed(dev: &mut Running) -> String {
+fn formed(dev: &mut Process) -> String {
     let mut leader = None;
     let mut members = 0;
     // All three brokers are needed before the cluster has formed.
@@ -136,8 +92,8 @@ fn dev_cluster_elects_another_leader_and_stops_together() {
     assert!(again.contains(&format!("--node-id {leader} ")), "{again}");
     let (by, next) = dev.read_until(|line| leader_in(line).filter(|(_, next)| *next != leader));
     assert!(by != next && by != leader);
-    kill_process(Pid::from_child(&dev.child), Signal::INT).unwrap();
-    let (code, rest) = dev.end();
+    dev.signal(Signal::INT);
+    let (code, rest) = dev.outcome();
     assert_eq!(code, Some(0), "{rest}");
     assert!(rest.contains("SIGINT: stopping all brokers"), "{rest}");
     for id in ["1", "2", "3"].iter().filter(|id| **id != leader) {
@@ -148,27 +104,13 @@ fn dev_cluster_elects_another_leader_and_stops_together() {
     }
 }
 
-/// Returns a port such that this one and the next, for clients, and the two ports 10,000 above, for
-/// brokers, are free at both loopback addresses.
-fn four_free_ports() -> u16 {
-    let is_free = |port: u16| {
-        ["127.0.0.1", "::1"].iter().all(|ip| match TcpListener::bind((*ip, port)) {
-            Ok(_) => true,
-            Err(error) => error.kind() == ErrorKind::AddrNotAvailable,
-        })
-    };
-    let first = 20_000 + (std::process::id() % 10_000) as u16;
-    let mut ports = (first..40_000).step_by(2);
-    ports.find(|port| [0, 1, 10_000, 10_001].iter().all(|above| is_free(port + above))).unwrap()
-}
-
 #[test]
 fn dev_brokers_at_localhost_form_a_cluster() {
     let place = Place::new();
-    let port = four_free_ports();
+    let port = addresses::free_ports(2).start;
     let listen = format!("localhost:{port}");
     let home = place.path.to_str().unwrap();
-    let mut dev = Running::start(place.quipu(&[
+    let mut dev = Process::start(place.quipu(&[
         "dev",
         "--nodes",
         "2",
@@ -260,8 +202,8 @@ fn single_broker_grows_to_a_cluster_of_three() {
     let lines = place.path.join("lines");
     std::fs::write(&lines, "kept\n").unwrap();
     said(&place, &at(9092), 0, &["produce", "t", "--file", lines.to_str().unwrap()]);
-    kill_process(Pid::from_child(&alone.child), Signal::INT).unwrap();
-    assert_eq!(alone.end().0, Some(0));
+    alone.signal(Signal::INT);
+    assert_eq!(alone.outcome().0, Some(0));
     let _three = place.dev();
     let voters = || {
         let printed = said(&place, &at(9094), 0, &["cluster", "info"]);
@@ -279,9 +221,9 @@ fn dev_stops_all_brokers_if_one_cannot_start() {
     let listen = format!("{}:1234", place.host);
     let words =
         ["serve", "--node-id", "2", "--listen", &listen, "--data-dir", second.to_str().unwrap()];
-    let mut holder = Running::start(place.quipu(&words));
+    let mut holder = Process::start(place.quipu(&words));
     holder.read_until(|line| line.contains("opened the data directory").then_some(()));
-    let (code, printed) = place.dev().end();
+    let (code, printed) = place.dev().outcome();
     assert_eq!(code, Some(1), "{printed}");
     assert!(
         printed.contains("2 | error: the data directory") && printed.contains("in use by process"),
@@ -297,12 +239,13 @@ fn broker_stops_when_its_parent_exits() {
     let home = place.path.to_str().unwrap();
     let mut command =
         place.quipu(&["serve", "--listen", &listen, "--data-dir", home, "--stop-at-eof"]);
-    command.stdin(Stdio::piped());
-    let mut broker = Running::start(command);
+    let (input, parent) = std::io::pipe().unwrap();
+    command.stdin(input);
+    let mut broker = Process::start(command);
     broker.read_until(|line| line.contains("opened the data directory").then_some(()));
-    assert!(broker.child.try_wait().unwrap().is_none());
-    broker.child.stdin = None;
-    let (code, rest) = broker.end();
+    assert!(broker.ended().is_none());
+    drop(parent);
+    let (code, rest) = broker.outcome();
     assert_eq!(code, Some(0), "{rest}");
     assert!(
         rest.contains("end of standard input: stopping") && rest.contains("everything is on disk"),
@@ -320,7 +263,7 @@ fn peer_port_in_use_is_reported_with_its_flag() {
     let home = place.path.to_str().unwrap();
     let command =
         place.quipu(&["serve", "--listen", &clients, "--voters", &voters, "--data-dir", home]);
-    let (code, printed) = Running::start(command).end();
+    let (code, printed) = Process::start(command).outcome();
     assert_eq!(code, Some(1));
     let expected = format!(
         "another process listens at {peers} already; stop it, or choose another port with \

@@ -4,9 +4,13 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output};
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
+
+use quipu_launcher::addresses;
+use quipu_launcher::process::Process;
+
+use crate::broker::quipu;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 
@@ -15,7 +19,8 @@ pub(crate) struct Node {
     pub(crate) host: String,
     pub(crate) dir: PathBuf,
     variables: Vec<(String, String)>,
-    child: Option<Child>,
+    /// The process of the last start.
+    process: Option<Process>,
     _directory: tempfile::TempDir,
 }
 
@@ -37,16 +42,14 @@ pub(crate) fn start_all(nodes: &mut [Node]) {
 
 impl Node {
     pub(crate) fn new(id: usize) -> Node {
-        static NEXT: AtomicU8 = AtomicU8::new(150);
-        let [.., a, b] = std::process::id().to_be_bytes();
-        let host = format!("127.{}.{b}.{}", a.max(1), NEXT.fetch_add(1, Ordering::Relaxed));
+        let host = addresses::free_host().to_string();
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path().to_path_buf();
         let mut node = Node {
             host: host.clone(),
             dir: dir.clone(),
             variables: Vec::new(),
-            child: None,
+            process: None,
             _directory: directory,
         };
         node.set("KAFKA_NODE_ID", &id.to_string())
@@ -66,30 +69,25 @@ impl Node {
     }
 
     fn command(&self, words: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.env_clear().envs(self.variables.clone()).args(words.split(' '));
+        let mut command = quipu();
+        command.envs(self.variables.clone()).args(words.split(' '));
         command
     }
 
     pub(crate) fn start(&mut self) {
-        let log = File::create(self.dir.join("log")).unwrap();
-        let banner = File::create(self.dir.join("banner")).unwrap();
-        self.child = Some(self.command("serve").stdout(banner).stderr(log).spawn().unwrap());
+        self.process = Some(Process::start(self.command("serve")));
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process.iter_mut().for_each(Process::end);
     }
 
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.dir.join("log")).unwrap()
+        self.process.as_ref().expect("the node has started").log()
     }
 
     pub(crate) fn banner(&self) -> String {
-        fs::read_to_string(self.dir.join("banner")).unwrap()
+        self.process.as_ref().expect("the node has started").banner()
     }
 
     pub(crate) fn output(&self, words: &str, input: &str) -> Output {
@@ -141,11 +139,5 @@ impl Node {
             assert!(begun.elapsed() < PATIENCE, "no `{wanted}` in\n{text}\n{}", self.log());
             std::thread::sleep(Duration::from_millis(50));
         }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

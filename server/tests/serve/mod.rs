@@ -2,17 +2,18 @@
 
 mod platforms;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use quipu_launcher::addresses;
+use quipu_launcher::process::Process;
+use rustix::process::Signal;
 
-/// How long a broker may take to end, even on a slow machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::broker::quipu;
 
 /// A data directory for one test. Dropping it deletes the directory.
 struct Place {
@@ -35,9 +36,9 @@ impl Place {
     }
 
     fn serve_at(&self, address: &str, more: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+        let mut command = quipu();
         command.args(["serve", "--listen", address, "--data-dir"]).arg(&self.path).args(more);
-        command.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.stdin(Stdio::null());
         command
     }
 
@@ -45,84 +46,14 @@ impl Place {
     fn serve_by(&self, properties: &str) -> Command {
         let file = self.path.with_extension("properties");
         std::fs::write(&file, properties).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+        let mut command = quipu();
         command.arg("serve").arg("--config").arg(file).arg("--data-dir").arg(&self.path);
-        command.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.stdin(Stdio::null());
         command
     }
 
     fn lock_file(&self) -> PathBuf {
         self.path.join(".lock")
-    }
-
-    /// Returns an address that no other test uses. Linux gives a process all of 127.0.0.0/8.
-    fn address(&self) -> String {
-        let [.., a, b] = (std::process::id() % (250 * 250)).to_be_bytes();
-        format!("127.{}.{b}.99:9092", a.max(1))
-    }
-}
-
-/// A broker that has reported that it is ready. Dropping it kills the process.
-struct Running {
-    child: Child,
-    banner: Vec<String>,
-    _stdout: BufReader<ChildStdout>,
-}
-
-impl Running {
-    fn start(mut command: Command) -> Running {
-        let mut child = command.spawn().unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let mut banner = Vec::new();
-        while banner.last().is_none_or(|line: &String| !line.starts_with("durability")) {
-            let mut line = String::new();
-            if stdout.read_line(&mut line).unwrap() == 0 {
-                let mut printed = String::new();
-                child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
-                panic!("the broker ended before it was ready:\n{printed}");
-            }
-            banner.push(line.trim_end().to_string());
-        }
-        Running { child, banner, _stdout: stdout }
-    }
-
-    /// Takes over a broker that may never become ready.
-    fn before_banner(mut child: Child) -> Running {
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-
-        Running { child, banner: Vec::new(), _stdout: stdout }
-    }
-
-    /// Returns the value of a line of the banner.
-    fn banner_value(&self, name: &str) -> &str {
-        let line = self.banner.iter().find(|line| line.starts_with(name));
-        line.unwrap_or_else(|| panic!("no {name} in {:?}", self.banner))[name.len()..].trim()
-    }
-
-    /// Sends a signal and waits for the end of the broker. Returns its exit code and its log.
-    fn stop(self, signal: Signal) -> (Option<i32>, String) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
-        self.end()
-    }
-
-    /// Waits for the end of the broker. Returns its exit code and its log.
-    fn end(mut self) -> (Option<i32>, String) {
-        let asked = Instant::now();
-        while self.child.try_wait().unwrap().is_none() {
-            assert!(asked.elapsed() < PATIENCE, "the broker goes on");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        let code = self.child.wait().unwrap().code();
-        let mut logged = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut logged).unwrap();
-        (code, logged)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -134,14 +65,14 @@ fn refused(output: Output) -> String {
 #[test]
 fn broker_prints_its_banner_and_stops_cleanly() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&["--node-id", "7"]));
+    let broker = Process::ready(place.serve(&["--node-id", "7"]));
     assert_eq!(broker.banner_value("quipu"), env!("CARGO_PKG_VERSION"));
     assert_eq!(broker.banner_value("broker"), "7");
     assert_eq!(broker.banner_value("cluster").len(), 22);
     assert_eq!(broker.banner_value("listening"), broker.banner_value("advertised"));
     assert!(broker.banner_value("durability").starts_with("synced"));
     TcpStream::connect(broker.banner_value("listening")).unwrap();
-    let cluster = broker.banner_value("cluster").to_string();
+    let cluster = broker.banner_value("cluster");
     let (code, logged) = broker.stop(Signal::TERM);
     assert_eq!(code, Some(0), "{logged}");
     assert!(
@@ -150,7 +81,7 @@ fn broker_prints_its_banner_and_stops_cleanly() {
     );
     assert!(logged.contains("everything is on disk"), "{logged}");
 
-    let again = Running::start(place.serve(&["--node-id", "7"]));
+    let again = Process::ready(place.serve(&["--node-id", "7"]));
     assert_eq!(again.banner_value("cluster"), cluster);
     let (code, logged) = again.stop(Signal::INT);
     assert_eq!(code, Some(0));
@@ -183,7 +114,7 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
         (plugins, "confluent.license, listener.name.in.ssl.keystore.location"),
     ] {
         let place = Place::new();
-        let broker = Running::start(place.serve_by(file));
+        let broker = Process::ready(place.serve_by(file));
         assert_eq!(broker.banner_value("broker"), "7", "{file}");
         let (code, logged) = broker.stop(Signal::TERM);
         let listed = format!("settings without effect in this version: {in_vain}\"");
@@ -204,14 +135,14 @@ fn missing_config_provider_variable_prevents_the_start() {
         "{printed}"
     );
     let broker =
-        Running::start(std::mem::replace(command.env("NAME", "broker.example"), Command::new("")));
+        Process::ready(std::mem::replace(command.env("NAME", "broker.example"), Command::new("")));
     assert_eq!(broker.banner_value("advertised"), "broker.example:9");
 }
 
 #[test]
 fn localhost_listener_serves_every_loopback_address() {
     let place = Place::new();
-    let broker = Running::start(place.serve_at("localhost:0", &[]));
+    let broker = Process::ready(place.serve_at("localhost:0", &[]));
     let port = broker
         .banner_value("advertised")
         .strip_prefix("localhost:")
@@ -248,19 +179,19 @@ fn data_directory_of_kafka_is_left_unchanged() {
 #[test]
 fn data_directory_is_used_by_one_process() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     let printed = refused(place.serve(&[]).output().unwrap());
-    let pid = broker.child.id();
+    let pid = broker.id();
     assert!(printed.contains(&format!("in use by process {pid}")), "{printed}");
 }
 
 #[test]
 fn broker_restarts_after_a_kill() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&[]));
-    let cluster = broker.banner_value("cluster").to_string();
+    let broker = Process::ready(place.serve(&[]));
+    let cluster = broker.banner_value("cluster");
     broker.stop(Signal::KILL);
-    let again = Running::start(place.serve(&[]));
+    let again = Process::ready(place.serve(&[]));
     assert_eq!(again.banner_value("cluster"), cluster);
     let (code, logged) = again.stop(Signal::TERM);
     assert_eq!(code, Some(0));
@@ -270,7 +201,7 @@ fn broker_restarts_after_a_kill() {
 #[test]
 fn directory_of_another_broker_is_refused() {
     let place = Place::new();
-    Running::start(place.serve(&["--node-id", "1"])).stop(Signal::TERM);
+    Process::ready(place.serve(&["--node-id", "1"])).stop(Signal::TERM);
     let printed = refused(place.serve(&["--node-id", "2"]).output().unwrap());
     assert!(printed.contains("node.id 1"), "{printed}");
 }
@@ -278,11 +209,11 @@ fn directory_of_another_broker_is_refused() {
 #[test]
 fn address_in_use_is_reported_with_a_remedy() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     let other = Place::new();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+    let mut command = quipu();
     command
-        .args(["serve", "--listen", broker.banner_value("listening"), "--data-dir"])
+        .args(["serve", "--listen", &broker.banner_value("listening"), "--data-dir"])
         .arg(&other.path);
     let printed = refused(command.output().unwrap());
     assert!(
@@ -329,11 +260,11 @@ fn write_lines(mut to: impl Write, is_over: &AtomicBool) -> usize {
 #[test]
 fn second_broker_without_the_lock_file_harms_no_records() {
     let place = Place::new();
-    let address = place.address();
-    let broker = Running::start(place.serve_at(&address, &[]));
+    let address = addresses::free(1)[0].to_string();
+    let broker = Process::ready(place.serve_at(&address, &[]));
     let tool = |words: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.args(words).args(["--bootstrap", &address]).env_clear();
+        let mut command = quipu();
+        command.args(words).args(["--bootstrap", &address]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         command.spawn().unwrap()
     };
@@ -367,7 +298,7 @@ fn second_broker_without_the_lock_file_harms_no_records() {
 #[test]
 fn deleted_lock_file_keeps_the_lock_and_is_restored() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     let owner = std::fs::read(place.lock_file()).unwrap();
     std::fs::remove_file(place.lock_file()).unwrap();
     // If this broker did start, it would stop at once.
@@ -382,10 +313,10 @@ fn deleted_lock_file_keeps_the_lock_and_is_restored() {
 #[test]
 fn broker_stops_when_another_owner_takes_its_lock_file() {
     let place = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     // An older build, which has no owner tokens, writes this.
     std::fs::write(place.lock_file(), "4242\n").unwrap();
-    let (code, logged) = broker.end();
+    let (code, logged) = broker.outcome();
     assert_eq!(code, Some(1), "{logged}");
     let errors: Vec<&str> = logged.lines().filter(|line| line.starts_with("error: ")).collect();
     assert!(errors.len() == 1 && errors[0].contains("process 4242"), "{logged}");
@@ -397,10 +328,10 @@ fn broker_stops_when_another_owner_takes_its_lock_file() {
 fn broker_stops_when_its_directory_is_replaced() {
     let place = Place::new();
     let moved = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     std::fs::rename(&place.path, &moved.path).unwrap();
     std::fs::create_dir(&place.path).unwrap();
-    let (code, logged) = broker.end();
+    let (code, logged) = broker.outcome();
     assert_eq!(code, Some(1), "{logged}");
     assert_eq!(
         std::fs::read_dir(&place.path).unwrap().count(),
@@ -413,28 +344,27 @@ fn broker_stops_when_its_directory_is_replaced() {
 fn port_in_use_is_found_before_the_directory_is_created() {
     let place = Place::new();
     let other = Place::new();
-    let broker = Running::start(place.serve(&[]));
+    let broker = Process::ready(place.serve(&[]));
     let missing = Place { path: other.path.join("data"), ..Place::new() };
-    refused(missing.serve_at(broker.banner_value("listening"), &[]).output().unwrap());
+    refused(missing.serve_at(&broker.banner_value("listening"), &[]).output().unwrap());
     assert!(!missing.path.exists());
 }
 
 #[test]
 fn repeated_stop_signals_do_not_interrupt_the_shutdown() {
     let place = Place::new();
-    let mut broker = Running::start(place.serve(&[]));
-    let pid = Pid::from_child(&broker.child);
-    while broker.child.try_wait().unwrap().is_none() {
-        kill_process(pid, Signal::TERM).unwrap();
+    let mut broker = Process::ready(place.serve(&[]));
+    while broker.ended().is_none() {
+        broker.ask_to_stop();
     }
-    let (code, logged) = broker.end();
+    let (code, logged) = broker.outcome();
     assert_eq!(code, Some(0), "{logged}");
     assert!(logged.contains("everything is on disk"), "{logged}");
 }
 
 #[test]
 fn recipe_for_mirror_maker_copies_only_committed_records() {
-    let manual = include_str!("../../docs/operating.md");
+    let manual = include_str!("../../../docs/operating.md");
     let (_, recipe) = manual.split_once("clusters = kafka, quipu").unwrap();
     let (recipe, _) = recipe.split_once("```").unwrap();
 

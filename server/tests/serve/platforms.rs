@@ -4,10 +4,16 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::process::Command;
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use quipu_launcher::addresses;
+use quipu_launcher::process::Process;
+use rustix::process::Signal;
 
-use super::{PATIENCE, Place, Running};
+use super::Place;
+
+/// How long a broker may take to answer, even on a slow machine.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// An ApiVersions request of version 0.
 const API_VERSIONS: &[u8] = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff";
@@ -36,9 +42,9 @@ fn served(ip: IpAddr, port: u16, request: &[u8]) -> Option<TcpStream> {
 fn empty_host_listens_on_ipv4_and_ipv6() {
     let place = Place::new();
     let flags = ["--advertise", "localhost", "--http-listen", ":0"];
-    let broker = Running::start(place.serve_at(":0", &flags));
-    let clients = port_in(broker.banner_value("listening"));
-    let http = port_in(broker.banner_value("http"));
+    let broker = Process::ready(place.serve_at(":0", &flags));
+    let clients = port_in(&broker.banner_value("listening"));
+    let http = port_in(&broker.banner_value("http"));
 
     let ipv6 = has_ipv6().then_some(Ipv6Addr::LOCALHOST.into());
     for ip in [IpAddr::from(Ipv4Addr::LOCALHOST)].into_iter().chain(ipv6) {
@@ -53,8 +59,8 @@ fn connection_override_matches_by_name_and_by_ipv4_address() {
         let place = Place::new();
         let overrides = format!("--set=max.connections.per.ip.overrides=bad..name:9,{host}:3");
         let flags = ["--advertise=localhost", "--set=max.connections.per.ip=1", &overrides];
-        let broker = Running::start(place.serve_at(":0", &flags));
-        let port = port_in(broker.banner_value("listening"));
+        let broker = Process::ready(place.serve_at(":0", &flags));
+        let port = port_in(&broker.banner_value("listening"));
 
         let open = (0..5).filter_map(|_| served(Ipv4Addr::LOCALHOST.into(), port, API_VERSIONS));
         assert_eq!(open.collect::<Vec<_>>().len(), 3, "{host}");
@@ -70,10 +76,7 @@ fn cluster_runs_on_ipv6_alone() {
         return eprintln!("skipped: this machine has no IPv6");
     }
 
-    // The system assigns no ports in this range, so they stay free.
-    let first = 10_000 + (std::process::id() % 5_000) as u16;
-    let free = (first..).filter(|port| TcpListener::bind((Ipv6Addr::LOCALHOST, *port)).is_ok());
-    let peers: Vec<String> = free.take(3).map(|port| format!("[::1]:{port}")).collect();
+    let peers: Vec<String> = addresses::free_ports(3).map(|port| format!("[::1]:{port}")).collect();
 
     // The third broker is no voter, so the others find it by its registration.
     let voters = format!("--voters=1@{},2@{}", peers[0], peers[1]);
@@ -83,7 +86,7 @@ fn cluster_runs_on_ipv6_alone() {
             let id = format!("--node-id={}", at + 1);
             let command =
                 places[at].serve_at("[::1]:0", &[&id, &voters, "--peer-listen", &peers[at]]);
-            scope.spawn(|| Running::start(command))
+            scope.spawn(|| Process::ready(command))
         });
         starts.map(|start| start.join().unwrap())
     });
@@ -111,14 +114,13 @@ fn sigterm_is_handled_while_the_start_is_blocked() {
     let place = Place::new();
     let config = place.path.with_extension("properties");
     assert!(Command::new("mkfifo").arg(&config).status().unwrap().success());
-    let child = place.serve(&["--config", config.to_str().unwrap()]).spawn().unwrap();
+    let broker = Process::start(place.serve(&["--config", config.to_str().unwrap()]));
 
     // This returns once the broker reads the pipe, which then never ends.
     let _blocking = File::create(&config).unwrap();
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
 
     // Without a handler there would be no exit code, and process 1 would not end at all.
-    let (code, logged) = Running::before_banner(child).end();
+    let (code, logged) = broker.stop(Signal::TERM);
     assert_eq!(code, Some(0), "{logged}");
     assert!(logged.contains("stopped during the start"), "{logged}");
 }

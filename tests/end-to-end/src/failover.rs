@@ -70,7 +70,7 @@ impl Way {
 pub fn run(rounds: u64, seed: u64) {
     println!("failover: {rounds} rounds, seed {seed}");
     let mut loaded = LoadedCluster::start("failover", seed);
-    let addresses = BROKERS.map(|id| loaded.cluster.broker(id).address());
+    let addresses = BROKERS.map(|id| loaded.cluster.address(id));
     let probe = FailoverProbe::start(&addresses, PROBED_PARTITIONS);
     let mut rows = vec![Row::default(); WAYS.len()];
     for round in 1..=rounds {

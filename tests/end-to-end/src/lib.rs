@@ -2,7 +2,6 @@
 //! that no record is lost.
 
 pub mod ack_tracker;
-pub mod addresses;
 pub mod chaos;
 pub mod client_process;
 pub mod cluster;
@@ -32,3 +31,5 @@ pub mod tally;
 pub mod test_topic;
 pub mod upgrade;
 pub mod view;
+
+pub use quipu_launcher::addresses;

@@ -4,15 +4,16 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use quipu_launcher::addresses;
+use quipu_launcher::process::Process;
 use tempfile::TempDir;
 
-use crate::addresses;
 use crate::directory;
 use crate::kafka::until;
-use crate::process::{Process, quipu};
+use crate::process::quipu;
 use crate::view::View;
 
 /// The timeout of everything that a test waits for.
@@ -22,6 +23,8 @@ pub const PATIENCE: Duration = Duration::from_secs(120);
 /// unless the test fails.
 #[derive(Debug)]
 pub struct ManualCluster {
+    /// The binary for the next starts. `None` is the binary under test.
+    pub(crate) binary: Option<PathBuf>,
     directory: TempDir,
     configs: Vec<String>,
     members: Vec<Member>,
@@ -30,6 +33,8 @@ pub struct ManualCluster {
 /// One broker, across all its starts.
 #[derive(Debug)]
 struct Member {
+    /// The address for clients.
+    clients: SocketAddr,
     /// The address for other brokers.
     peers: SocketAddr,
     /// The process of the last start. Each start has its own log file.
@@ -52,19 +57,25 @@ impl ManualCluster {
         let directory = directory::create("quipu-cluster");
         let addresses = addresses::free(2 * count);
         let member = |pair: &[SocketAddr]| Member {
+            clients: pair[0],
             peers: pair[1],
-            process: Process::new(pair[0], Vec::new(), directory.path().join("never-started.log")),
+            process: Process::new(quipu(), directory.path().join("never-started.log")),
             lives: 0,
         };
         let members = addresses.chunks(2).map(member).collect();
         let configs = configs.iter().map(|config| (*config).to_string()).collect();
-        ManualCluster { directory, configs, members }
+        ManualCluster { binary: None, directory, configs, members }
     }
 
     /// Returns the value of `--voters` for these brokers.
     pub fn voters(&self, ids: &[i32]) -> String {
         let one = |id: &i32| format!("{id}@{}", self.members[place(*id)].peers);
         ids.iter().map(one).collect::<Vec<_>>().join(",")
+    }
+
+    /// Returns the address at which clients reach a broker.
+    pub fn address(&self, id: i32) -> SocketAddr {
+        self.members[place(id)].clients
     }
 
     /// Returns the address at which other brokers reach one.
@@ -87,7 +98,7 @@ impl ManualCluster {
     pub fn start_in(&mut self, id: i32, flags: &[&str], environment: &[(String, String)]) {
         let member = &self.members[place(id)];
         assert!(!member.process.is_started(), "broker {id} runs already");
-        let clients = member.process.address();
+        let clients = member.clients;
         let lives = member.lives + 1;
         let mut words = vec!["serve".to_string(), "--log-format".into(), "text".into()];
         words.extend(["--node-id".into(), id.to_string(), "--listen".into(), clients.to_string()]);
@@ -101,8 +112,10 @@ impl ManualCluster {
         words.extend(self.configs.iter().flat_map(|config| ["--set".to_string(), config.clone()]));
         words.extend(flags.iter().map(|flag| (*flag).to_string()));
         let log = self.directory.path().join(format!("broker-{id}-life-{lives}.log"));
-        let mut process = Process::new(clients, words, log);
-        process.environment = environment.to_vec();
+
+        let mut command = self.binary.as_ref().map_or_else(quipu, Command::new);
+        command.args(words).envs(environment.iter().cloned()).stdin(Stdio::null());
+        let mut process = Process::new(command, log);
         process.spawn();
         let member = &mut self.members[place(id)];
         (member.process, member.lives) = (process, lives);
@@ -121,9 +134,7 @@ impl ManualCluster {
 
     /// Returns everything that a broker has printed since its last start.
     pub fn log(&self, id: i32) -> String {
-        let log =
-            fs::read(self.members[place(id)].process.log()).expect("the broker's log can be read");
-        String::from_utf8_lossy(&log).into_owned()
+        self.members[place(id)].process.log()
     }
 
     /// Waits until a broker has ended by itself, and returns its exit status. Returns `None` if it
@@ -146,13 +157,13 @@ impl ManualCluster {
 
     /// Returns the addresses of these brokers for clients, as `HOST:PORT,...`.
     pub fn bootstrap(&self, ids: &[i32]) -> String {
-        let one = |id: &i32| self.members[place(*id)].process.address().to_string();
+        let one = |id: &i32| self.address(*id).to_string();
         ids.iter().map(one).collect::<Vec<_>>().join(",")
     }
 
     /// Returns the cluster as one broker describes it, or `None` if the broker does not answer.
     pub fn view(&self, id: i32) -> Option<View> {
-        View::ask(self.members[place(id)].process.address())
+        View::ask(self.address(id))
     }
 
     /// Waits until exactly these brokers are alive, agree, and have every replica in sync.
@@ -166,6 +177,17 @@ impl ManualCluster {
     /// Waits until these brokers all describe the same cluster and `is_so` is true for it. Returns
     /// that description.
     pub fn agree(&mut self, what: &str, ids: &[i32], is_so: impl Fn(&View) -> bool) -> View {
+        self.agree_within(PATIENCE, what, ids, is_so)
+    }
+
+    /// Waits as [`ManualCluster::agree`] does, with another timeout.
+    pub(crate) fn agree_within(
+        &mut self,
+        timeout: Duration,
+        what: &str,
+        ids: &[i32],
+        is_so: impl Fn(&View) -> bool,
+    ) -> View {
         let started = Instant::now();
         loop {
             for id in ids {
@@ -180,14 +202,14 @@ impl ManualCluster {
             {
                 return first.clone();
             }
-            assert!(started.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}: {views:#?}");
+            assert!(started.elapsed() < timeout, "{what}: not within {timeout:?}: {views:#?}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
     /// Returns the voters of the metadata quorum, alive or not, as these brokers describe it.
     pub fn electorate(&self, ids: &[i32]) -> Vec<i32> {
-        let ask = |id: &i32| View::electorate(self.members[place(*id)].process.address());
+        let ask = |id: &i32| View::electorate(self.address(*id));
         // Only the leader of the quorum names voters.
         let told = ids.iter().filter_map(ask).find(|voters| !voters.is_empty());
         told.unwrap_or_default().into_iter().map(|(id, _)| id).collect()

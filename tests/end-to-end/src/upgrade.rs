@@ -41,11 +41,7 @@ pub fn run(old: &Path, seed: u64) {
         let view = loaded.calm();
         let id = next(&mut left, view.controller);
         loaded.load.ack_tracker.mark();
-        let broker = loaded.cluster.broker(id);
-        broker.ask_to_stop();
-        broker.wait_for_end();
-        broker.binary = None;
-        broker.spawn();
+        loaded.cluster.replace(id, None);
         let outages = loaded.over("after an upgrade");
         let silent = outages.iter().map(|outage| outage.longest).max().unwrap_or_default();
         let was = if view.controller == id { ", the active controller," } else { "" };
@@ -68,7 +64,7 @@ pub fn run(old: &Path, seed: u64) {
 /// Waits until every broker reports the newest feature level.
 fn await_newest_level(loaded: &mut LoadedCluster) {
     for id in BROKERS {
-        let address = loaded.cluster.broker(id).address();
+        let address = loaded.cluster.address(id);
         until("the newest feature level", RAISING, || {
             View::feature_level(address) == Some(FeatureLevel::NEWEST)
         });

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use quipu_core::broker::startup_checks::StartOptions;
@@ -12,6 +11,7 @@ use quipu_core::config::{BrokerConfig, Settings};
 use quipu_core::ids::{BrokerId, LeaderEpoch};
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::Timestamp;
+use quipu_launcher::addresses;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase};
 use quipu_sim::disk::SimDisk;
 
@@ -20,8 +20,7 @@ use super::peer::{self, PATIENCE, me};
 const ALL: [i32; 3] = [1, 2, 3];
 
 /// Simulated disks of four brokers, of which 1 to 3 are the usual voters, and a loopback address
-/// that only this test uses. On Linux a process can use all of 127.0.0.0/8, so no other process has
-/// taken the ports.
+/// that only this test uses.
 struct Site {
     ip: Ipv4Addr,
     disks: [SimDisk; 4],
@@ -37,10 +36,7 @@ struct Member {
 
 impl Site {
     fn new() -> Site {
-        static NEXT: AtomicU8 = AtomicU8::new(1);
-        let [.., a, b] = (std::process::id() % (250 * 250)).to_be_bytes();
-        let ip = Ipv4Addr::new(127, a.max(1), b, NEXT.fetch_add(1, Ordering::Relaxed));
-        Site { ip, disks: [1, 2, 3, 4].map(SimDisk::new), lives: 0 }
+        Site { ip: addresses::free_host(), disks: [1, 2, 3, 4].map(SimDisk::new), lives: 0 }
     }
 
     fn peer_address(&self, id: i32) -> SocketAddr {

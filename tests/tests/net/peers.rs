@@ -11,6 +11,7 @@ use quipu_core::quorum::messages::{Body, QuorumAnswer};
 use quipu_core::record::Batch;
 use quipu_core::replica::messages::{FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer};
 use quipu_core::wire::messages::metadata::MetadataRequest;
+use quipu_launcher::addresses;
 use quipu_net::peer::PeerLimits;
 
 use super::peer::{
@@ -158,7 +159,7 @@ fn broker_at_a_client_port_is_told_so() {
 #[test]
 fn link_returns_with_its_broker() {
     let a = Broker::start(1, "A");
-    let b = Broker::start(2, "A");
+    let b = Broker::start_at(addresses::free(1)[0], me(2, "A"), |_| {});
     introduce(&a, &b);
     a.send(b.id, numbered(1));
     assert_eq!(number(&b.hear().1), 1);

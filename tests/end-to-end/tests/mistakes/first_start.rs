@@ -56,7 +56,7 @@ fn start_under_clients(voters: &[i32]) {
     let mut cluster = ManualCluster::new(3, &configs);
     let voters = cluster.voters(voters);
     let all = cluster.bootstrap(&THREE);
-    let eager = Eager::start(THREE.map(|id| cluster.process(id).address()));
+    let eager = Eager::start(THREE.map(|id| cluster.address(id)));
     let patient = [("enable.idempotence", "true"), ("topic.metadata.propagation.max.ms", "300000")];
     let (producer, acks) = sender(&all, &patient);
     let reader = consumer(&all, GROUP, &READER);

@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 fn create_topic_is_answered_after_the_controller_lost_its_majority() {
     let (mut cluster, _) = three(&[]);
     let controller = cluster.in_sync(&THREE).controller;
-    let address = cluster.process(controller).address();
+    let address = cluster.address(controller);
     let others: Vec<i32> = THREE.into_iter().filter(|id| *id != controller).collect();
     let mut line = Line::open(address, PATIENCE).expect("the controller takes a connection");
 

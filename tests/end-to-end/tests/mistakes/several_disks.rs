@@ -31,7 +31,7 @@ fn start(cluster: &mut ManualCluster, flags: &[&str]) {
 }
 
 fn ask(cluster: &mut ManualCluster, request: impl Into<Request>) -> Response {
-    let mut line = Line::open(cluster.process(ID).address(), PATIENCE).unwrap();
+    let mut line = Line::open(cluster.address(ID), PATIENCE).unwrap();
     line.ask(&request.into(), 2).unwrap()
 }
 

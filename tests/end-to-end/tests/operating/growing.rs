@@ -35,7 +35,7 @@ fn cluster_grows_and_shrinks_under_a_pipeline() {
 
     let pipelines = Pipelines::start(&cluster.bootstrap(&SIX), &[]);
     let replicas = replicas_of(&cluster.in_sync(&THREE)).len();
-    let addresses = SIX.map(|id| cluster.process(id).address());
+    let addresses = SIX.map(|id| cluster.address(id));
 
     let copies = count_copies(&addresses, || grow(&mut cluster, &voters));
     check_even(&cluster, &SIX);
