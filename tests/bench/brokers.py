@@ -4,12 +4,12 @@ import os, pathlib, shutil, socket, subprocess, sys, time
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 sys.path.insert(0, str(HERE.parent / "clients"))
-from server import free_port  # noqa: E402
+sys.path.append(str(HERE.parent / "launcher"))
+from launcher import Layout, Process, free_port  # noqa: E402
 
 KAFKA = "4.4.0"
 LOG4J = "2.25.4"
 HEAP = "1g"
-START_LIMIT_S = 120
 
 PROPERTIES = """process.roles=broker,controller
 node.id={id}
@@ -35,19 +35,17 @@ POM = """<project><modelVersion>4.0.0</modelVersion><groupId>bench</groupId><art
 <dependencies>{}</dependencies></project>"""
 
 
-class Brokers:
+class Brokers(Layout):
     """Running brokers of one cluster. Subclasses say how each is started."""
     is_floor = False
 
     def __init__(self, home, count, durable):
         shutil.rmtree(home, ignore_errors=True)
         home.mkdir(parents=True)
-        self.home, self.count, self.durable, self.processes = home, count, durable, []
-        self.ports, self.peers = [free_port() for _ in range(count)], [free_port() for _ in range(count)]
-        self.voters = ",".join(f"{n + 1}@127.0.0.1:{port}" for n, port in enumerate(self.peers))
+        super().__init__(home, count)
+        self.durable, self.processes = durable, []
         # Further variables of all brokers, and further lines in the properties of Kafka's, by index.
         self.environment, self.overrides = {}, {}
-        self.address = ",".join(f"127.0.0.1:{port}" for port in self.ports)
 
     def __enter__(self):
         try:
@@ -65,27 +63,19 @@ class Brokers:
         """Starts all brokers, and notes how long it took until each answered."""
         commands = [self.command(n) for n in range(self.count)]
         begin = time.perf_counter()
-        self.processes = [self.spawn(command) for command in commands]
+        self.processes = [Process(command, self.home / "output", os.environ | self.environment) for command in commands]
         for n in range(self.count):
-            self.await_answer(n, begin)
+            self.await_answer(n)
         self.ready_ms = (time.perf_counter() - begin) * 1000
 
     def restart(self, n):
         """Shuts one broker down with SIGTERM, starts it again, and waits until it answers."""
-        self.processes[n].terminate()
-        self.processes[n].wait(timeout=60)
-        self.processes[n] = self.spawn(self.processes[n].args)
-        self.await_answer(n, time.perf_counter())
+        self.processes[n].stop(60)
+        self.processes[n] = self.processes[n].again()
+        self.await_answer(n)
 
-    def spawn(self, command):
-        with open(self.home / "output", "ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | self.environment)
-
-    def await_answer(self, n, begin):
-        while not answers(self.ports[n]):
-            if self.processes[n].poll() is not None or time.perf_counter() - begin > START_LIMIT_S:
-                sys.exit(f"bench: a broker does not start:\n{(self.home / 'output').read_text()[-2000:]}")
-            time.sleep(0.0005 + (time.perf_counter() - begin) / 100)
+    def await_answer(self, n):
+        self.processes[n].wait_until("it answers", lambda: answers(self.ports[n]))
 
     def stop(self, kill=False):
         for process in self.processes:
@@ -133,9 +123,7 @@ class Quipu(Brokers):
     def command(self, n):
         settings = ["quipu.durability=" + ("synced" if self.durable else "none"), "message.max.bytes=16777216",
                     "max.connections.per.ip=10000", *self.settings]
-        cluster = ["--node-id", str(n + 1), "--peer-listen", f"127.0.0.1:{self.peers[n]}", "--voters", self.voters]
-        return [self.binary, "serve", "--data-dir", str(self.home / str(n + 1)), f"--set=listeners=127.0.0.1:{self.ports[n]}",
-                *(f"--set={setting}" for setting in settings), *(cluster if self.count > 1 else [])]
+        return self.serve(self.binary, n + 1, settings)
 
 
 class Floor(Brokers):

@@ -107,15 +107,14 @@ def catch_up(loads, topic):
     """Returns the seconds from the start of a broker that has missed records until all its replicas are in sync."""
     brokers = loads.brokers
     absent = brokers.processes[-1]
-    absent.terminate()
-    absent.wait(timeout=60)
+    absent.stop(60)
 
     others = brokers.address.rsplit(",", 1)[0]
     records = MISSED_MEGABYTES * 1_000_000 // RECORD_BYTES
     sh(loads.work / "perf", "produce", others, topic, -1, RECORD_BYTES, records, "all")
 
     begin = time.perf_counter()
-    brokers.processes[-1] = brokers.spawn(absent.args)
+    brokers.processes[-1] = absent.again()
     await_in_sync(loads, topic)
     return time.perf_counter() - begin
 

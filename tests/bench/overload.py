@@ -85,7 +85,7 @@ class Run:
             process.send_signal(signal.SIGKILL if kind == "kill" else signal.SIGTERM)
             process.wait(timeout=60)
             time.sleep(seconds)
-            self.brokers.processes[index] = self.brokers.spawn(process.args)
+            self.brokers.processes[index] = process.again()
 
         return f"{kind} {'all links' if kind == 'cut' else f'broker {index + 1}'} for {seconds:.1f} s"
 

@@ -1,33 +1,15 @@
 """Starts and ends a server of our own: a free port, a data directory of its own, everything else its defaults."""
-import itertools
 import os
+import pathlib
 import shutil
-import signal
-import socket
 import subprocess
+import sys
 import tempfile
-import time
 
 import tokens
 
-
-# Below the ports that systems give to whoever connects, so that nobody is given the port of a server that is down.
-PORTS = range(12_000, 32_000)
-tried = itertools.count(os.getpid() * 97)
-
-
-def free_port():
-    """A port that nobody listens on now, and that is given out once."""
-    for _ in PORTS:
-        port = PORTS[next(tried) % len(PORTS)]
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                continue
-    raise RuntimeError(f"the loopback has no free port in {PORTS}")
+sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "launcher"))
+from launcher import Process, accepts, free_port, serve  # noqa: E402
 
 
 class Server:
@@ -39,7 +21,8 @@ class Server:
         self.directory = directory or tempfile.mkdtemp(prefix="quipu-clients-")
         self.data = os.path.join(self.directory, "data")
         self.log_path = os.path.join(self.directory, "server.log")
-        self.bootstrap = f"127.0.0.1:{free_port()}"
+        self.port = free_port()
+        self.bootstrap = f"127.0.0.1:{self.port}"
         self.process = None
 
     def start(self, seconds=20):
@@ -50,49 +33,26 @@ class Server:
     def begin(self):
         """Starts it."""
         settings = [f"listeners=PLAINTEXT://{self.bootstrap}", f"log.dirs={self.data}", *self.configs]
-        command = [self.binary, "serve"] + [part for setting in settings for part in ("--set", setting)]
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.process = Process(serve(self.binary, settings), self.log_path)
 
     def wait(self, seconds=20):
         """Waits until it accepts connections."""
-        host, port = self.bootstrap.rsplit(":", 1)
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            if self.process.poll() is not None:
-                raise RuntimeError(f"the server ended with {self.process.returncode}:\n{self.log()}")
-            try:
-                socket.create_connection((host, int(port)), 1).close()
-                return
-            except OSError:
-                time.sleep(0.02)
-        raise RuntimeError(f"the server does not answer at {self.bootstrap} after {seconds} s:\n{self.log()}")
+        self.process.wait_until("it accepts connections", lambda: accepts(self.port), seconds)
 
     def stop(self, seconds=20):
         """Ends it as an operator would; an error when it does not end well."""
-        self.process.send_signal(signal.SIGTERM)
-        try:
-            code = self.process.wait(seconds)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-            raise RuntimeError(f"the server did not end within {seconds} s of SIGTERM:\n{self.log()}") from None
+        code = self.process.stop(seconds)
         if code != 0:
             raise RuntimeError(f"the server ended with {code}:\n{self.log()}")
 
     def kill(self):
         """kill -9."""
-        if self.process and self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
+        if self.process:
+            self.process.end()
 
-    def log(self, lines=40):
+    def log(self):
         """The end of what it printed."""
-        try:
-            with open(self.log_path, errors="replace") as log:
-                return "".join(log.readlines()[-lines:])
-        except FileNotFoundError:
-            return ""
+        return self.process.last_lines() if self.process else ""
 
     def clean(self):
         """Ends it if need be and removes the directory this object made."""

@@ -5,16 +5,15 @@ import functools
 import itertools
 import pathlib
 import shutil
-import subprocess
 import tempfile
 import time
 
 import brokers
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from launcher import Process, free_port
 from playwright.sync_api import sync_playwright
 from registry import Registry
-from server import free_port
 
 # Set by run.py.
 BINARY = SIMULATOR = None
@@ -46,41 +45,22 @@ def directory():
     return pathlib.Path(UNTIL_THE_END.enter_context(tempfile.TemporaryDirectory(prefix="quipu-console-")))
 
 
-class Quipu:
+class Quipu(Process):
     """A command that serves a console. `url` is the address that it has printed."""
 
     def __init__(self, *words):
-        self.output = directory() / "output"
-        with open(self.output, "wb") as output:
-            self.process = subprocess.Popen([BINARY, *map(str, words)], stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+        super().__init__([BINARY, *words], directory() / "output")
         UNTIL_THE_END.callback(self.stop)
 
     @functools.cached_property
     def url(self):
         return self.printed("console")
 
-    def printed(self, name):
-        """Waits for a line of the banner, and returns its first value."""
-
-        def find():
-            assert self.process.poll() is None, self.log()
-            return [line.split()[1] for line in self.log().splitlines() if line.startswith(name + " ")]
-
-        return until(f"it prints its {name}", find)[0]
-
-    def log(self):
-        return self.output.read_text(errors="replace")
-
-    def stop(self):
-        self.process.terminate()
-        return self.process.wait(PATIENCE_S)
-
 
 def dev(*words):
-    """Starts three brokers, on a loopback address of their own. So their neighbouring ports are free."""
-    host = f"127.0.{next(NUMBERS) % 250 + 1}.{free_port() % 250 + 1}"
+    """Starts three brokers."""
     sets = [f"--set={setting}" for setting in SETTINGS]
-    return Quipu("dev", "--data-dir", directory(), "--listen", f"{host}:{free_port() % 8000 + 12000}", *sets, *words)
+    return Quipu("dev", "--data-dir", directory(), "--listen", f"127.0.0.1:{free_port(3)}", *sets, *words)
 
 
 def console(bootstrap, *words):

@@ -42,7 +42,7 @@ def main():
     if pathlib.Path(sys.prefix) != python.parent.parent:
         os.execv(python, [python, *sys.argv])
 
-    sys.path += [str(HERE.parent / name) for name in ("bench", "clients")]
+    sys.path += [str(HERE.parent / name) for name in ("bench", "clients", "launcher")]
     import fixtures
 
     fixtures.BINARY = args.binary

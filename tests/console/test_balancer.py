@@ -22,7 +22,7 @@ class Balancer(ConsoleTest):
         visitor.sees("An operator has chosen the replicas of 6 partitions")
 
         release = fixtures.Quipu("cluster", "balance", "--release", "-b", self.cluster.bootstrap)
-        self.assertEqual(release.process.wait(fixtures.PATIENCE_S), 0, release.log())
+        self.assertEqual(release.wait(fixtures.PATIENCE_S), 0, release.log())
         visitor.sees("Advice: 4 moves")
         expect(visitor.row("uneven", "planned")).to_have_count(4)
 

@@ -1,8 +1,9 @@
 """Three brokers with TLS, SASL and ACLs. The console of the first has TLS, and each visitor logs in."""
 
 import fixtures
+from launcher import free_port
 from playwright.sync_api import expect
-from server import free_port, make_certificates
+from server import make_certificates
 from visitor import MARKUP, ConsoleTest
 
 USERS = {"admin": "admins-secret", "alice": "alices-secret"}
@@ -31,7 +32,7 @@ class Logins(ConsoleTest):
             own += ["--data-dir", fixtures.directory()]
             own += ["--console=0.0.0.0:0", "--set=quipu.console.tls=true"] if node == 1 else []
             cls.brokers.append(fixtures.Quipu("serve", *own, *(f"--set={setting}" for setting in settings)))
-            cls.addClassCleanup(cls.brokers[-1].process.kill)
+            cls.addClassCleanup(cls.brokers[-1].end)
 
         login = {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-256"}
         login |= {"ssl.ca.location": f"{cls.certificates}/ca.crt"}

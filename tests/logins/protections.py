@@ -8,7 +8,7 @@ import sys
 import tempfile
 import traceback
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "clients"))
+sys.path += [str(pathlib.Path(__file__).resolve().parent.parent / name) for name in ("clients", "launcher")]
 from protection import files  # noqa: E402
 from protection.process import Broker  # noqa: E402
 

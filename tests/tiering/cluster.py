@@ -7,11 +7,9 @@ import subprocess
 import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
-from s3_server import free_ports
+from launcher import PATIENCE_S, Layout, Process
 
 BINARY = os.environ["TESTED_BINARY"]
-# Long enough for a machine that compiles meanwhile.
-PATIENCE_S = 120
 RECORD_BYTES = 10_000
 TIERED = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"]
 BRISK = ["remote.log.manager.task.interval.ms=200", "quipu.remote.request.timeout.ms=5000", "group.initial.rebalance.delay.ms=0"]
@@ -37,34 +35,24 @@ def value(number):
     return (b"%09d " % number) * (RECORD_BYTES // 10)
 
 
-class Cluster:
+class Cluster(Layout):
     def __init__(self, home, count, settings):
-        self.home, self.settings = home, settings
-        ports = free_ports(2 * count)
-        self.ports, self.peers = ports[:count], ports[count:]
-        self.address = ",".join(f"127.0.0.1:{port}" for port in self.ports)
+        super().__init__(home, count)
+        self.settings = settings
         self.processes = {}
         home.mkdir(exist_ok=True)
 
     def start(self, *ids, membership=None, more=()):
-        voters = ",".join(f"{index + 1}@127.0.0.1:{port}" for index, port in enumerate(self.peers))
-        membership = membership or ["--voters", voters]
-
-        for node in ids or range(1, len(self.ports) + 1):
-            own = ["--node-id", node, "--data-dir", self.home / str(node), "--listen", f"127.0.0.1:{self.ports[node - 1]}"]
-            peers = ["--peer-listen", f"127.0.0.1:{self.peers[node - 1]}", *membership] if len(self.ports) > 1 else []
-            command = map(str, [BINARY, "serve", *own, *peers, *more, *flags("set", self.settings)])
-
-            with open(self.home / f"{node}.log", "ab") as log:
-                self.processes[node] = subprocess.Popen(list(command), stdout=log, stderr=log)
+        for node in ids or range(1, self.count + 1):
+            command = self.serve(BINARY, node, self.settings, membership)
+            self.processes[node] = Process([*command, *more], self.home / f"{node}.log")
 
         until(lambda: self.attempt("topic", "list").returncode == 0)
         return self
 
     def kill(self, *ids):
         for node in ids or list(self.processes):
-            self.processes[node].kill()
-            self.processes.pop(node).wait()
+            self.processes.pop(node).end()
 
     def lose_disk(self, node):
         self.kill(node)

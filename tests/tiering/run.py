@@ -24,7 +24,7 @@ def main():
 
     pytest = [install(), "-B", "-m", "pytest", "-p", "no:cacheprovider", "--quiet"]
     chosen = ["--capture=no", "large.py"] if args.large else []
-    environment = os.environ | {"TESTED_BINARY": args.binary}
+    environment = os.environ | {"TESTED_BINARY": args.binary, "PYTHONPATH": str(HERE.parent / "launcher")}
     sys.exit(subprocess.run([*pytest, *chosen, *others], cwd=HERE, env=environment, check=False).returncode)
 
 

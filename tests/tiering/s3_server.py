@@ -4,25 +4,14 @@ import os
 import pathlib
 import shutil
 import signal
-import socket
-import subprocess
-import time
 import urllib.request
+
+from launcher import Process, free_port
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUCKET = "quipu"
 KEY = "quipu"
 SECRET = "quipu-secret"
-START_LIMIT_S = 120
-
-
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-
-    for each in sockets:
-        each.close()
-    return ports
 
 
 class S3Server:
@@ -30,7 +19,8 @@ class S3Server:
 
     def __init__(self, home):
         self.home = home
-        self.port, self.console_port = free_ports(2)
+        self.port = free_port()
+        self.console_port = free_port()
         self.process = None
         (home / BUCKET).mkdir(parents=True)
 
@@ -50,12 +40,8 @@ class S3Server:
         environment = os.environ | quiet | {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": secret}
         addresses = ["--address", f"127.0.0.1:{self.port}", "--console-address", f"127.0.0.1:{self.console_port}"]
         command = [program, "server", "--quiet", *addresses, self.home]
-        self.process = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-        end = time.monotonic() + START_LIMIT_S
-        while not self.is_ready():
-            assert self.process.poll() is None and time.monotonic() < end, "minio does not start"
-            time.sleep(0.05)
+        self.process = Process(command, self.home.with_suffix(".log"), environment)
+        self.process.wait_until("MinIO is ready", self.is_ready)
 
     def is_ready(self):
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -65,8 +51,7 @@ class S3Server:
             return False
 
     def kill(self):
-        self.process.kill()
-        self.process.wait()
+        self.process.end()
 
     def hang(self):
         self.process.send_signal(signal.SIGSTOP)
