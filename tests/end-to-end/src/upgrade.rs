@@ -34,6 +34,9 @@ pub fn run(old: &Path, seed: u64) {
     );
 
     let mut loaded = LoadedCluster::start_from(Some(old), "upgrade", seed);
+    loaded.calm();
+    let old_level = View::feature_level(loaded.cluster.address(BROKERS[0]));
+
     let mut longest = Duration::ZERO;
     let mut created = Vec::new();
     let mut left = BROKERS.to_vec();
@@ -55,6 +58,9 @@ pub fn run(old: &Path, seed: u64) {
 
     await_newest_level(&mut loaded);
     crash_each_broker(&mut loaded);
+    if old_level == Some(FeatureLevel::NEWEST) {
+        roll_back_and_forward(&mut loaded, old);
+    }
 
     created.iter().for_each(|topic| check(&loaded.test_topic.bootstrap, topic));
     loaded.finish("upgrade");
@@ -84,6 +90,19 @@ fn crash_each_broker(loaded: &mut LoadedCluster) {
         broker.spawn();
         loaded.over("after a crash at the new feature level");
     }
+}
+
+/// Lets the old binary read the files of the new one, as it must while the feature level is the
+/// same.
+fn roll_back_and_forward(loaded: &mut LoadedCluster, old: &Path) {
+    for binary in [Some(old), None] {
+        loaded.calm();
+        loaded.load.ack_tracker.mark();
+
+        loaded.cluster.replace(BROKERS[0], binary);
+        loaded.over("after a change of version at the same feature level");
+    }
+    println!("upgrade: broker {} went back to the old version and forward again", BROKERS[0]);
 }
 
 /// Chooses the broker to replace next. The active controller is the second one, so that each
