@@ -118,11 +118,15 @@ impl FileNode {
 }
 
 pub(super) fn put(image: &mut Vec<u8>, at: u64, bytes: &[u8]) {
-    let end = at as usize + bytes.len();
-    if image.len() < end {
-        image.resize(end, 0);
+    let at = at as usize;
+    if image.len() < at {
+        image.resize(at, 0);
     }
-    image[at as usize..end].copy_from_slice(bytes);
+
+    // Without optimization, `resize` writes one byte at a time. So it only fills holes.
+    let (inside, beyond) = bytes.split_at(bytes.len().min(image.len() - at));
+    image[at..at + inside.len()].copy_from_slice(inside);
+    image.extend_from_slice(beyond);
 }
 
 /// A directory.

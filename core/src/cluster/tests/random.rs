@@ -306,7 +306,7 @@ impl World {
 /// Checks the invariants that hold after every record, even in the middle of a decision.
 fn look(before: &MetadataImage, record: &MetadataRecord, after: &MetadataImage) {
     for (topic, partition, state) in after.partitions() {
-        let place = format!("{}-{partition} after {record:?}: {state:?}", topic.name);
+        let place = format_args!("{}-{partition} after {record:?}: {state:?}", topic.name);
         let active = |b: &BrokerId| after.is_active(*b);
         assert!(state.leader.is_none_or(|leader| state.isr.contains(&leader)), "{place}");
         assert!(state.leader.is_some() || state.isr.is_empty(), "{place}");

@@ -10,7 +10,7 @@ use crate::ids::{BrokerId, LogId, Offset, TopicId};
 use crate::log::Log;
 use crate::log::roll_and_retention::RollParams;
 use crate::log::tail::TailSpace;
-use crate::record::{Batch, Records};
+use crate::record::Batch;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
 use crate::replica::leader_parked_fetches::Serving;
@@ -57,11 +57,10 @@ impl DiskLog {
         }
     }
 
-    /// Returns the epoch and the value of the record at an offset.
+    /// Returns the epoch and the encoded record at an offset.
     pub(super) fn said(&self, at: Offset) -> (i32, Bytes) {
         let batch = &self.batches[(at - self.start) as usize];
-        let records = Records::read_all(batch, 1 << 16).expect("it can be read");
-        (batch.header().leader_epoch.0, records[0].value.clone().unwrap_or_default())
+        (batch.header().leader_epoch.0, batch.body())
     }
 }
 
