@@ -7,22 +7,20 @@
 #![forbid(unsafe_code)]
 
 pub mod broker;
-pub mod caller;
 pub mod cluster;
-pub mod config;
 pub mod coordinator;
 pub mod exchange;
 pub mod group;
 pub mod log;
-mod pattern;
 pub mod peer;
 pub mod quorum;
 pub mod replica;
 pub mod restore;
-pub mod security;
 pub mod share;
 pub mod transaction;
 
+use quipu_base::pattern;
+pub use quipu_base::{caller, config, security};
 pub use quipu_protocol::{ids, mix, producer_state, quoted, record, time, wire};
 pub use quipu_storage as storage;
 pub use quipu_storage::disk;

@@ -53,14 +53,14 @@ impl Shell {
         let ahead_bytes = limits.answer_bytes / AHEAD_PART;
         Shell {
             stats: Arc::default(),
-            clock: Clock::new(),
+            clock: Clock::start(),
             spawner: Spawner::current(),
             queued: Budget::new(limits.queued_bytes),
             unpacking: Arc::new(Budget::new(limits.unpacking_bytes)),
             answers: Arc::new(Budget::new(limits.answer_bytes - ahead_bytes)),
             ahead: Arc::new(Budget::new(ahead_bytes)),
             reader,
-            downloads: Arc::new(Downloads::new(remote, download_bytes, Clock::new())),
+            downloads: Arc::new(Downloads::new(remote, download_bytes, Clock::start())),
             cleaner: Mutex::new(cleaner),
             warnings: ClientWarnings::default(),
             damage: DamagedLogs::default(),

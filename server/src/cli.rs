@@ -1,68 +1,13 @@
 //! The command line: its commands and flags, with the defaults that `--help` shows.
 
-mod acl;
-mod acl_flags;
-mod exit_code;
-
-mod advice;
-mod alter;
-mod arguments;
-mod audit;
-mod balance;
-mod cells;
-pub(crate) mod client_file;
-mod client_file_error;
-mod cluster;
-
-mod check_status;
-mod config_changes;
-mod confirm;
 mod console;
-mod consume;
-mod decommission;
-mod delete_records;
-mod doctor;
 mod doctor_local;
-mod elect;
-mod envelope;
-mod error;
-mod group;
-mod group_config;
-mod group_output;
-
-mod lines;
-mod maintenance;
-mod moment;
-mod names;
-
-mod output_format;
-mod positions_file;
-mod produce;
-pub(crate) mod progress_line;
-mod quota;
-mod reading;
-mod reassign;
-pub(crate) mod remote;
-
-mod reset;
-pub(crate) mod scripts;
-mod share;
-mod stdout_closed;
-pub(crate) mod table;
-mod tools;
-mod topic;
-mod topic_output;
-mod txn;
-mod txn_abort;
-mod unregister;
-mod user;
-mod visibility;
-mod voters;
-mod warning;
+pub(crate) mod local_broker;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use quipu_cli::{scripts, tools};
 
 use crate::console::flags::ConsoleFlags;
 use crate::dev::flags::DevArgs;

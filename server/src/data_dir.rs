@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use quipu_cli::entropy::entropy;
 use rustix::fs::{Mode, OFlags, openat};
 use tracing::{info, warn};
 
 use self::error::DataDirError;
 use crate::disk::sync_directory;
-use crate::entropy::entropy;
 use crate::platform;
 
 pub(crate) use guard::{Guard, GuardedDisk, OnLoss};

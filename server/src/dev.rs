@@ -16,12 +16,13 @@ mod test_cluster;
 
 use std::process::ExitCode;
 
+use quipu_cli::signals::Signals;
+
 use self::error::DevError;
 use self::flags::{DevArgs, DevCommand};
 use self::layout::Layout;
 use self::supervisor::Supervisor;
 use self::terminal::{Stream, say};
-use crate::signals::Signals;
 
 /// Runs the brokers until the process is asked to stop, or one of them fails.
 pub(crate) fn run(args: &DevArgs) -> ExitCode {

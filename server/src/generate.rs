@@ -5,8 +5,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use clap_complete::Shell;
-
-use crate::cli::remote::put;
+use quipu_cli::remote::put;
 
 /// What to generate.
 #[derive(Debug, Subcommand)]

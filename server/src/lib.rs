@@ -12,8 +12,9 @@ mod descriptors;
 mod dev;
 mod disk;
 mod endpoint;
-mod entropy;
+mod file_modes;
 mod generate;
+mod initial_users;
 mod lane_count;
 mod logs;
 mod memory_limit;
@@ -23,17 +24,16 @@ mod platform;
 mod remote_storage;
 mod resolver;
 mod restore;
-mod security;
 mod serve;
-mod settings;
-mod signals;
 mod systemd;
 mod voter_search;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory;
+use quipu_cli::{scripts, signals};
 
+use crate::cli::local_broker::ThisBroker;
 use crate::cli::{Cli, Command, LocalCommand};
 
 /// How the binary is linked with the C library.
@@ -51,7 +51,7 @@ pub fn run(linking: Linking) -> ExitCode {
         quipu_net::names::set_resolver(resolver::look_up);
     }
 
-    if let Some(code) = cli::scripts::run_if_linked() {
+    if let Some(code) = scripts::run_if_linked(&ThisBroker) {
         return code;
     }
 
@@ -68,8 +68,8 @@ pub fn run(linking: Linking) -> ExitCode {
         Command::Console(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();
-            tool.run()
+            tool.run(&ThisBroker)
         }
-        Command::Kafka(args) => args.run(),
+        Command::Kafka(args) => args.run(&ThisBroker),
     }
 }

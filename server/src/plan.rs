@@ -16,18 +16,18 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use quipu_cli::settings::kafka_environment::KafkaEnvironment;
+use quipu_cli::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::config::{BrokerConfig, Settings};
+use quipu_security::java_options::JavaOptions;
 
 use self::error::PlanError;
 use crate::cli::ServeArgs;
 use crate::console::error::ConsoleError;
 use crate::console::plan::ConsolePlan;
 use crate::endpoint::{Endpoint, is_bare};
-use crate::security::initial_users;
-use crate::security::java_options::JavaOptions;
-use crate::settings::kafka_environment::KafkaEnvironment;
-use crate::settings::{Given, Origin, from_environment, from_file, from_sets, merge, resolve};
+use crate::initial_users;
 use crate::voter_search::VoterSearch;
 use kraft::Quorum;
 use listeners::Listener;

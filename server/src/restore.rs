@@ -8,6 +8,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quipu_admin::moment::{self, TimeError};
+use quipu_cli::entropy::{EntropyError, entropy};
+use quipu_cli::signals;
+use quipu_cli::table::printable;
 use quipu_core::config::remote::REMOTE_URL;
 use quipu_core::config::{ConfigError, Settings};
 use quipu_core::ids::{BrokerId, Offset, TopicId};
@@ -20,15 +23,13 @@ use quipu_core::storage::{FreshIdentity, StorageError, Store, StoreOptions};
 use quipu_core::time::Timestamp;
 
 use self::output::Progress;
-use crate::cli::table::printable;
 use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, unfinished_restore};
+use crate::descriptors;
 use crate::disk::RealDisk;
-use crate::entropy::{EntropyError, entropy};
+use crate::file_modes;
 use crate::remote_storage::error::StoreError;
 use crate::remote_storage::{Bucket, Use};
-use crate::security::file_modes;
-use crate::{descriptors, signals};
 
 /// The exit code of a restore that has left out missing or damaged objects.
 const INCOMPLETE: u8 = 3;

@@ -12,6 +12,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use quipu_cli::entropy::entropy;
+use quipu_cli::signals::{Signals, StopRequest};
 use quipu_core::config::Settings;
 use quipu_net::peer::discovery::Discovery;
 use quipu_net::security::Security;
@@ -31,15 +33,13 @@ use crate::data_dir::{DataDir, check_lasting};
 use crate::descriptors::{self, Descriptors};
 use crate::disk::test_mode;
 use crate::endpoint::Endpoint;
-use crate::entropy::entropy;
+use crate::file_modes;
 use crate::logs;
 use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{CONTAINER, Draft, Plan};
 use crate::remote_storage::{Bucket, Use};
-use crate::security::file_modes;
-use crate::signals::{Signals, StopRequest};
 use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
 

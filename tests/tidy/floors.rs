@@ -3,15 +3,15 @@
 use crate::repository::{Repository, Source};
 use crate::syntax::{Anchor, NamedPath};
 
-/// The modules of `core` and `core/protocol`, lowest floor first. Core re-exports the packages
-/// below it, so their modules are listed too.
+/// The modules of `core`, `core/base` and `core/protocol`, lowest floor first. Core re-exports the
+/// packages below it, so their modules are listed too.
 const FLOORS: &[&[&str]] = &[
     &["ids", "mix", "pattern", "quoted", "time"],
-    &["caller", "record", "disk"],
+    &["caller", "record", "disk", "status", "topic_names"],
     &["producer_state", "config"],
     &["wire", "storage"],
-    &["log", "coordinator", "security"],
-    &["replica", "cluster", "group", "share", "transaction"],
+    &["log", "coordinator", "security", "balancer", "request"],
+    &["replica", "cluster", "group", "share", "transaction", "sasl"],
     &["quorum"],
     &["peer", "restore"],
     &["broker"],
@@ -20,7 +20,8 @@ const FLOORS: &[&[&str]] = &[
 
 /// Returns imports that point up or sideways, and modules without a floor.
 pub(crate) fn upward_imports(repository: &Repository) -> Vec<String> {
-    let files = repository.rust_in("core/src/").chain(repository.rust_in("core/protocol/src/"));
+    let packages = ["core/src/", "core/base/src/", "core/protocol/src/"];
+    let files = packages.into_iter().flat_map(|package| repository.rust_in(package));
     let mut violations = Vec::new();
 
     for file in files {

@@ -8,14 +8,18 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("core/protocol", &[]),
     ("core/client", &["protocol"]),
     ("core/storage", &["protocol"]),
-    ("core", &["protocol", "storage"]),
-    ("net", &["client", "core"]),
+    ("core/base", &["protocol"]),
+    ("core", &["base", "protocol", "storage"]),
+    ("net/transport", &["base", "client", "protocol"]),
+    ("net", &["core", "transport"]),
     ("server/credentials", &[]),
-    ("server/admin", &["client", "core", "net"]),
+    ("server/security", &["base", "credentials", "protocol", "transport"]),
+    ("server/admin", &["base", "client", "protocol", "transport"]),
+    ("server/cli", &["admin", "base", "client", "protocol", "security", "transport"]),
     ("server/picture", &[]),
-    ("server/console", &["admin", "client", "core", "net", "picture"]),
+    ("server/console", &["admin", "base", "client", "picture", "protocol", "transport"]),
     ("tests/launcher", &[]),
-    ("server", &["admin", "client", "console", "core", "credentials", "launcher", "net"]),
+    ("server", &["admin", "cli", "client", "console", "core", "launcher", "net", "security"]),
     ("sim", &["client", "core", "net", "picture"]),
     ("tests", &["core", "launcher", "net", "sim"]),
     ("tests/end-to-end", &["core", "launcher"]),
@@ -130,6 +134,24 @@ mod tests {
     fn repository(root: &str, package: &str, dependency: &str) -> Repository {
         let manifest = format!("[dependencies]\n{dependency}\n[lints]\nworkspace = true\n");
         Repository::of(&[("Cargo.toml", root), (&format!("{package}/Cargo.toml"), &manifest)])
+    }
+
+    /// Returns whether [`LAYERS`] lets `quipu-NAME` depend on the machine, also through others.
+    fn may_reach_core(name: &str) -> bool {
+        let layer = LAYERS.iter().find(|(package, _)| package.rsplit('/').next() == Some(name));
+        let (_, below) = layer.expect("every package has a layer");
+
+        below.iter().any(|name| *name == "core" || may_reach_core(name))
+    }
+
+    /// An edit in the broker must not compile its tools again.
+    #[test]
+    fn tools_do_not_depend_on_the_machine() {
+        assert!(may_reach_core("net"));
+
+        for tool in ["admin", "cli", "console"] {
+            assert!(!may_reach_core(tool), "quipu-{tool} may depend on quipu-core");
+        }
     }
 
     #[test]

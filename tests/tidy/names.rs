@@ -24,7 +24,7 @@ const FORBIDDEN_IN_CORE: [(&str, &str); 15] = [
 ];
 
 /// The only file of net that may name the runtime. There, madsim can replace it.
-const RUNTIME_FILE: &str = "net/src/rt.rs";
+const RUNTIME_FILE: &str = "net/transport/src/rt.rs";
 
 const RUNTIME: [&str; 6] =
     ["tokio", "madsim", "std::thread", "std::fs", "std::net::TcpStream", "std::net::TcpListener"];
@@ -62,7 +62,7 @@ pub(crate) fn forbidden_in_core(repository: &Repository) -> Vec<String> {
 pub(crate) fn runtime_in_net(repository: &Repository) -> Vec<String> {
     let mut violations = Vec::new();
 
-    for file in repository.rust_in("net/src/").filter(|file| file.path != RUNTIME_FILE) {
+    for file in repository.rust_in("net/").filter(|file| file.path != RUNTIME_FILE) {
         for name in RUNTIME {
             for line in lines_with(file, name) {
                 let place = file.at(line);

@@ -2,10 +2,8 @@
 //! They are kept in memory for operators. No decision depends on them.
 
 use std::collections::VecDeque;
-use std::fmt;
 
-use crate::ids::Offset;
-use crate::time::Timestamp;
+pub use quipu_base::status::{ClusterEvent, EventKind};
 
 /// The most bytes of the text of an event.
 const TEXT_BYTES: usize = 1_000;
@@ -15,33 +13,6 @@ const OVERHEAD_BYTES: usize = 60;
 /// they fit into one string of the protocol.
 const CLUSTER_BYTES: usize = 20_000;
 const GROUP_BYTES: usize = 10_000;
-
-/// What an event is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventKind {
-    /// A broker has started, is stopping, or was fenced.
-    Broker,
-    /// A partition or the metadata quorum has another leader, or none.
-    Election,
-    /// The in-sync replicas or the replicas of a partition have changed.
-    Isr,
-    /// A group has rebalanced.
-    Rebalance,
-}
-
-/// A change in the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterEvent {
-    /// When this broker learned of it.
-    pub at: Timestamp,
-    /// The offset of the change in the metadata log. All brokers describe such a change with the
-    /// same events. `None` for an event that only one broker knows.
-    pub position: Option<Offset>,
-    /// What it is about.
-    pub kind: EventKind,
-    /// What has happened, and why.
-    pub text: String,
-}
 
 /// The newest events. Rebalances have a bound of their own, so that they push out no elections.
 #[derive(Debug, Default)]
@@ -54,45 +25,6 @@ pub(crate) struct History {
 struct Events {
     kept: VecDeque<ClusterEvent>,
     bytes: usize,
-}
-
-impl EventKind {
-    const ALL: [EventKind; 4] = [Self::Broker, Self::Election, Self::Isr, Self::Rebalance];
-
-    /// Returns the word for this kind.
-    pub fn name(self) -> &'static str {
-        match self {
-            EventKind::Broker => "broker",
-            EventKind::Election => "election",
-            EventKind::Isr => "isr",
-            EventKind::Rebalance => "rebalance",
-        }
-    }
-}
-
-impl ClusterEvent {
-    /// Reads a line as `Display` writes it. Returns `None` if it has another form or kind.
-    pub fn parse(line: &str) -> Option<ClusterEvent> {
-        let mut words = line.splitn(4, ' ');
-        let at = Timestamp(words.next()?.parse().ok()?);
-        let position = words.next()?.parse().ok().map(Offset);
-        let name = words.next()?;
-        let kind = EventKind::ALL.into_iter().find(|kind| kind.name() == name)?;
-
-        Some(ClusterEvent { at, position, kind, text: words.next()?.to_owned() })
-    }
-
-    fn bytes(&self) -> usize {
-        self.text.len() + OVERHEAD_BYTES
-    }
-}
-
-/// Formats the event as one line: the time in milliseconds, the position or `-`, the kind, the text.
-impl fmt::Display for ClusterEvent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let position = self.position.map_or("-".to_owned(), |position| position.0.to_string());
-        write!(f, "{} {position} {} {}", self.at.0, self.kind.name(), self.text)
-    }
 }
 
 impl History {
@@ -116,20 +48,26 @@ impl History {
 
 impl Events {
     fn push(&mut self, event: ClusterEvent, limit_bytes: usize) {
-        self.bytes += event.bytes();
+        self.bytes += line_bytes(&event);
         self.kept.push_back(event);
 
         while self.bytes > limit_bytes
             && let Some(oldest) = self.kept.pop_front()
         {
-            self.bytes -= oldest.bytes();
+            self.bytes -= line_bytes(&oldest);
         }
     }
+}
+
+fn line_bytes(event: &ClusterEvent) -> usize {
+    event.text.len() + OVERHEAD_BYTES
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::Offset;
+    use crate::time::Timestamp;
 
     fn event(kind: EventKind, text: &str) -> ClusterEvent {
         let position = Some(Offset(i64::MIN));

@@ -13,6 +13,8 @@ use crate::config::{ConfigEntry, Kind, Source};
 use crate::group::HISTORY;
 use crate::ids::BrokerId;
 
+pub use quipu_base::status::TRAFFIC;
+
 /// How far a broker's wall clock is from the others. It is shown among the configs, since Kafka has
 /// no request for it.
 const CLOCK_AHEAD: &str = "quipu.clock.ahead.ms";
@@ -92,9 +94,6 @@ const DRAINING_DOC: &str = "Ids of the brokers that are being decommissioned. No
 
 const HISTORY_DOC: &str =
     "Recent elections, ISR changes and rebalances, one a line. Not a setting.";
-
-/// The counters of the broker's connections. The shell has them, and fills in the value.
-pub const TRAFFIC: &str = "quipu.traffic";
 
 const TRAFFIC_DOC: &str =
     "Bytes from and to clients, and durations of produce requests, since the start. Not a setting.";

@@ -29,13 +29,14 @@ pub mod registered_broker;
 pub mod remote;
 pub(crate) mod restored_image;
 pub mod snapshot;
-pub mod topic_names;
 pub mod topics;
 pub mod view;
 mod voter_changes;
 
 #[cfg(test)]
 mod tests;
+
+pub use quipu_base::topic_names;
 
 /// The former name of [`records`].
 #[deprecated(note = "renamed to `records`")]

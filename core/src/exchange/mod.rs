@@ -7,5 +7,6 @@ pub mod quota_charges;
 pub mod records;
 pub mod replies;
 pub mod request_decoding;
-pub mod sasl;
 mod telemetry;
+
+pub use quipu_base::sasl;

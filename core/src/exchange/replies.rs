@@ -3,25 +3,9 @@
 
 use std::collections::VecDeque;
 
-use crate::time::Instant;
 use crate::wire::Response;
 
-/// The data of a request that is needed to write its response.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OpenRequest {
-    /// The version of the response.
-    pub version: i16,
-    /// The correlation id.
-    pub correlation: i32,
-    /// The size of the request, which was taken from the shell's budget.
-    pub bytes: usize,
-    /// Whether the request is a fetch, whose response keeps records in memory.
-    pub fetch: bool,
-    /// Whether the request gets no response: a produce request with acks=0.
-    pub silent: bool,
-    /// When the request arrived, if the shell measures that.
-    pub arrived: Option<Instant>,
-}
+pub use quipu_base::request::OpenRequest;
 
 #[derive(Debug)]
 struct Slot {

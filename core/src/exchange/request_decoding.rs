@@ -2,6 +2,7 @@
 //! client metrics, outside the machine.
 
 use bytes::Bytes;
+use quipu_base::request::answer_versions;
 
 use crate::broker::interface::{Request, Telemetry};
 use crate::exchange::batch_check_queue::Unchecked;
@@ -82,12 +83,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
     let (header, request) = match wire::decode_request(frame) {
         Ok(decoded) => decoded,
         Err(Unreadable::ApiVersions { correlation_id, .. }) => {
-            let ask = OpenRequest {
-                version: 0,
-                correlation: correlation_id,
-                bytes,
-                ..OpenRequest::default()
-            };
+            let ask = OpenRequest::of_unsupported_version(correlation_id, bytes);
 
             let version_flags = VersionFlags::of(ApiKey::ApiVersions, 0);
             return Ok(Decoded {
@@ -100,14 +96,7 @@ pub fn decode(frame: &Bytes, bytes: usize) -> Result<Decoded, Unreadable> {
         Err(unreadable) => return Err(unreadable),
     };
 
-    let ask = OpenRequest {
-        version: header.version,
-        correlation: header.correlation_id,
-        bytes,
-        fetch: matches!(header.api_key, ApiKey::Fetch | ApiKey::ShareFetch),
-        silent: matches!(&request, wire::Request::Produce(produce) if produce.acks == 0),
-        arrived: None,
-    };
+    let ask = OpenRequest::new(&header, &request, bytes);
 
     let version_flags = VersionFlags::of(header.api_key, header.version);
     let asked = match request {
@@ -164,15 +153,7 @@ impl Decoded {
                 return Entry::Answer { ask, response, software: None };
             }
             RequestKind::Api(wire::Request::ApiVersions(request)) => {
-                let response = rules
-                    .identity
-                    .as_ref()
-                    .and_then(|own| api_versions::misrouted(&request, own))
-                    .unwrap_or_else(|| api_versions::answer(ask.version, &request, &rules.itself))
-                    .into();
-
-                let software =
-                    format!("{} {}", request.client_software_name, request.client_software_version);
+                let (response, software) = answer_versions(&ask, &request, rules);
                 return Entry::Answer { ask, response, software: Some(software) };
             }
             RequestKind::Telemetry(pushed) => Request::Telemetry(pushed),

@@ -18,9 +18,6 @@ use crate::ids::ConnId;
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::ErrorCode;
 
-/// The name of the config by which the history of a group is asked for. Each line has a time in
-/// milliseconds and an event.
-pub const HISTORY: &str = "quipu.history";
 /// The most timers to look at in one wake, over all shards. If more have expired, the next wake is
 /// due at once.
 const ALARMS_PER_WAKE: usize = 256;

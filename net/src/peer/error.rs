@@ -8,7 +8,7 @@ use quipu_core::peer::frame::FrameError;
 use quipu_core::peer::handshake::HandshakeError;
 use quipu_core::peer::stream_prefix::ForeignStream;
 
-use crate::connect_error::ConnectError;
+use crate::client::ConnectError;
 use crate::security::HandshakeFailure;
 
 /// A frame that cannot be read, with the reason that its decoder gives.

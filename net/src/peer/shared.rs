@@ -134,7 +134,7 @@ impl Shared {
             limits,
             security,
             seed,
-            clock: Clock::new(),
+            clock: Clock::start(),
             spawner: Spawner::current(),
             warnings: ClientWarnings::default(),
             stats: PeerStats::default(),

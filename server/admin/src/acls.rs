@@ -1,12 +1,14 @@
 //! Lists, adds and removes ACLs.
 
+use quipu_base::security::acl::{ANY, Acl, ResourceType};
 use quipu_client::Target;
-use quipu_core::security::acl::{ANY, Acl, ResourceType};
-use quipu_core::wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
-use quipu_core::wire::messages::delete_acls::{
+use quipu_protocol::wire::messages::create_acls::{
+    AclCreation, CreateAclsRequest, CreateAclsResponse,
+};
+use quipu_protocol::wire::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse,
 };
-use quipu_core::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
+use quipu_protocol::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::connection::Connection;
 use crate::error::{AdminError, accepted, is_denial};

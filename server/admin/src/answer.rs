@@ -1,6 +1,6 @@
 //! Converts a response to the type that its request expects.
 
-use quipu_core::wire::Response;
+use quipu_protocol::wire::Response;
 
 /// The conversion of any response to one of type `R`.
 pub trait Answer<R> {
@@ -10,8 +10,8 @@ pub trait Answer<R> {
 
 macro_rules! answers {
     ($($name:ident: $module:ident::$type:ident,)*) => {$(
-        impl Answer<quipu_core::wire::messages::$module::$type> for Response {
-            fn into_answer(self) -> Option<quipu_core::wire::messages::$module::$type> {
+        impl Answer<quipu_protocol::wire::messages::$module::$type> for Response {
+            fn into_answer(self) -> Option<quipu_protocol::wire::messages::$module::$type> {
                 match self {
                     Response::$name(answer) => Some(answer),
                     _ => None,

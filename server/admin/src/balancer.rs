@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use quipu_base::balancer::command::{BalancerCommand, COMMAND};
+use quipu_base::balancer::reasons::Exclusion;
+use quipu_base::balancer::status::{BalancerStatus, MoveStatus, STATUS};
+use quipu_base::config::balancer::BalancerMode;
 use quipu_client::Target;
-use quipu_core::cluster::balancer::command::{BalancerCommand, COMMAND};
-use quipu_core::cluster::balancer::state::Exclusion;
-use quipu_core::cluster::balancer::status::{BalancerStatus, MoveStatus, STATUS};
-use quipu_core::config::balancer::BalancerMode;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::resource_type::BROKER;
+use quipu_protocol::wire::resource_type::BROKER;
 
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;

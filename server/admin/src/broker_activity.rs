@@ -1,15 +1,15 @@
 //! What a Quipu broker has recently seen and done: changes in the cluster, and its traffic.
 
+use quipu_base::status::ClusterEvent;
+use quipu_base::status::HISTORY;
+use quipu_base::status::TRAFFIC;
 use quipu_client::Target;
-use quipu_core::broker::history::ClusterEvent;
-use quipu_core::broker::status_configs::TRAFFIC;
-use quipu_core::group::HISTORY;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::resource_type::BROKER;
-use quipu_net::traffic::Traffic;
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_transport::traffic::Traffic;
 
 use crate::connection::Connection;
 use crate::error::{AdminError, Missing, accepted};

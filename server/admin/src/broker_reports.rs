@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::config::settings::Source;
 use quipu_client::{Address, CallError};
-use quipu_core::config::settings::Source;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::resource_type::BROKER;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::resource_type::BROKER;
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::brokers::BrokerView;
 use crate::connection::Connection;

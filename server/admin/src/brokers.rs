@@ -1,9 +1,9 @@
 //! Describes and unregisters single brokers.
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::messages::api_versions::ApiVersionsResponse;
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::messages::unregister_broker::{
+use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quipu_client::{Address, CallError, Target};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
-use quipu_core::wire::messages::describe_quorum::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_cluster::{
+    DescribeClusterBroker, DescribeClusterRequest,
+};
+use quipu_protocol::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
     DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
 };
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::{ErrorCode, Response};
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::{ErrorCode, Response};
 use tokio::task::JoinSet;
 
 use crate::broker_reports::{BrokerReport, request_reports};

@@ -1,16 +1,16 @@
 //! Describes and alters the configs of topics, brokers and groups.
 
 use quipu_client::Target;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult,
 };
-use quipu_core::wire::messages::incremental_alter_configs::{
+use quipu_protocol::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use quipu_core::wire::resource_type::{BROKER, GROUP, TOPIC};
+use quipu_protocol::wire::resource_type::{BROKER, GROUP, TOPIC};
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing};

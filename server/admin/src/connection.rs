@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quipu_client::{Address, CallError, ClientSettings, Target};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
-use quipu_core::wire::{ErrorCode, Request, Response};
-use quipu_net::client::{Events, Kafka};
-use quipu_net::security::Security;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
+use quipu_transport::client::{Events, Kafka};
+use quipu_transport::security::Security;
 
 use crate::answer::Answer;
 use crate::error::{AdminError, BrokerError, Partial};

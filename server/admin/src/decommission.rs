@@ -3,12 +3,12 @@
 
 use std::time::Instant;
 
+use quipu_base::balancer::command::BalancerCommand;
 use quipu_client::Target;
-use quipu_core::cluster::balancer::command::BalancerCommand;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::messages::unregister_broker::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 

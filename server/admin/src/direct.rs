@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_client::{Address, CallError, Failure};
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
-use quipu_core::wire::{Request, Response};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
+use quipu_protocol::wire::{Request, Response};
 use tokio::task::JoinSet;
 
 use crate::connection::Connection;

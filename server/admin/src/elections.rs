@@ -1,8 +1,8 @@
 //! Elects the leaders of partitions.
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::elect_leaders::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
 

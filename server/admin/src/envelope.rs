@@ -3,7 +3,7 @@
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
 use quipu_client::{Fetched, TopicPartition};
-use quipu_core::record::RecordHeader;
+use quipu_protocol::record::RecordHeader;
 use serde_json::{Map, Value, json};
 
 /// Returns kcat's JSON envelope. Bytes that are not UTF-8 are written as base64 under another name,

@@ -3,11 +3,11 @@
 mod missing;
 mod quorum;
 
+use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_client::ConnectionFailure;
 use quipu_client::{Address, CallError, Failure, TopicPartition};
-use quipu_core::cluster::topic_names::TRANSACTION_STATE;
-use quipu_core::wire::messages::describe_producers::ProducerState;
-use quipu_core::wire::{ApiKey, ErrorCode};
+use quipu_protocol::wire::messages::describe_producers::ProducerState;
+use quipu_protocol::wire::{ApiKey, ErrorCode};
 
 pub use self::missing::Missing;
 pub use self::quorum::QuorumError;

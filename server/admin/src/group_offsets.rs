@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use quipu_client::{CallError, Target, TopicPartition};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::offset_fetch::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
 };
 

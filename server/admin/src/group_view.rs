@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::consumer_protocol::decode_assignment;
-use quipu_core::wire::messages::describe_groups::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::consumer_protocol::decode_assignment;
+use quipu_protocol::wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
 

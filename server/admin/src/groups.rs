@@ -1,19 +1,21 @@
 //! Lists and deletes groups, and finds their coordinators and their history.
 
+use quipu_base::status::HISTORY;
 use quipu_client::Target;
-use quipu_core::group::HISTORY;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::messages::find_coordinator::{
+use quipu_protocol::wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
-use quipu_core::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use quipu_core::wire::messages::metadata::MetadataResponseBroker;
-use quipu_core::wire::resource_type::GROUP;
+use quipu_protocol::wire::messages::list_groups::{
+    ListGroupsRequest, ListGroupsResponse, ListedGroup,
+};
+use quipu_protocol::wire::messages::metadata::MetadataResponseBroker;
+use quipu_protocol::wire::resource_type::GROUP;
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, Partial, accepted};

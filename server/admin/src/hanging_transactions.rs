@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use quipu_client::{Target, TopicPartition};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::describe_producers::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
 };
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::connection::Connection;
 use crate::error::AdminError;

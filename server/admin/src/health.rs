@@ -11,12 +11,12 @@ mod reported_problems;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::Address;
-use quipu_core::wire::messages::describe_configs::{
+use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use quipu_core::wire::messages::describe_quorum::ReplicaState;
-use quipu_core::wire::messages::metadata::MetadataResponse;
-use quipu_core::wire::resource_type::TOPIC;
+use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::resource_type::TOPIC;
 
 use self::finding::{AddedReplicas, Expectations, Finding, MIN_INSYNC, bad, note};
 use super::cluster_view::{ClusterView, QuorumView};

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::Target;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::describe_log_dirs::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
-use quipu_core::wire::messages::metadata::{
+use quipu_protocol::wire::messages::metadata::{
     MetadataResponse, MetadataResponseBroker, MetadataResponseTopic,
 };
 

@@ -1,8 +1,8 @@
 //! Says whether a broker can be stopped without any client noticing.
 
+use quipu_base::balancer::reasons::Exclusion;
 use quipu_client::TopicPartition;
-use quipu_core::cluster::balancer::state::Exclusion;
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use crate::balancer;
 use crate::cluster_view::ClusterView;

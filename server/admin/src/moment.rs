@@ -3,7 +3,7 @@
 
 use jiff::civil::DateTime;
 use jiff::{SignedDuration, Span, SpanRelativeTo};
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// The period of the Gregorian calendar.

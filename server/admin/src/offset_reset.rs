@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
-use quipu_core::wire::messages::offset_commit::{
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
+use quipu_protocol::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };

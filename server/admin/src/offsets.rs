@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use quipu_client::{Target, TopicPartition};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::list_offsets::{
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing};
@@ -147,7 +147,7 @@ pub fn queries(topic: &MetadataResponseTopic, timestamp: i64) -> (Vec<OffsetQuer
     let name: std::sync::Arc<str> = topic.name.as_deref().unwrap_or_default().into();
     let (led, leaderless): (Vec<_>, Vec<_>) =
         topic.partitions.iter().partition(|p| p.leader_id >= 0);
-    let query = |p: &quipu_core::wire::messages::metadata::MetadataResponsePartition| {
+    let query = |p: &quipu_protocol::wire::messages::metadata::MetadataResponsePartition| {
         (TopicPartition::new(name.clone(), p.partition_index), BrokerId(p.leader_id), timestamp)
     };
     (led.into_iter().map(query).collect(), leaderless.iter().map(|p| p.partition_index).collect())

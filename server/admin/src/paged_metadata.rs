@@ -1,12 +1,12 @@
 //! The metadata of all topics, requested a page at a time (KIP-966).
 
 use quipu_client::Target;
-use quipu_core::wire::messages::describe_topic_partitions::{
+use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
     DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::connection::Connection;
 use crate::error::AdminError;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quipu_client::{Address, CallError, ClientSettings, Failure, Target, metadata_of};
-use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
-use quipu_core::wire::{Request, Response};
-use quipu_net::client::{Kafka, dial};
-use quipu_net::security::Security;
+use quipu_protocol::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_protocol::wire::{Request, Response};
+use quipu_transport::client::{Kafka, dial};
+use quipu_transport::security::Security;
 use tokio::task::JoinSet;
 
 /// The longest wait for an answer once the command's timeout is over.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::security::quotas::Entity;
 use quipu_client::Target;
-use quipu_core::security::quotas::Entity;
-use quipu_core::wire::messages::alter_client_quotas::{
+use quipu_protocol::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp,
 };
-use quipu_core::wire::messages::describe_client_quotas::{
+use quipu_protocol::wire::messages::describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, ValueData,
 };
 

@@ -8,12 +8,12 @@ pub mod progress;
 use std::collections::BTreeMap;
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::alter_partition_reassignments::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignableTopic,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use self::cordons::cordoned;
 use self::placement::{Constraints, Move, place};

@@ -1,7 +1,7 @@
 //! Deletes the oldest records of a topic. A plan comes first, so that a mistake deletes nothing.
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::messages::delete_records::{
+use quipu_protocol::wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
 

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quipu_client::aborted::{Aborted, is_abort};
 use quipu_client::{Isolation, Target};
-use quipu_core::ids::{BrokerId, Offset, ProducerId};
-use quipu_core::record::{Batch, BatchError, BatchHeader, RecordError, Records};
-use quipu_core::wire;
-use quipu_core::wire::messages::fetch::{
+use quipu_protocol::ids::{BrokerId, Offset, ProducerId};
+use quipu_protocol::record::{Batch, BatchError, BatchHeader, RecordError, Records};
+use quipu_protocol::wire;
+use quipu_protocol::wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
 

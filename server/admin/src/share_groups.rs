@@ -3,23 +3,23 @@
 
 use quipu_client::share::offsets_of;
 use quipu_client::{CallError, Target, TopicPartition};
-use quipu_core::wire::consumer_protocol::encode_assignment;
-use quipu_core::wire::messages::alter_share_group_offsets::{
+use quipu_protocol::wire::consumer_protocol::encode_assignment;
+use quipu_protocol::wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, RequestedPartition,
     RequestedTopic,
 };
-use quipu_core::wire::messages::consumer_protocol::{
+use quipu_protocol::wire::messages::consumer_protocol::{
     AssignmentTopicPartition, ConsumerProtocolAssignment,
 };
-use quipu_core::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
-use quipu_core::wire::messages::describe_share_group_offsets::{
+use quipu_protocol::wire::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
+use quipu_protocol::wire::messages::describe_share_group_offsets::{
     AnsweredTopic, DescribeShareGroupOffsetsResponse,
 };
-use quipu_core::wire::messages::{
+use quipu_protocol::wire::messages::{
     consumer_group_describe as consumer, share_group_describe as share,
     streams_group_describe as streams,
 };
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::connection::Connection;
 use crate::error::{AdminError, accepted};

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_client::Target;
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::create_delegation_token::{
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::create_delegation_token::{
     CreatableRenewers, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
 };
-use quipu_core::wire::messages::describe_delegation_token::{
+use quipu_protocol::wire::messages::describe_delegation_token::{
     DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DescribedDelegationToken,
 };
-use quipu_core::wire::messages::expire_delegation_token::{
+use quipu_protocol::wire::messages::expire_delegation_token::{
     ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
 };
-use quipu_core::wire::messages::renew_delegation_token::{
+use quipu_protocol::wire::messages::renew_delegation_token::{
     RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 

@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::ids::TopicId;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::create_partitions::{
+use quipu_protocol::ids::TopicId;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse,
     CreatePartitionsTopic,
 };
-use quipu_core::wire::messages::create_topics::{
+use quipu_protocol::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
     CreateTopicsResponse,
 };
-use quipu_core::wire::messages::delete_topics::{
+use quipu_protocol::wire::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use quipu_core::wire::messages::describe_topic_partitions::{
+use quipu_protocol::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor,
     DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
 use crate::configs::{self, ConfigChanges, Mode, ResourceKind};
 use crate::connection::Connection;

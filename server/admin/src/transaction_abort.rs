@@ -1,11 +1,11 @@
 //! Aborts a transaction in one partition, if no coordinator will end it (KIP-664).
 
 use quipu_client::{Target, TopicPartition};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::describe_producers::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
 };
-use quipu_core::wire::messages::write_txn_markers::{
+use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 

@@ -2,14 +2,16 @@
 
 use std::time::{Duration, Instant};
 
+use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_client::Target;
-use quipu_core::cluster::topic_names::TRANSACTION_STATE;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::describe_transactions::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
-use quipu_core::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use quipu_core::wire::messages::list_transactions::{
+use quipu_protocol::wire::messages::init_producer_id::{
+    InitProducerIdRequest, InitProducerIdResponse,
+};
+use quipu_protocol::wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState as Listed,
 };
 

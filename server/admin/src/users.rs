@@ -1,13 +1,13 @@
 //! The users of SASL/SCRAM. Only the salted hash of a password is sent.
 
+use quipu_base::security::scram::{self, Scram};
 use quipu_client::Target;
-use quipu_core::security::scram::{self, Scram};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::alter_user_scram_credentials::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialDeletion,
     ScramCredentialUpsertion,
 };
-use quipu_core::wire::messages::describe_user_scram_credentials::{
+use quipu_protocol::wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, UserName,
 };
 

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use quipu_client::Target;
-use quipu_core::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use quipu_core::wire::messages::remove_raft_voter::{
+use quipu_protocol::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use quipu_protocol::wire::messages::remove_raft_voter::{
     RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
-use quipu_core::wire::{ErrorCode, Request, Response};
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use super::cluster_view::ClusterView;
 use crate::answer::Answer;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::Uri;
 use quipu_client::Address;
-use quipu_net::security::{Acceptor, Connector, Security};
+use quipu_transport::security::{Acceptor, Connector, Security};
 
 use crate::processes::Processes;
 

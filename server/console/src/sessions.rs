@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use quipu_client::ClientSettings;
-use quipu_net::security::Security;
+use quipu_transport::security::Security;
 use ring::rand::SystemRandom;
 use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;

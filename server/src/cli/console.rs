@@ -5,19 +5,19 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Args, FromArgMatches, ValueHint};
+use quipu_cli::client_file::ClientFile;
+use quipu_cli::remote::{choose_bootstrap, put};
+use quipu_cli::signals::Signals;
 use quipu_client::Address;
 use quipu_net::security::Security;
+use quipu_security::dynamic_stores::DynamicStores;
+use quipu_security::settings::SecuritySettings;
+use quipu_security::{CONSOLE_LISTENER, of_http};
 
-use super::client_file::ClientFile;
-use super::remote::{choose_bootstrap, put};
 use crate::console::error::ConsoleError;
 use crate::console::flags::ConsoleFlags;
 use crate::console::names::{ALLOW_ANONYMOUS, DEFAULT_ADDRESS, LISTEN, URL};
 use crate::console::plan::ConsolePlan;
-use crate::security::dynamic_stores::DynamicStores;
-use crate::security::settings::SecuritySettings;
-use crate::security::{CONSOLE_LISTENER, of_http};
-use crate::signals::Signals;
 
 /// The flags, and the brokers that they or the file name.
 #[derive(Debug)]

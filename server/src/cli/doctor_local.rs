@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
+use quipu_cli::check_status::Status;
 use quipu_core::config::BrokerConfig;
 use rustix::fs::{Access, access};
 use rustix::process::{getgid, getuid};
 
 use super::ServeArgs;
-use super::check_status::Status;
 use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::plan::{self, Draft};

@@ -3,14 +3,14 @@
 use std::io;
 use std::path::PathBuf;
 
+use quipu_cli::signals::SignalError;
 use quipu_console::options::UrlError;
+use quipu_security::error::SecurityError;
 
 use super::names::{ALLOW_ANONYMOUS, CLIENT_CONFIG, LISTEN, LISTENER};
 use crate::addresses::ResolveError;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::logs::LogError;
-use crate::security::error::SecurityError;
-use crate::signals::SignalError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConsoleError {

@@ -1,9 +1,9 @@
 //! The flags of the console that all commands with one have.
 
 use clap::Args;
+use quipu_cli::settings::{Given, Origin};
 
 use super::names::{READ_ONLY, SCHEMA_REGISTRY};
-use crate::settings::{Given, Origin};
 
 // No doc comment: clap would show it as the description of each command.
 #[derive(Args, Debug, Default)]

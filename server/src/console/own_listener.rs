@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use quipu_cli::client_file::{ClientFile, Properties};
 use quipu_client::Address;
 use quipu_net::security::Security;
+use quipu_security::console_logins::{properties_for_listener, requires_certificate};
+use quipu_security::settings::{Protocol, SecuritySettings};
 
 use super::error::ConsoleError;
 use super::names::{CLIENT_CONFIG, LISTENER};
 use super::plan::{ConsolePlan, value_of};
-use crate::cli::client_file::{ClientFile, Properties};
 use crate::endpoint::Endpoint;
-use crate::security::console_logins::{properties_for_listener, requires_certificate};
-use crate::security::settings::{Protocol, SecuritySettings};
 
 /// A listener for clients.
 pub(crate) struct OwnListener {

@@ -5,20 +5,20 @@ use std::fmt;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
+use quipu_cli::client_file::Properties;
 use quipu_client::Address;
 use quipu_console::options::{Access, ConsoleOptions, HttpUrl, SchemaRegistry};
 use quipu_console::processes::Processes;
 use quipu_core::config::value_validation::words;
 use quipu_net::security::Security;
+use quipu_security::of_client;
+use quipu_security::settings::SecuritySettings;
 
 use super::error::ConsoleError;
+use super::logins::access;
 use super::names::{ALLOW_ANONYMOUS, LISTEN, READ_ONLY, SCHEMA_REGISTRY, URL};
 use crate::addresses;
-use crate::cli::client_file::Properties;
 use crate::endpoint::{Endpoint, is_bare};
-use crate::security::console_logins::access;
-use crate::security::of_client;
-use crate::security::settings::SecuritySettings;
 
 /// The prefix of the registry's settings in the properties of Confluent's clients.
 const OF_REGISTRY: &str = "schema.registry.";

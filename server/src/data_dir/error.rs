@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::entropy::EntropyError;
+use quipu_cli::entropy::EntropyError;
 
 /// The reason why a broker cannot use its data directory. The message says what to do.
 #[derive(Debug, thiserror::Error)]

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_cli::settings::{from_environment, from_sets, merge};
 use quipu_core::config::value_validation::words;
+use quipu_security::dynamic_stores::DynamicStores;
+use quipu_security::settings::{Protocol, SecuritySettings};
+use quipu_security::{CONSOLE_LISTENER, of_http};
 
 use super::error::DevError;
 use super::flags::DevArgs;
@@ -12,10 +16,6 @@ use crate::console::error::ConsoleError;
 use crate::console::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
 use crate::console::own_listener::{self, OwnListener};
 use crate::console::plan::{BoundConsole, is_true, value_of};
-use crate::security::dynamic_stores::DynamicStores;
-use crate::security::settings::{Protocol, SecuritySettings};
-use crate::security::{CONSOLE_LISTENER, of_http};
-use crate::settings::{from_environment, from_sets, merge};
 
 /// The address that turns the console off.
 const OFF: &str = "off";

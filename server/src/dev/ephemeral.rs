@@ -11,11 +11,11 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
+use quipu_cli::entropy::entropy;
 use rustix::process::{Pid, Signal, getpgrp, getpid, getppid, kill_current_process_group};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::error::DevError;
-use crate::entropy::entropy;
 
 /// How often the parent is looked for.
 const PARENT_CHECK: Duration = Duration::from_millis(50);

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 
 use quipu_admin::error::AdminError;
+use quipu_cli::entropy::EntropyError;
+use quipu_cli::settings::error::SettingsError;
+use quipu_cli::signals::SignalError;
 
 use super::faults::error::FaultError;
 use crate::addresses::ResolveError;
 use crate::console::error::ConsoleError;
 use crate::endpoint::EndpointError;
-use crate::entropy::EntropyError;
-use crate::settings::error::SettingsError;
-use crate::signals::SignalError;
 
 /// The reason why the cluster does not start, or has not stopped cleanly.
 #[derive(Debug, thiserror::Error)]

@@ -4,13 +4,13 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use quipu_cli::settings::kafka_environment::PREFIX;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::mpsc::Sender;
 
 use super::error::DevError;
 use super::layout::Member;
 use super::terminal::Stream;
-use crate::settings::kafka_environment::PREFIX;
 
 /// The most bytes that are shown as one line. The rest becomes another line.
 const LONGEST_LINE: u64 = 64 * 1024;

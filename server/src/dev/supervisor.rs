@@ -7,6 +7,7 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
+use quipu_cli::signals::{Signals, StopRequest};
 use quipu_console::processes::{ProcessCommand, ProcessState, Processes};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::watch;
@@ -17,7 +18,6 @@ use super::journal::Journal;
 use super::layout::Member;
 use super::process::{Broker, Event};
 use super::terminal::{Stream, say};
-use crate::signals::{Signals, StopRequest};
 
 /// How long the brokers may take to stop before they are killed.
 const PATIENCE: Duration = Duration::from_secs(20);

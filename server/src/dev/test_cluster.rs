@@ -12,6 +12,7 @@ use std::rc::Rc;
 use futures::future::try_join_all;
 use quipu_admin::groups;
 use quipu_admin::topics::{self, NewTopic};
+use quipu_cli::signals::Signals;
 use serde_json::json;
 use tokio::task::spawn_local;
 
@@ -27,7 +28,6 @@ use super::journal::Journal;
 use super::layout::{self, Layout};
 use super::readiness::{AllBrokers, CLIENT_ID};
 use super::supervisor::Supervisor;
-use crate::signals::Signals;
 
 /// Runs the cluster until it is asked to stop, or fails.
 pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {

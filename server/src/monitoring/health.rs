@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use quipu_core::broker::metrics::Summary;
 use quipu_net::Phase;
 use quipu_net::monitor::Monitor;
-
-use crate::security::certificate_status::CertificateStatus;
+use quipu_security::certificate_status::CertificateStatus;
 
 /// A broker hangs if its state could not be read for so long.
 const HANGS_AFTER: Duration = Duration::from_secs(30);

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quipu_cli::settings::Given;
 use quipu_core::config::{BrokerConfig, Settings};
+use quipu_security::settings::SecuritySettings;
 
 use super::error::PlanError;
 use super::listeners::{self, Listener};
@@ -11,8 +13,6 @@ use crate::console::error::ConsoleError;
 use crate::console::names::{LISTEN, PREFIX, TLS};
 use crate::console::own_listener::{self, OwnListener};
 use crate::console::plan::{ConsolePlan, is_true, value_of};
-use crate::security::settings::SecuritySettings;
-use crate::settings::Given;
 
 /// Returns the console, if the settings ask for one.
 pub(super) fn plan(

@@ -1,6 +1,7 @@
 //! Finds settings that this version does not support. The broker refuses to start if one of them
 //! asks for a protection, and lists the others.
 
+use quipu_cli::settings::{Given, is_declaration, is_meaningless};
 use quipu_core::config::Settings;
 use quipu_core::config::broker_table::broker_def;
 use quipu_core::config::definition::{ConfigDef, ConfigEffect};
@@ -9,7 +10,6 @@ use quipu_core::config::security::AUTHORIZERS;
 
 use super::error::PlanError;
 use super::kraft::{SERVERS, VOTERS};
-use crate::settings::{Given, is_declaration, is_meaningless};
 
 /// Settings that ask for a protection which this version lacks, each with the risk of running
 /// without it.

@@ -2,14 +2,14 @@
 
 use std::io;
 
+use quipu_cli::settings::Origin;
+use quipu_cli::settings::error::SettingsError;
 use quipu_core::config::Settings;
 use quipu_core::ids::BrokerId;
+use quipu_security::error::SecurityError;
 
 use crate::console::error::ConsoleError;
 use crate::endpoint::{Endpoint, EndpointError};
-use crate::security::error::SecurityError;
-use crate::settings::Origin;
-use crate::settings::error::SettingsError;
 
 /// The reason why settings do not make a broker.
 #[derive(Debug, thiserror::Error)]

@@ -17,7 +17,7 @@ fn plan(variables: &str) -> Plan {
 fn refused(variables: &str) -> String {
     draft(variables)
         .and_then(|draft| draft.plan(None))
-        .map_err(crate::settings::error::messages)
+        .map_err(quipu_cli::settings::error::messages)
         .unwrap_err()
         .join("\n")
 }

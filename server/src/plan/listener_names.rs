@@ -2,13 +2,13 @@
 //!
 //! The name of a listener selects its protocol, and an address without a name would be PLAINTEXT.
 
+use quipu_cli::settings::Given;
 use quipu_core::config::Settings;
 use quipu_core::config::value_validation::words;
 
 use super::error::{PlanError, set};
 use super::listeners;
 use super::protection::protocol;
-use crate::settings::Given;
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";

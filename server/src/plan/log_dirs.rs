@@ -2,10 +2,10 @@
 
 use std::path::{self, Path, PathBuf};
 
+use quipu_cli::settings::Given;
 use quipu_core::config::Settings;
 
 use super::error::PlanError;
-use crate::settings::Given;
 
 /// Returns the data directory: the first log directory, which has the metadata.
 pub(crate) fn data_dir(settings: &Settings) -> Result<PathBuf, PlanError> {

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quipu_cli::settings::{Given, Origin, is_secret};
 use quipu_core::config::value_validation::words;
 use quipu_core::config::{BrokerConfig, Settings};
 use quipu_net::security::Security;
+use quipu_security::dynamic_stores::DynamicStores;
+use quipu_security::error::SecurityError;
+use quipu_security::java_options::JavaOptions;
+use quipu_security::settings::{Protocol, SecuritySettings};
+use quipu_security::used_settings::{Purpose, SecuredPort};
+use quipu_security::{
+    CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers,
+};
 
 use super::error::PlanError;
 use super::kraft::is_loopback;
 use super::listeners::{self, Listener};
-use crate::security::dynamic_stores::DynamicStores;
-use crate::security::error::SecurityError;
-use crate::security::java_options::JavaOptions;
-use crate::security::settings::{Protocol, SecuritySettings};
-use crate::security::used_settings::{Purpose, SecuredPort};
-use crate::security::{
-    CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers,
-};
-use crate::settings::{Given, Origin, is_secret};
 
 /// The security of a node.
 #[derive(Debug, Default)]

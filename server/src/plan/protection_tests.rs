@@ -19,7 +19,7 @@ fn plan(args: &ServeArgs, variables: &[(&str, &str)]) -> Result<Plan, String> {
 
     Draft::read(args, variables)
         .and_then(|draft| draft.plan(None))
-        .map_err(|wrong| crate::settings::error::messages(wrong).concat())
+        .map_err(|wrong| quipu_cli::settings::error::messages(wrong).concat())
 }
 
 /// Returns the errors for a setting in a flag, a file and each kind of variable.

@@ -1,15 +1,16 @@
 //! Tests of settings as users write them, and of the plans that follow.
 
+use quipu_core::config::Settings;
+use quipu_core::config::broker_table::broker_configs;
+
 use super::{Draft, Plan};
 use crate::addresses::host_name;
 use crate::cli::ServeArgs;
-use quipu_core::config::Settings;
-use quipu_core::config::broker_table::broker_configs;
 
 fn plan(pairs: &[(&str, &str)]) -> Result<Plan, Vec<String>> {
     let set = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let draft = Draft::read(&ServeArgs { set, ..ServeArgs::default() }, std::iter::empty());
-    draft.and_then(|draft| draft.plan(None)).map_err(crate::settings::error::messages)
+    draft.and_then(|draft| draft.plan(None)).map_err(quipu_cli::settings::error::messages)
 }
 
 fn message(pairs: &[(&str, &str)]) -> String {

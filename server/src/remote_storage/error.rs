@@ -5,8 +5,7 @@ use std::io;
 
 use object_store::client::HttpError;
 use quipu_core::storage::remote::store::RemoteError;
-
-use crate::security::error::SecurityError;
+use quipu_security::error::SecurityError;
 
 /// The most characters of a server's answer in a message.
 const MOST_CHARACTERS: usize = 300;

@@ -17,9 +17,8 @@ use object_store::client::{
     HttpResponseBody, HttpService,
 };
 use quipu_net::security::Socket;
+use quipu_security::web_client::WebTls;
 use tokio::net::TcpStream;
-
-use crate::security::web_client::WebTls;
 
 /// The most connections that are kept open.
 const MOST_CONNECTIONS: usize = 64;

@@ -6,11 +6,11 @@ use hyper::Uri;
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use quipu_core::config::Settings;
+use quipu_security::web_client::WebTls;
 
 use super::Use;
 use super::error::StoreError;
 use super::http_client::HttpClient;
-use crate::security::web_client::WebTls;
 
 /// The settings that go before the variables.
 const SETTINGS: [(&str, Key); 4] = [

@@ -6,12 +6,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quipu_cli::entropy::entropy;
 use quipu_net::names;
 use resolv_conf::Config;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
-
-use crate::entropy::entropy;
 
 /// The most name servers, seconds for a query, and attempts, as in glibc.
 const MAX_SERVERS: usize = 3;

@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 
 use quipu_admin::moment;
 use quipu_admin::text::{counted, size};
+use quipu_cli::progress_line::ERASE;
+use quipu_cli::remote::put;
+use quipu_cli::table::printable;
 use quipu_core::restore::report::{RestoreReport, RestoredPartition};
-
-use crate::cli::progress_line::ERASE;
-use crate::cli::remote::put;
-use crate::cli::table::printable;
 
 /// The time between two updates on a terminal, and between two lines elsewhere.
 const ON_TERMINAL: Duration = Duration::from_millis(500);

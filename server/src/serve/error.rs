@@ -4,17 +4,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quipu_cli::entropy::EntropyError;
+use quipu_cli::signals::SignalError;
 use quipu_net::Phase;
 
 use crate::addresses::ResolveError;
 use crate::console::error::ConsoleError;
 use crate::data_dir::error::DataDirError;
-use crate::entropy::EntropyError;
 use crate::logs::LogError;
 use crate::monitoring::MonitoringError;
 use crate::plan::error::PlanError;
 use crate::remote_storage::error::StoreError;
-use crate::signals::SignalError;
 
 /// The reason why a broker does not start, or has not stopped cleanly.
 #[derive(Debug, thiserror::Error)]

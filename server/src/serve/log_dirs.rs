@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quipu_cli::entropy::entropy;
 use quipu_core::config::Durability;
 use quipu_core::ids::TopicId;
 use quipu_core::storage::log_dirs::{ListedDir, LogDirs};
@@ -18,7 +19,6 @@ use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, Guard, GuardedDisk, OnLoss, unfinished_restore};
 use crate::descriptors::Descriptors;
 use crate::disk::RealDisk;
-use crate::entropy::entropy;
 use crate::lane_count;
 use crate::plan::Plan;
 

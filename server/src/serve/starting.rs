@@ -7,12 +7,10 @@ use std::process;
 use std::thread;
 use std::time::Duration;
 
+use quipu_cli::signals::{SignalError, Signals};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
-
 use tracing::info;
-
-use crate::signals::{SignalError, Signals};
 
 /// How long a start may go on after a signal. Most end sooner, and the broker then stops in order.
 const GRACE: Duration = Duration::from_secs(1);

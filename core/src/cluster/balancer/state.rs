@@ -8,6 +8,8 @@ use crate::cluster::registered_broker::DirectoryId;
 use crate::config::balancer::{BalancerConfig, BalancerMode};
 use crate::ids::{BrokerId, LogId, TopicId};
 
+pub use quipu_base::balancer::reasons::{Exclusion, Reason};
+
 /// A change of the balancer's state. Since feature level 12.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BalancerRecord {
@@ -26,38 +28,6 @@ pub enum BalancerRecord {
     ExclusionSet(BrokerId, Option<Exclusion>),
 }
 
-/// Why a broker gets no replicas from the balancer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Exclusion {
-    /// It is being decommissioned: it is cordoned, and all its replicas move to others.
-    Draining,
-    /// Others lead its partitions, and its replicas wait for it however long it is away.
-    Maintenance,
-    /// An operator has moved all its replicas away.
-    Emptied,
-}
-
-/// Why a partition moves, the most urgent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Reason {
-    /// A broker is being decommissioned.
-    Drain,
-    /// A broker has been gone for too long.
-    Heal,
-    /// A disk is too full.
-    Disk,
-    /// Its replicas can span more racks.
-    Racks,
-    /// A broker has too many replicas of its topic.
-    TopicReplicas,
-    /// A broker has too many replicas in all.
-    Replicas,
-    /// A broker has too many bytes.
-    Bytes,
-    /// A broker is the preferred leader of too many partitions. Nothing is copied.
-    Leaders,
-}
-
 /// The result of all [`BalancerRecord`]s.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BalancerState {
@@ -69,27 +39,6 @@ pub struct BalancerState {
     /// The directories of the brokers that were emptied and unregistered. If a supervisor starts
     /// one again, it must not look like a new broker.
     retired: BTreeMap<BrokerId, DirectoryId>,
-}
-
-impl Reason {
-    /// Returns whether the move takes a replica away from a broker that leaves.
-    pub fn is_evacuation(self) -> bool {
-        matches!(self, Reason::Drain | Reason::Heal)
-    }
-
-    /// Returns a word for programs.
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::Drain => "drain",
-            Reason::Heal => "heal",
-            Reason::Disk => "disk",
-            Reason::Racks => "racks",
-            Reason::TopicReplicas => "topic_replicas",
-            Reason::Replicas => "replicas",
-            Reason::Bytes => "bytes",
-            Reason::Leaders => "leaders",
-        }
-    }
 }
 
 impl BalancerState {
@@ -168,5 +117,47 @@ impl BalancerState {
 
     fn release(&mut self, topic: TopicId) {
         self.pinned.extract_if(LogId::all_of(topic), |_| true).for_each(drop);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::features::FeatureLevel;
+    use crate::cluster::image::MetadataImage;
+    use crate::cluster::records::MetadataRecord;
+    use crate::cluster::registered_broker::PeerAddress;
+    use crate::ids::Offset;
+
+    #[test]
+    fn decommissioned_directory_stays_drained_and_a_new_one_does_not() {
+        let broker = BrokerId(4);
+        let registered = |directory| MetadataRecord::BrokerRegistered {
+            broker,
+            incarnation: 1,
+            at: Offset(0),
+            directory: [directory; 16],
+            endpoints: Vec::new(),
+            peer: PeerAddress { host: "b".into(), port: 1 },
+            rack: None,
+        };
+
+        let mut image = MetadataImage::default();
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::BALANCER });
+        assert_eq!(image.encode()[0], 4, "an upgrade alone changes no snapshot");
+
+        image.apply(&registered(1));
+        image.apply(&BalancerRecord::ExclusionSet(broker, Some(Exclusion::Draining)).into());
+        image.apply(&MetadataRecord::VoterAllowed { broker: BrokerId(5) });
+        image.apply(&MetadataRecord::BrokerUnregistered { broker, incarnation: 1 });
+        assert_eq!(image.encode()[0], 8);
+
+        for (directory, is_cordoned) in [(1, true), (2, false)] {
+            let mut restored = MetadataImage::decode(&image.encode()).unwrap();
+            assert_eq!(restored, image);
+
+            restored.apply(&registered(directory));
+            assert_eq!(restored.is_cordoned(broker), is_cordoned);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Why the metadata quorum cannot be described.
 
 use quipu_client::CallError;
-use quipu_core::wire::ApiKey;
+use quipu_protocol::wire::ApiKey;
 
 use super::BrokerError;
 

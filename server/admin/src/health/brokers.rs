@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_base::topic_names::GROUP_OFFSETS;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use super::finding::{Finding, UNREACHABLE, bad, note, partitions};
 use crate::broker_reports::BrokerReport;

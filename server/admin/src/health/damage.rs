@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use super::finding::{Finding, bad, partitions};
 use crate::cluster_view::ClusterView;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use quipu_client::{CallError, Failure};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::describe_quorum::DescribeQuorumResponsePartition;
-use quipu_core::wire::messages::metadata::{
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::describe_quorum::DescribeQuorumResponsePartition;
+use quipu_protocol::wire::messages::metadata::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 

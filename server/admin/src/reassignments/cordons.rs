@@ -1,9 +1,9 @@
 //! Finds the brokers that take no new replicas, because all of their log directories are cordoned
 //! (KIP-1066).
 
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::connection::Connection;
 use crate::direct::{Call, call_each};

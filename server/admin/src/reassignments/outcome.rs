@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quipu_client::metadata_of;
-use quipu_core::wire::Response;
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::Response;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use tokio::time::{Instant, sleep};
 
 use super::placement::Move;
@@ -99,7 +99,9 @@ fn reason(m: &Move) -> AdminError {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+    use quipu_protocol::wire::messages::metadata::{
+        MetadataResponsePartition, MetadataResponseTopic,
+    };
 
     use super::*;
 

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_core::cluster::balancer::plan::{Assignment, PlannedBroker, Standing, Tolerances};
-use quipu_core::cluster::balancer::planner::Planner;
-use quipu_core::cluster::balancer::state::Reason;
-use quipu_core::ids::{BrokerId, LogId, TopicId};
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use quipu_base::balancer::plan::{Assignment, PlannedBroker, Standing, Tolerances};
+use quipu_base::balancer::planner::Planner;
+use quipu_base::balancer::reasons::Reason;
+use quipu_protocol::ids::{BrokerId, LogId, TopicId};
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use crate::error::AdminError;
 
@@ -95,7 +95,7 @@ impl Brokers {
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.flat_map(|p| &p.replica_nodes).for_each(|id| *load.entry(*id).or_default() += 1);
 
-        let rack = |b: &quipu_core::wire::messages::metadata::MetadataResponseBroker| {
+        let rack = |b: &quipu_protocol::wire::messages::metadata::MetadataResponseBroker| {
             Some((b.node_id, b.rack.clone()?))
         };
         let racks = metadata.brokers.iter().filter_map(rack).collect();
@@ -212,7 +212,7 @@ fn rack_count(replicas: &[i32], racks: &BTreeMap<i32, String>) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use quipu_core::wire::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
+    use quipu_protocol::wire::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 
     use super::*;
 

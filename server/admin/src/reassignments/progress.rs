@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::Target;
-use quipu_core::wire::messages::list_partition_reassignments::{
+use quipu_protocol::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::net::IpAddr;
 
 use quipu_admin::acls;
-use quipu_core::security::acl::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceType};
-use quipu_core::wire::messages::create_acls::AclCreation;
+use quipu_base::security::acl::{Acl, CLUSTER, Operation, PatternType, Permission, ResourceType};
+use quipu_protocol::wire::messages::create_acls::AclCreation;
 
 use crate::actions::outcome::{Submitted, done_in_security};
 use crate::error::ConsoleError;

@@ -2,7 +2,7 @@
 
 use quipu_admin::balancer;
 use quipu_admin::configs::Mode;
-use quipu_core::cluster::balancer::command::BalancerCommand;
+use quipu_base::balancer::command::BalancerCommand;
 
 use crate::actions::outcome::{Submitted, done};
 use crate::error::ConsoleError;

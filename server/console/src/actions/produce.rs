@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quipu_admin::error::{AdminError, BrokerError};
 use quipu_client::{NewRecord, Outcome, ProducerSettings};
-use quipu_core::record::RecordHeader;
+use quipu_protocol::record::RecordHeader;
 
 use crate::actions::outcome::{Submitted, done};
 use crate::error::ConsoleError;

@@ -1,7 +1,7 @@
 //! Sets and deletes quotas.
 
 use quipu_admin::quotas;
-use quipu_core::security::quotas::{ENTITY_TYPES, Entity, QuotaType};
+use quipu_base::security::quotas::{ENTITY_TYPES, Entity, QuotaType};
 
 use crate::actions::outcome::{Submitted, done_in_security};
 use crate::error::ConsoleError;

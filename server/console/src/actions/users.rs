@@ -1,7 +1,7 @@
 //! Creates and deletes the users of SASL/SCRAM, and changes their passwords.
 
 use quipu_admin::users;
-use quipu_core::security::scram::{ITERATIONS, Scram};
+use quipu_base::security::scram::{ITERATIONS, Scram};
 
 use crate::actions::outcome::{Submitted, done_in_security};
 use crate::error::ConsoleError;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quipu_admin::broker_activity;
-use quipu_core::broker::history::ClusterEvent;
-use quipu_net::traffic::Traffic;
+use quipu_base::status::ClusterEvent;
+use quipu_transport::traffic::Traffic;
 
 use crate::cluster::client::Client;
 use crate::error::ConsoleError;

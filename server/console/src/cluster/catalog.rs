@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_core::wire::messages::metadata::{
+use quipu_picture::picture::Condition;
+use quipu_protocol::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
-use quipu_picture::picture::Condition;
 
 /// The metadata of the whole cluster.
 pub(crate) struct Catalog {

@@ -10,9 +10,9 @@ use quipu_admin::error::{AdminError, BrokerError};
 use quipu_admin::paged_metadata;
 use quipu_admin::topics::topic_of;
 use quipu_client::{ClientSettings, Target, metadata_of};
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
-use quipu_net::security::Security;
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+use quipu_transport::security::Security;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 

@@ -9,8 +9,8 @@ use quipu_admin::connection::Connection;
 use quipu_admin::log_sizes::log_dirs;
 use quipu_admin::offsets::{END, EndOffset, Offsets, START, list_at};
 use quipu_client::TopicPartition;
-use quipu_core::ids::BrokerId;
-use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::cluster::catalog::name_of;
 use crate::error::ConsoleError;

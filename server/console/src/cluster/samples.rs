@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quipu_client::TopicPartition;
-use quipu_net::histogram::Durations;
-use quipu_net::traffic::Traffic;
+use quipu_transport::histogram::Durations;
+use quipu_transport::traffic::Traffic;
 
 use crate::cluster::series::Series;
 

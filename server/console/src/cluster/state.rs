@@ -10,8 +10,8 @@ use quipu_admin::cluster_view::{ClusterView, quorum_at};
 use quipu_admin::hanging_transactions::{self, Found};
 use quipu_admin::health::Health;
 use quipu_admin::log_sizes::log_dirs;
-use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsResult;
-use quipu_core::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsResult;
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::cluster::activity::Activity;
 use crate::cluster::cached::{Cached, Outcome};

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::header::{ACCEPT, AUTHORIZATION, HOST};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use quipu_net::security::{HandshakeFailure, Socket};
+use quipu_transport::security::{HandshakeFailure, Socket};
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::task::{spawn_blocking, spawn_local};
@@ -121,7 +121,7 @@ async fn connect(registry: &SchemaRegistry) -> Result<Box<dyn Socket>, RegistryE
     let host = registry.url.host.trim_matches(['[', ']']);
     let name = host.to_owned();
     let port = registry.url.port;
-    let lookup = spawn_blocking(move || quipu_net::names::addresses_of(&name, port));
+    let lookup = spawn_blocking(move || quipu_transport::names::addresses_of(&name, port));
     let addresses = lookup.await.map_err(io::Error::other)??;
 
     let socket = Box::new(TcpStream::connect(&*addresses).await?);

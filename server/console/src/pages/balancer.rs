@@ -5,9 +5,9 @@ use std::time::Duration;
 use quipu_admin::balancer::{self, Progress, numbers};
 use quipu_admin::error::AdminError;
 use quipu_admin::text::{list, size};
-use quipu_core::cluster::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus};
-use quipu_core::config::balancer::BalancerMode;
-use quipu_core::wire::ErrorCode;
+use quipu_base::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus};
+use quipu_base::config::balancer::BalancerMode;
+use quipu_protocol::wire::ErrorCode;
 
 use crate::error::ConsoleError;
 use crate::view::card::Card;

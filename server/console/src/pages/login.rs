@@ -1,6 +1,6 @@
 //! The login form.
 
-use quipu_net::security::Security;
+use quipu_transport::security::Security;
 
 use crate::error::ConsoleError;
 use crate::http::params::{Params, url};

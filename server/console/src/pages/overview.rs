@@ -6,7 +6,7 @@ use quipu_admin::brokers::BrokerView;
 use quipu_admin::cluster_view::QuorumView;
 use quipu_admin::error::{AdminError, QuorumError};
 use quipu_admin::text::size;
-use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsResult;
+use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsResult;
 
 use crate::cluster::catalog::Catalog;
 use crate::cluster::state::Checkup;

@@ -3,7 +3,7 @@
 use askama::Template;
 use bytes::Bytes;
 use quipu_admin::text::size;
-use quipu_core::record::RecordHeader;
+use quipu_protocol::record::RecordHeader;
 
 use crate::error::ConsoleError;
 use crate::formats::decoder::{FORMATS, Format};

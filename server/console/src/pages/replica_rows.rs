@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_admin::offsets::{END, EndOffset, START};
 use quipu_client::TopicPartition;
-use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use quipu_picture::picture::{GroupPosition, PartitionRow, Replica};
+use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::cluster::catalog::name_of;
 use crate::cluster::groups::{self, Group};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use askama::Template;
-use quipu_core::wire::messages::metadata::MetadataResponse;
 use quipu_picture::picture::{BrokerColumn, Control, PartitionRow, Picture};
 use quipu_picture::timeline::{Entry, Timeline};
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 
 use crate::cluster::catalog::{Catalog, name_of, partition_of};
 use crate::error::ConsoleError;

@@ -2,11 +2,11 @@
 
 use quipu_admin::error::AdminError;
 use quipu_admin::{acls, quotas, users};
-use quipu_core::security::acl::{ANY, Acl, PatternType, Permission};
-use quipu_core::security::quotas::Entity;
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::delete_acls::DeleteAclsFilter;
-use quipu_core::wire::messages::describe_client_quotas::ValueData;
+use quipu_base::security::acl::{ANY, Acl, PatternType, Permission};
+use quipu_base::security::quotas::Entity;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::delete_acls::DeleteAclsFilter;
+use quipu_protocol::wire::messages::describe_client_quotas::ValueData;
 
 use crate::actions::quotas::DEFAULT_ENTITY;
 use crate::error::ConsoleError;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quipu_admin::configs::{ResourceKind, describe_one};
 use quipu_admin::text::size;
 use quipu_client::TopicPartition;
-use quipu_core::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
-use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
+use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::cluster::catalog::name_of;
 use crate::cluster::groups::{self, Group};

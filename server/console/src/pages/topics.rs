@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quipu_admin::text::size;
-use quipu_core::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use quipu_picture::picture::Condition;
+use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::cluster::catalog::{condition_of, name_of};
 use crate::cluster::offsets::{self, Logs, MAX_MEASURED, Placed};

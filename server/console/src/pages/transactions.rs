@@ -7,8 +7,8 @@ use quipu_admin::error::AdminError;
 use quipu_admin::hanging_transactions::{Found, OpenTransaction};
 use quipu_admin::moment;
 use quipu_admin::transactions::{self, OPEN, TransactionFilter};
-use quipu_core::time::Timestamp;
-use quipu_core::wire::messages::describe_transactions::TransactionState;
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::messages::describe_transactions::TransactionState;
 
 use crate::error::ConsoleError;
 use crate::view::card::Card;

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use quipu_admin::records::{Batches, OpenBatch, Position, TransactionState};
 use quipu_client::Isolation;
-use quipu_core::record::{BatchHeader, Record};
+use quipu_protocol::record::{BatchHeader, Record};
 
 use crate::records::search::Search;
 

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 

@@ -8,8 +8,8 @@ use quipu_admin::error::{AdminError, BrokerError};
 use quipu_admin::offsets::{END, EndOffset, START};
 use quipu_admin::records::{self, Position};
 use quipu_client::{Isolation, TopicPartition};
-use quipu_core::wire::ErrorCode;
-use quipu_core::wire::messages::metadata::MetadataResponseTopic;
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 use tokio::time::sleep;
 
 use crate::cluster::catalog::{name_of, partition_of};

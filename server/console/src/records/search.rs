@@ -4,7 +4,7 @@
 use std::cell::Cell;
 
 use memchr::memmem::Finder;
-use quipu_core::record::Record;
+use quipu_protocol::record::Record;
 
 use crate::formats::decoder::Decoder;
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use askama::Template;
 use quipu_admin::moment;
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
 
 use crate::cluster::series::Series;
 use crate::view::html::Html;

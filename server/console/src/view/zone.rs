@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quipu_admin::moment;
-use quipu_core::time::Timestamp;
+use quipu_protocol::time::Timestamp;
 
 use crate::error::ConsoleError;
 

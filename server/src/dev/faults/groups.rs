@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::BrokerError;
+use quipu_cli::entropy::entropy;
 use quipu_client::Target;
 use quipu_core::wire::consumer_protocol::{NEWEST, decode_subscription, encode_subscription};
 use quipu_core::wire::messages::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep};
 
 use super::error::FaultError;
 use crate::dev::readiness::{CLIENT_ID, PATIENCE, until};
-use crate::entropy::entropy;
 
 /// The session timeout of the member that joins.
 const SESSION_MS: i32 = 10_000;

@@ -13,6 +13,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quipu_cli::entropy::entropy;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -22,7 +23,6 @@ use tokio::time::{sleep, timeout};
 use super::error::FaultError;
 use super::fault::Fault;
 use super::injector::Injector;
-use crate::entropy::entropy;
 
 /// The most open connections. Further ones wait to be accepted.
 const CONNECTIONS: usize = 64;

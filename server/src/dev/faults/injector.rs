@@ -9,6 +9,7 @@ use std::time::Duration;
 use quipu_admin::text::{counted, list};
 use quipu_admin::topics;
 use quipu_admin::transactions::{self, TransactionFilter};
+use quipu_cli::entropy::entropy;
 use quipu_core::wire::ErrorCode;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_local};
@@ -28,7 +29,6 @@ use super::traffic::Traffic;
 use crate::dev::journal::Journal;
 use crate::dev::readiness::{self, AllBrokers, PATIENCE};
 use crate::dev::supervisor::Controls;
-use crate::entropy::entropy;
 
 /// The faults of one cluster.
 pub(in crate::dev) struct Injector {

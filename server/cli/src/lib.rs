@@ -1,0 +1,61 @@
+//! The commands that talk to a cluster, Kafka's scripts, and what every command needs: settings
+//! from files and variables, and signals.
+//!
+//! This crate knows nothing of the machine. The commands that run a broker are in the server.
+
+mod acl;
+mod acl_flags;
+mod advice;
+mod alter;
+mod arguments;
+mod audit;
+mod balance;
+mod cells;
+pub mod check_status;
+pub mod client_file;
+pub mod client_file_error;
+mod cluster;
+mod config_changes;
+mod confirm;
+mod consume;
+mod decommission;
+mod delete_records;
+mod doctor;
+mod elect;
+pub mod entropy;
+mod envelope;
+pub mod error;
+mod exit_code;
+mod group;
+mod group_config;
+mod group_output;
+mod lines;
+pub mod local_broker;
+mod maintenance;
+mod moment;
+mod names;
+mod output_format;
+mod positions_file;
+mod produce;
+pub mod progress_line;
+mod quota;
+mod reading;
+mod reassign;
+pub mod remote;
+mod reset;
+pub mod scripts;
+pub mod settings;
+mod share;
+pub mod signals;
+mod stdout_closed;
+pub mod table;
+pub mod tools;
+mod topic;
+mod topic_output;
+mod txn;
+mod txn_abort;
+mod unregister;
+mod user;
+mod visibility;
+mod voters;
+mod warning;

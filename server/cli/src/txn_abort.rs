@@ -1,0 +1,68 @@
+//! `quipu txn abort`: ends a transaction in one partition, if no coordinator will end it (KIP-664).
+
+use clap::Args;
+use quipu_admin::transaction_abort::{abort, check_hanging, find_open};
+use quipu_client::TopicPartition;
+use serde_json::json;
+
+use crate::error::CommandError;
+use crate::remote::{Format, Remote, put};
+
+/// Flags of `quipu txn abort`.
+#[derive(Args, Debug)]
+#[command(
+    after_help = "A transaction that hangs keeps consumers with isolation.level=read_committed \
+                  from reading its partition further. Without --start-offset, the command names \
+                  the open transactions of the partition."
+)]
+pub(crate) struct AbortArgs {
+    /// The topic
+    #[arg(short, long)]
+    topic: String,
+    /// The partition
+    #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
+    partition: i32,
+    /// The offset of the transaction's first record in the partition
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    start_offset: Option<i64>,
+    /// Abort it even if its coordinator still runs it: its other partitions may then be committed
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+impl AbortArgs {
+    pub(crate) async fn run(self) -> Result<(), CommandError> {
+        let cluster = self.remote.reach().await?;
+        let of = TopicPartition::new(self.topic.as_str(), self.partition);
+        let producer = find_open(&cluster, &of, self.start_offset).await?;
+
+        if !self.force {
+            check_hanging(&cluster, &of, &producer).await?;
+        }
+
+        abort(&cluster, &of, &producer).await?;
+        let offset = producer.current_txn_start_offset;
+        let id = producer.producer_id;
+        let epoch = producer.producer_epoch;
+
+        match self.remote.format {
+            Format::Json => put(json!({
+                "topic": &*of.topic,
+                "partition": of.partition,
+                "start_offset": offset,
+                "producer_id": id,
+                "producer_epoch": epoch,
+            })),
+            Format::Text => {
+                put(format!(
+                    "aborted the transaction at offset {offset} of {of}, of producer {id} in \
+                     epoch {epoch}"
+                ));
+            }
+        }
+
+        Ok(())
+    }
+}

@@ -1,0 +1,182 @@
+//! Loads the certificates of a port again when their files or their dynamic configs change. Open
+//! connections keep the old ones.
+
+use std::fmt::{self, Debug};
+use std::sync::{Arc, OnceLock, Weak};
+use std::thread::Thread;
+use std::time::Duration;
+
+use quipu_base::config::listener_security::StoreConfigs;
+use tokio::sync::watch;
+
+use crate::certificate_status::CertificateStatus;
+use crate::error::SecurityError;
+use crate::keystore::{KEYSTORE, TRUSTSTORE, read_file};
+use crate::own_certificate::Identity;
+use crate::settings::SecuritySettings;
+use crate::trust::revocation::REVOKED;
+
+/// The settings that name files.
+const FILES: [&str; 3] = [KEYSTORE, TRUSTSTORE, REVOKED];
+/// How often the files are read.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a port has made of its keystore and truststore.
+pub(crate) struct Loaded<T> {
+    pub(crate) config: T,
+    /// The own certificate that expires first.
+    pub(crate) identity: Identity,
+}
+
+/// Loads the stores of some settings.
+pub(crate) type Load<T> =
+    Box<dyn Fn(&SecuritySettings) -> Result<Loaded<T>, SecurityError> + Send + Sync>;
+
+/// The certificates of one port.
+pub(crate) struct Rotating<T> {
+    /// The name of the port in the log, health and metrics.
+    name: String,
+    /// The static settings.
+    pub(crate) settings: SecuritySettings,
+    pub(crate) load: Load<T>,
+    certificate_status: CertificateStatus,
+    state: watch::Sender<State<T>>,
+    watcher: OnceLock<Thread>,
+}
+
+struct State<T> {
+    /// The dynamic configs that handshakes must use. `None` while the node reads them from its
+    /// metadata log.
+    wanted: Option<StoreConfigs>,
+    /// The dynamic configs that `loaded` is made from.
+    configs: StoreConfigs,
+    loaded: Result<Arc<Loaded<T>>, Arc<SecurityError>>,
+}
+
+/// The contents of the files. A mounted secret changes by a new link, whose time may be older.
+type Files = [Option<Vec<u8>>; 3];
+
+impl<T: Send + Sync + 'static> Rotating<T> {
+    /// Loads the static stores, and starts a thread that watches the files as long as they are
+    /// used.
+    pub(crate) fn start(
+        name: &str,
+        settings: SecuritySettings,
+        certificate_status: CertificateStatus,
+        load: Load<T>,
+    ) -> Result<Arc<Rotating<T>>, SecurityError> {
+        let seen = files(&settings);
+        let loaded = load(&settings)?;
+        certificate_status.note(name, loaded.identity.validity.clone());
+
+        let state = State {
+            wanted: Some(StoreConfigs::new()),
+            configs: StoreConfigs::new(),
+            loaded: Ok(loaded.into()),
+        };
+
+        let state = watch::Sender::new(state);
+        let rotating = Arc::new(Rotating {
+            name: name.into(),
+            settings,
+            load,
+            certificate_status,
+            state,
+            watcher: OnceLock::new(),
+        });
+
+        let used = Arc::downgrade(&rotating);
+        let thread = std::thread::Builder::new().name("quipu-certs".into());
+        let thread = thread
+            .spawn(move || watch_files(&used, seen))
+            .map_err(|cause| SecurityError::Threads { cause })?;
+        rotating.watcher.get_or_init(|| thread.thread().clone());
+
+        Ok(rotating)
+    }
+
+    /// Returns the certificates for a handshake, once those of the newest dynamic configs are
+    /// loaded.
+    pub(crate) async fn current(&self) -> Result<Arc<Loaded<T>>, Arc<SecurityError>> {
+        let mut changes = self.state.subscribe();
+        let state = changes.wait_for(|state| state.wanted.as_ref() == Some(&state.configs)).await;
+
+        state.expect("this has the sender").loaded.clone()
+    }
+
+    /// Returns the dynamic configs in use, and their certificates if those could be loaded.
+    pub(crate) fn in_use(&self) -> (StoreConfigs, Option<Arc<Loaded<T>>>) {
+        let state = self.state.borrow();
+
+        (state.configs.clone(), state.loaded.clone().ok())
+    }
+
+    /// Sets the dynamic configs for all later handshakes. With `None`, these wait until the configs
+    /// are known.
+    pub(crate) fn set(&self, configs: Option<StoreConfigs>) {
+        self.state.send_modify(|state| state.wanted = configs);
+
+        self.watcher.get().expect("it is set at the start").unpark();
+    }
+
+    /// Loads the stores again if their configs have changed, or their files differ from those that
+    /// were `seen`.
+    fn reload(&self, seen: &mut Files) {
+        let Some(wanted) = self.state.borrow().wanted.clone() else { return };
+        let settings = self.settings.overridden(&wanted);
+        let (configs, before) = self.in_use();
+
+        let has_new_files = std::mem::replace(seen, files(&settings)) != *seen;
+        if wanted == configs && !has_new_files {
+            return;
+        }
+
+        let loaded = (self.load)(&settings).map(Arc::new).map_err(Arc::new);
+        match &loaded {
+            Ok(loaded) => {
+                self.certificate_status.note(&self.name, loaded.identity.validity.clone())
+            }
+            Err(why) if wanted == configs && before.is_some() => {
+                return self.certificate_status.note_failed_rotation(&self.name, why);
+            }
+            // The stores from before may trust clients that the new ones are meant to shut out.
+            Err(why) => self.certificate_status.note_closed(&self.name, why),
+        }
+
+        let is_usable = loaded.is_ok();
+        self.state.send_modify(|state| {
+            state.configs = wanted;
+            state.loaded = loaded;
+        });
+
+        if is_usable {
+            tracing::info!(
+                target: "quipu::security::rotation",
+                listener = self.name,
+                "loaded the changed certificates of listener {}",
+                self.name
+            );
+        }
+    }
+}
+
+impl<T> Debug for Rotating<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rotating").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+fn watch_files<T: Send + Sync + 'static>(used: &Weak<Rotating<T>>, mut seen: Files) {
+    loop {
+        std::thread::park_timeout(INTERVAL);
+
+        match used.upgrade() {
+            Some(rotating) => rotating.reload(&mut seen),
+            None => return,
+        }
+    }
+}
+
+fn files(settings: &SecuritySettings) -> Files {
+    FILES.map(|name| read_file(settings.get(name)?).ok())
+}
