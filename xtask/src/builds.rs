@@ -3,22 +3,43 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::process::{cargo, root};
+use crate::process::{cargo, command, root};
+
+/// A profile in which the server is optimized.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Profile {
+    /// The build of the README, which shares its compiled packages with the simulator.
+    Release,
+    /// The build of the packages, with link-time optimization.
+    Packaging,
+}
+
+impl Profile {
+    /// Returns the profile that has this name for cargo.
+    pub(crate) fn named(name: &str) -> Result<Profile, String> {
+        let found =
+            [Profile::Release, Profile::Packaging].into_iter().find(|one| one.name() == name);
+        found.ok_or_else(|| format!("`{name}` is no profile; write `release` or `packaging`"))
+    }
+
+    /// Returns cargo's name for it.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Profile::Release => "release",
+            Profile::Packaging => "packaging",
+        }
+    }
+
+    /// Returns the path of the server, as [`server`] builds it.
+    pub(crate) fn server(self) -> PathBuf {
+        target().join(self.name()).join("quipu")
+    }
+}
 
 /// Returns the directory in which cargo builds.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| root().join("target"), |dir| root().join(dir))
-}
-
-/// Returns the path of the server that the suite tests, as [`server`] builds it.
-pub(crate) fn tested_server() -> PathBuf {
-    target().join("sim").join("quipu")
-}
-
-/// Returns the path of the release build of the server.
-pub(crate) fn released_server() -> PathBuf {
-    target().join("release").join("quipu")
 }
 
 /// Returns the path of the server without optimizations. Cargo builds it for the server's own
@@ -29,38 +50,35 @@ pub(crate) fn debug_server() -> PathBuf {
 
 /// Returns the path of the event simulator, as [`simulator`] builds it.
 pub(crate) fn built_simulator() -> PathBuf {
-    target().join("sim").join("quipu-sim")
+    target().join("release").join("quipu-sim")
+}
+
+/// Builds the server.
+pub(crate) fn server(profile: Profile) -> Command {
+    cargo(&["build", "--profile", profile.name(), "--locked", "-p", "quipu"])
 }
 
 /// Builds the event simulator, and the program whose instructions are counted.
-pub(crate) fn simulator() -> Command {
-    optimized(&["quipu-sim", "quipu-request-cost"], &["quipu-sim", "request_cost"])
-}
-
-/// Builds the server in the simulator's profile, so that core and its dependencies are compiled
-/// once for both. A release build takes minutes longer: it optimizes every package as much as this
-/// profile optimizes core, and also across packages.
-pub(crate) fn server() -> Command {
-    optimized(&[], &["quipu"])
-}
-
-/// Builds programs of these packages in the profile `sim`.
 ///
-/// The server's package is always selected, too. Cargo then gives the dependencies the server's
+/// The server's package is selected, too. Cargo then gives the dependencies the server's
 /// features. With other features, it would compile core once more, which takes minutes.
-pub(crate) fn optimized(packages: &[&str], programs: &[&str]) -> Command {
-    let mut build = cargo(&["build", "--profile", "sim", "--locked", "-p", "quipu"]);
-    build.args(packages.iter().flat_map(|package| ["-p", package]));
-    build.args(programs.iter().flat_map(|program| ["--bin", program]));
+pub(crate) fn simulator() -> Command {
+    let mut build = server(Profile::Release);
+    build.args(["-p", "quipu-sim", "--bin", "quipu-sim"]);
+    build.args(["-p", "quipu-request-cost", "--bin", "request_cost"]);
     build
 }
 
-/// Builds the server for release.
-pub(crate) fn release() -> Command {
-    cargo(&["build", "--release", "-p", "quipu", "--locked"])
+/// Builds the tarball, the Debian package and the image.
+pub(crate) fn packages(profile: Profile) -> Command {
+    let mut build = command("python3", &["server/packaging/build", "--profile", profile.name()]);
+    keep_apart(&mut build, "static");
+    build
 }
 
-/// Builds every test of the workspace and does not run them.
-pub(crate) fn tests() -> Command {
-    cargo(&["test", "--workspace", "--locked", "--no-run"])
+/// Lets a build share the compiled packages, but put its programs below `target/DIRECTORY`. There
+/// they replace no server that a test is using.
+pub(crate) fn keep_apart(build: &mut Command, directory: &str) {
+    build.env("CARGO_BUILD_BUILD_DIR", target());
+    build.env("CARGO_TARGET_DIR", target().join(directory));
 }

@@ -14,18 +14,30 @@ const USED_BY: [(&str, &str); 2] = [("tests/scenarios", "quipu-sim"), ("server",
 const BUILDS_ALL: [&str; 3] = ["Cargo.toml", "Cargo.lock", ".cargo/config.toml"];
 
 /// Integration tests that run whenever their package is affected, because they cover a lot in a few
-/// seconds.
-const WIDE: [&str; 4] = ["tidy", "port", "scenarios", SERVER];
-
-/// Cargo builds the server together with this test. End-to-end tests need it.
-const SERVER: &str = "serve";
+/// seconds: the program, and the filter.
+const WIDE: [(&str, &str); 3] =
+    [("in_process", "port::"), ("sim", "scenarios::"), ("server", "serve::")];
 
 /// The package of the end-to-end tests.
-pub(crate) const END_TO_END: &str = "quipu-end-to-end";
+const END_TO_END: &str = "quipu-end-to-end";
 
 /// Packages of slow integration tests. Each of these tests runs only when its own files have
 /// changed.
 const SLOW: [&str; 2] = [END_TO_END, "quipu-tests"];
+
+/// Some tests of one integration test program.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Selection {
+    pub(crate) program: String,
+    /// A part of the tests' names. The empty one selects all.
+    pub(crate) filter: String,
+}
+
+impl Selection {
+    fn of(program: &str, filter: &str) -> Selection {
+        Selection { program: program.into(), filter: filter.into() }
+    }
+}
 
 /// The changed files, and what they are compared with.
 pub(crate) struct Changes {
@@ -117,28 +129,30 @@ impl Packages {
     }
 
     /// Returns the integration tests to run for these changed files.
-    pub(crate) fn tests(&self, files: &[String]) -> Vec<String> {
+    pub(crate) fn tests(&self, files: &[String]) -> Vec<Selection> {
         let changed = self.changed(files);
         let affected = self.affected(&changed);
-        let mut chosen = BTreeSet::from(["tidy".to_string()]);
+        let mut chosen = BTreeSet::from([Selection::of("tidy", "")]);
+
         for (name, package) in self.0.iter().filter(|(name, _)| affected.contains(*name)) {
-            let all = changed.contains(name) && !SLOW.contains(&name.as_str());
-            let own = |test: &str| has_any(files, &format!("{}/tests/{test}", package.directory));
-            let wanted = package
-                .tests
-                .iter()
-                .filter(|test| all || WIDE.contains(&test.as_str()) || own(test));
-            chosen.extend(wanted.cloned());
+            let mut filters: Vec<String> =
+                files.iter().filter_map(|file| package.filter_for(file)).collect();
+            if changed.contains(name) && !SLOW.contains(&name.as_str()) {
+                filters.push(String::new());
+            }
+
+            for program in &package.tests {
+                let wide = WIDE.iter().filter(|(wide, _)| wide == program);
+                chosen.extend(wide.map(|(_, filter)| Selection::of(program, filter)));
+                chosen.extend(filters.iter().map(|filter| Selection::of(program, filter)));
+            }
         }
+
+        // End-to-end tests need the server, which cargo builds together with this program.
         if affected.contains(END_TO_END) {
-            chosen.insert(SERVER.into());
+            chosen.insert(Selection::of("server", "serve::"));
         }
         chosen.into_iter().collect()
-    }
-
-    /// Returns the integration tests of a package, without those that run only when named.
-    pub(crate) fn tests_of(&self, name: &str) -> &[String] {
-        self.0.get(name).map_or(&[], |package| &package.tests)
     }
 
     /// Returns the name of the package in this directory.
@@ -160,6 +174,16 @@ impl Package {
         let tests = names("targets", |one| one["kind"][0] == "test" && one["test"] == true);
         Some((package["name"].as_str()?.to_string(), Package { directory, dependencies, tests }))
     }
+
+    /// Returns the filter for the module of its integration tests that a file belongs to.
+    fn filter_for(&self, file: &str) -> Option<String> {
+        let inside = file.strip_prefix(&self.directory)?.strip_prefix("/tests/")?;
+
+        match inside.split(['/', '.']).next()? {
+            "main" => Some(String::new()),
+            module => Some(format!("{module}::")),
+        }
+    }
 }
 
 /// Returns whether one of the files is `path`, with or without `.rs`, or is below it.
@@ -180,21 +204,23 @@ mod tests {
         let files = [file.to_string()];
         let found = packages.affected(&packages.changed(&files));
         assert_eq!(found.iter().collect::<Vec<_>>(), affected, "{file}");
-        assert_eq!(packages.tests(&files), tests, "{file}");
+
+        let written = |tests: &Selection| format!("{} {}*", tests.program, tests.filter);
+        assert_eq!(packages.tests(&files).iter().map(written).collect::<Vec<_>>(), tests, "{file}");
     }
 
     #[test]
     fn changed_package_affects_its_dependents() {
-        check("xtask/src/main.rs", &["xtask"], &["left_out", "tidy"]);
+        let wide = ["in_process port::*", "server serve::*", "sim scenarios::*", "tidy *"];
+
+        check("xtask/src/main.rs", &["xtask"], &["left_out *", "tidy *"]);
         check(
             "server/src/main.rs",
             &["quipu", END_TO_END],
-            &["admin", "deployment", "dev", "scripts", "serve", "tidy", "tools"],
+            &["server *", "server serve::*", "tidy *"],
         );
         let all = [
             "quipu",
-            "quipu-admin",
-            "quipu-console",
             "quipu-core",
             END_TO_END,
             "quipu-fuzz",
@@ -203,28 +229,40 @@ mod tests {
             "quipu-sim",
             "quipu-tests",
         ];
-        check("core/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
+        check("core/src/lib.rs", &all, &wide);
+
         let all = [
             "quipu",
             "quipu-admin",
+            "quipu-cli",
             "quipu-client",
             "quipu-console",
             "quipu-fuzz",
             "quipu-net",
+            "quipu-security",
             "quipu-sim",
             "quipu-tests",
+            "quipu-transport",
         ];
-        check("core/client/src/lib.rs", &all, &["port", "scenarios", "serve", "tidy"]);
+        check("core/client/src/lib.rs", &all, &wide);
     }
 
     #[test]
     fn end_to_end_test_runs_when_its_files_change() {
-        check("tests/tests/storm/frames.rs", &["quipu-tests"], &["port", "storm", "tidy"]);
-        check("tests/end-to-end/tests/observer.rs", &[END_TO_END], &["observer", "serve", "tidy"]);
+        check(
+            "tests/tests/storm/frames.rs",
+            &["quipu-tests"],
+            &["in_process port::*", "in_process storm::*", "tidy *"],
+        );
+        check(
+            "tests/end-to-end/tests/observer.rs",
+            &[END_TO_END],
+            &["end_to_end observer::*", "server serve::*", "tidy *"],
+        );
     }
 
     #[test]
     fn a_document_affects_no_package() {
-        check("docs/operating.md", &[], &["tidy"]);
+        check("docs/operating.md", &[], &["tidy *"]);
     }
 }

@@ -2,29 +2,22 @@
 //! on its load, so it shows a change that makes the broker slower.
 
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use crate::process::{command, exists, root};
+use crate::builds::target;
+use crate::process::{command, root};
 
 /// The recorded numbers.
 const RECORDED: &str = "tests/bench/instructions.txt";
-const PROGRAM: &str = "target/sim/request_cost";
+const PROGRAM: &str = "release/request_cost";
 /// How many requests two runs handle. Their difference excludes the start of the broker.
 const REQUESTS: [u64; 2] = [100, 600];
 /// How much more than recorded is allowed, in percent. Another processor may have other variants of
 /// some functions.
 const TOLERANCE: u64 = 10;
 
-/// Returns the command of the step, or why it cannot run.
-pub(crate) fn step() -> Result<Command, String> {
-    if !exists("valgrind", &["--version"]) {
-        return Err("valgrind is missing".into());
-    }
-    Ok(command("cargo", &["xtask", "instructions"]))
-}
-
 /// Compares the counts with the recorded ones.
-pub(crate) fn check() -> Result<(), String> {
+pub(crate) fn check() -> Result<String, String> {
     let text = fs::read_to_string(root().join(RECORDED))
         .map_err(|error| format!("{RECORDED}: {error}"))?;
     let mut wrong = Vec::new();
@@ -42,7 +35,11 @@ pub(crate) fn check() -> Result<(), String> {
             ));
         }
     }
-    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("; ")) }
+    if wrong.is_empty() {
+        Ok(format!("the counts agree with {RECORDED}"))
+    } else {
+        Err(wrong.join("; "))
+    }
 }
 
 struct Recorded<'a> {
@@ -65,8 +62,8 @@ fn parse(line: &str) -> Option<Recorded<'_>> {
 }
 
 fn count(of: &Recorded<'_>, requests: u64) -> Result<u64, String> {
-    let mut valgrind =
-        command("valgrind", &["--tool=callgrind", "--callgrind-out-file=/dev/null", PROGRAM]);
+    let mut valgrind = command("valgrind", &["--tool=callgrind", "--callgrind-out-file=/dev/null"]);
+    valgrind.arg(target().join(PROGRAM));
     valgrind.args(of.arguments).arg(requests.to_string()).stdout(Stdio::null());
     let out = valgrind.output().map_err(|error| format!("cannot start valgrind: {error}"))?;
     let said = String::from_utf8_lossy(&out.stderr);

@@ -51,16 +51,13 @@ pub(crate) fn reached(args: &[&str]) -> Result<(), String> {
 
 /// Builds the simulator with counters and returns its path.
 fn build() -> Result<String, String> {
-    let mut build =
-        cargo(&["build", "-p", "quipu-sim", "--profile", "sim", "--target-dir", TARGET]);
+    let mut build = cargo(&["build", "-p", "quipu-sim", "--release", "--target-dir", TARGET]);
     build.env("RUSTFLAGS", "-C instrument-coverage");
     // Build scripts have counters too. Their counts go to the same directory as those of earlier
     // runs.
     build.env("LLVM_PROFILE_FILE", root().join(TARGET).join("raw/%p.profraw"));
-    // Link-time optimization of instrumented code takes longer than the runs.
-    build.env("CARGO_PROFILE_SIM_LTO", "off").env("CARGO_PROFILE_SIM_CODEGEN_UNITS", "16");
     run(build, LIMIT).1?;
-    Ok(root().join(TARGET).join("sim/quipu-sim").display().to_string())
+    Ok(root().join(TARGET).join("release/quipu-sim").display().to_string())
 }
 
 /// Returns the path of a tool from the compiler's own LLVM. Tools of other versions may not know

@@ -7,9 +7,8 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::OnceLock;
 
-use crate::process::{command, exists, in_ci, output, root};
+use crate::process::{command, exists, output, root};
 use crate::report::Outcome;
 use crate::scripts::{self, Language};
 
@@ -100,8 +99,7 @@ pub(crate) const TSC: Linter = Linter {
 };
 
 impl Linter {
-    /// Installs the linter and checks the new files. Only a developer's machine may lack the
-    /// language.
+    /// Installs the linter and checks the new files.
     pub(crate) fn run(&self) -> Outcome {
         let (program, version) = match self.language {
             Language::Python => ("python3", "--version"),
@@ -109,7 +107,7 @@ impl Linter {
             Language::Go => ("go", "version"),
             Language::Shell => ("bash", "--version"),
         };
-        if !exists(program, &[version]) && !in_ci() {
+        if !exists(program, &[version]) {
             return Outcome::Skipped(format!("it needs {program}"));
         }
 
@@ -179,16 +177,33 @@ impl Linter {
     }
 }
 
-/// Installs the tools that `.ci/lint` names for a language, once in a run.
+/// Installs the tools that `.ci/lint` names for a language.
 fn install(language: Language) -> Result<(), String> {
-    static PYTHON: OnceLock<Result<(), String>> = OnceLock::new();
-    static JAVASCRIPT: OnceLock<Result<(), String>> = OnceLock::new();
-
     match language {
-        Language::Python => PYTHON.get_or_init(install_python_tools).clone(),
-        Language::JavaScript => JAVASCRIPT.get_or_init(install_javascript_tools).clone(),
+        Language::Python => install_once("requirements.txt", PYTHON_TOOLS, install_python_tools),
+        Language::JavaScript => {
+            install_once("package-lock.json", ".ci/lint/node_modules", install_javascript_tools)
+        }
         Language::Go | Language::Shell => Ok(()),
     }
+}
+
+/// Installs the tools of a list, unless an earlier installation has left that list in `directory`.
+fn install_once(
+    list: &str,
+    directory: &str,
+    install: fn() -> Result<(), String>,
+) -> Result<(), String> {
+    let wanted = fs::read(root().join(".ci/lint").join(list));
+    let wanted = wanted.map_err(|error| format!("{list}: {error}"))?;
+
+    let stamp = root().join(directory).join(".installed");
+    if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
+        return Ok(());
+    }
+
+    install()?;
+    fs::write(stamp, wanted).map_err(|error| format!("{directory}: {error}"))
 }
 
 fn install_python_tools() -> Result<(), String> {

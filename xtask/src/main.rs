@@ -5,7 +5,6 @@ mod changes;
 mod dependencies;
 mod documents;
 mod features;
-mod floors;
 mod fuzz;
 mod instructions;
 mod licences;
@@ -18,15 +17,18 @@ mod progress;
 mod prove;
 mod quick;
 mod report;
+mod requirements;
+mod schedule;
 mod scripts;
 mod seeds;
 mod simulators;
 mod step;
+mod step_process;
 mod steps;
 mod suite;
-mod tiering;
 mod tools;
 mod upgrade;
+mod work;
 
 use std::process::ExitCode;
 
@@ -35,11 +37,12 @@ cargo xtask COMMAND
 
   test                          builds and tests the product; ends with a table and `N passed, N failed`
   test quick                    only what the changed files affect: since the last commit, or since main if all is committed
-  test STEP..                   only the named steps (`cargo xtask steps` lists them)
+  test STEP..                   only the named steps and their builds (`cargo xtask steps` lists them)
   test --except STEP..          all but the named steps
+  release [[--except] STEP..]   `test` with the packages' server, slow tests, and searches from FIRST_SEED or the commit's seed
   prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
   prove --minutes N --except SEARCH..  all but the named searches
-  steps                         the steps of `test`, in order, and those that run only when named
+  steps                         the steps of `test` and `release`, and those that run only when named
   dependencies                  licences, sources, banned crates and features alone
   wire-schema                   the wire tables, field by field: MESSAGE VERSION PATH TYPE NULL TAG
   madsim [--seed N|--seeds A..B] the shell in the deterministic simulator, one run a seed
@@ -55,19 +58,34 @@ cargo xtask COMMAND
   crowd [CONNECTIONS]           memory and throughput with thousands of connections, and after an overload (10000)
   instructions                  instructions for a request, compared with the recorded ones
   package [KIND..]              a static tarball, a .deb and the container image, in target/packages
-  bench [ARGS]                  figures of a release build (tests/bench/run --help)
+  bench [--profile NAME] [ARGS] figures of a build in the profile `release` or `packaging` (tests/bench/run --help)
 ";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    let outcome = match words.as_slice() {
+
+    match run(&words) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => {
+            eprintln!("xtask: {message}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(words: &[&str]) -> Result<(), String> {
+    // A mistyped seed is refused before the builds.
+    simulators::given_seed()?;
+
+    match words {
         ["test", "quick"] => quick::run(),
-        ["test", "--except", names @ ..] => suite::run_except(names),
-        ["test", names @ ..] => suite::run(names),
+        ["test", rest @ ..] => suite::test(rest),
+        ["release", rest @ ..] => suite::release(rest),
+        ["step", name, profile] => step_process::perform(name, profile),
         ["prove", rest @ ..] => prove::prove(rest),
         ["steps"] => suite::list(),
-        ["instructions"] => instructions::check(),
+        ["instructions"] => instructions::check().map(|summary| println!("{summary}")),
         ["dependencies"] => dependencies::check().map(|summary| println!("{summary}")),
         ["wire-schema"] => tools::wire_schema(),
         ["madsim", rest @ ..] => tools::madsim(rest),
@@ -90,12 +108,5 @@ fn main() -> ExitCode {
             Ok(())
         }
         other => Err(format!("unknown command `{}`\n\n{USAGE}", other.join(" "))),
-    };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(message) => {
-            eprintln!("xtask: {message}");
-            ExitCode::FAILURE
-        }
     }
 }

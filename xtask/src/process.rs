@@ -8,8 +8,10 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
+
 /// The sum of the tests that test runners have reported.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tally {
     /// Tests that passed.
     pub(crate) passed: usize,
@@ -71,18 +73,15 @@ pub(crate) fn command(program: &str, args: &[&str]) -> Command {
     command
 }
 
-/// Returns the same command at the lowest priority, so that it uses only the processor time that
-/// others leave.
-pub(crate) fn gently(patient: &Command) -> Command {
-    let mut gentle = command("nice", &["-n", "19"]);
-    gentle.arg(patient.get_program()).args(patient.get_args());
-    for (name, value) in patient.get_envs() {
-        match value {
-            Some(value) => gentle.env(name, value),
-            None => gentle.env_remove(name),
-        };
-    }
-    gentle
+/// Returns the CPU time of this process, and of all descendants that were waited for.
+pub(crate) fn cpu_time() -> Duration {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+
+    // The fields utime, stime, cutime and cstime count hundredths of a second.
+    let fields = after_name.split_whitespace().skip(11).take(4);
+    let ticks: u64 = fields.filter_map(|field| field.parse::<u64>().ok()).sum();
+    Duration::from_millis(10 * ticks)
 }
 
 /// How a command ended.
@@ -108,6 +107,14 @@ pub(crate) fn run(command: Command, limit: Duration) -> (Tally, Result<(), Strin
         }
     };
     (tally, result)
+}
+
+/// Runs a command of tests, and fails also if its filter has selected none.
+pub(crate) fn run_tests(command: Command, limit: Duration) -> Result<(), String> {
+    let (tally, result) = run(command, limit);
+    result?;
+
+    if tally.passed == 0 { Err("no test has run".into()) } else { Ok(()) }
 }
 
 /// Runs a command until it ends or reaches its time limit. `heard` gets each line of output, and
@@ -241,9 +248,10 @@ mod tests {
     }
 
     #[test]
-    fn nice_command_keeps_its_environment() {
-        let mut told = command("sh", &["-c", "test \"$TOLD\" = yes"]);
-        told.env("TOLD", "yes");
-        assert_eq!(run(gently(&told), Duration::from_secs(5)).1, Ok(()));
+    fn cpu_time_includes_children() {
+        let before = cpu_time();
+        command("sh", &["-c", "ulimit -t 1; while :; do :; done"]).status().unwrap();
+
+        assert!(cpu_time() - before > Duration::from_millis(500));
     }
 }

@@ -1,11 +1,22 @@
-//! Builds test programs as the whole suite does, and lists them, so that some of them can run.
+//! Builds test programs, and runs them without cargo, which would wait for any other build.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
 
+use crate::builds::target;
 use crate::process::{cargo, command, output};
+
+/// The test program whose tests take minutes each. Cargo builds it only when it is named.
+pub(crate) const LONG: &str = "long";
+
+/// The file below `target` in which [`build_all`] keeps cargo's messages.
+const MESSAGES: &str = "steps/programs.jsonl";
+
+/// The variables without which tests draw their own seeds.
+const SEEDS: [&str; 4] = ["PROPTEST_RNG_SEED", "CHAOS_SEED", "KILL9_SEED", "UPGRADE_SEED"];
 
 /// One test program.
 #[derive(Debug, PartialEq, Eq)]
@@ -19,13 +30,16 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Returns the command that runs all of its tests, also the ignored ones. End-to-end tests
-    /// start the binary `server`.
-    pub(crate) fn command(&self, server: &Path) -> Command {
-        let mut tests = command(&self.path.to_string_lossy(), &["--include-ignored"]);
+    /// Returns the command that runs it. End-to-end tests start the binary `server`.
+    pub(crate) fn command(&self, server: &Path, arguments: &[&str]) -> Command {
+        let mut tests = command(&self.path.to_string_lossy(), arguments);
         tests.current_dir(&self.directory).env("TESTS_SERVER", server);
-        set_threads(&mut tests);
+        set_defaults(&mut tests);
         tests
+    }
+
+    fn is_end_to_end(&self) -> bool {
+        self.directory.ends_with("tests/end-to-end")
     }
 }
 
@@ -39,25 +53,76 @@ pub(crate) enum Targets {
 }
 
 /// Builds test programs and returns them. Cargo builds only those that have changed.
-pub(crate) fn build(targets: Targets, integration: &[String]) -> Result<Vec<Program>, String> {
+pub(crate) fn build(targets: Targets, integration: &[&str]) -> Result<Vec<Program>, String> {
+    let mut selection: Vec<&str> = integration.iter().flat_map(|name| ["--test", name]).collect();
+    if targets == Targets::WithUnitTests {
+        selection.extend(["--lib", "--bins"]);
+    }
+
+    Ok(compile(&selection)?.lines().filter_map(program).collect())
+}
+
+/// Builds every test program, and lists them for later steps.
+pub(crate) fn build_all() -> Result<String, String> {
+    let messages = compile(&[])? + &compile(&["--test", LONG])?;
+    fs::write(target().join(MESSAGES), messages).map_err(|error| format!("{MESSAGES}: {error}"))?;
+
+    Ok(format!("{} test programs are built", built()?.len()))
+}
+
+/// Builds some tests and returns cargo's messages.
+fn compile(selection: &[&str]) -> Result<String, String> {
     // `--workspace` gives the dependencies the same features as in the whole suite, so that they
     // are built only once.
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run"]);
-    build.args(["--message-format", "json-render-diagnostics"]);
-    if targets == Targets::WithUnitTests {
-        build.args(["--lib", "--bins"]);
-    }
-    build.args(integration.iter().flat_map(|name| ["--test", name]));
-
-    Ok(output(build)?.lines().filter_map(program).collect())
+    build.args(["--message-format", "json-render-diagnostics"]).args(selection);
+    output(build)
 }
 
-/// Lets test programs run three tests per processor, unless the environment sets a number.
-/// End-to-end tests mostly wait for brokers that time out.
-pub(crate) fn set_threads(tests: &mut Command) {
-    if std::env::var_os("RUST_TEST_THREADS").is_none() {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        tests.env("RUST_TEST_THREADS", (3 * processors).to_string());
+fn built() -> Result<Vec<Program>, String> {
+    let messages = fs::read_to_string(target().join(MESSAGES))
+        .map_err(|error| format!("{MESSAGES}: {error}; run the step `workspace`"))?;
+
+    Ok(messages.lines().filter_map(program).collect())
+}
+
+/// Returns a program that [`build_all`] has built.
+pub(crate) fn named(name: &str) -> Result<Program, String> {
+    let found = built()?.into_iter().find(|program| program.name == name);
+    found.ok_or_else(|| format!("no test program is called `{name}`"))
+}
+
+/// Returns the README's test command.
+pub(crate) fn cargo_test() -> Command {
+    let mut command = cargo(&["test", "--no-fail-fast", "--locked"]);
+    set_defaults(&mut command);
+    command
+}
+
+/// Returns the tests that plain `cargo test` ignores, because they need other programs.
+pub(crate) fn ignored(server: &Path) -> Result<Vec<Command>, String> {
+    let programs = built()?.into_iter().filter(|program| !program.is_end_to_end());
+    Ok(programs.map(|program| program.command(server, &["--ignored"])).collect())
+}
+
+/// Returns the tests of the package with librdkafka, without the long ones.
+pub(crate) fn end_to_end(server: &Path) -> Result<Vec<Command>, String> {
+    let mut programs = built()?;
+    programs.retain(|program| program.is_end_to_end() && program.name != LONG);
+
+    Ok(programs.iter().map(|program| program.command(server, &["--include-ignored"])).collect())
+}
+
+/// Fixes the seeds and the number of threads, unless the environment sets them. Many tests wait for
+/// brokers, so three share a processor.
+fn set_defaults(tests: &mut Command) {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let seeds = SEEDS.into_iter().map(|name| (name, 1));
+
+    for (name, number) in seeds.chain([("RUST_TEST_THREADS", 3 * processors)]) {
+        if std::env::var_os(name).is_none() {
+            tests.env(name, number.to_string());
+        }
     }
 }
 

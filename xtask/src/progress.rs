@@ -4,6 +4,8 @@
 use std::sync::{Mutex, MutexGuard, mpsc};
 use std::time::{Duration, Instant};
 
+use crate::report::{Line, Outcome};
+
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// The steps of one run.
@@ -38,17 +40,17 @@ impl Progress {
         println!("\n=== {} of {}, {name}: {says} ===", state.begun, self.steps);
     }
 
-    /// Prints how long a step took, and returns it.
-    pub(crate) fn end(&self, name: &str) -> Duration {
-        let mut state = self.state();
-        let at = state
-            .running
-            .iter()
-            .position(|(running, _)| running == name)
-            .expect("the step has begun");
-        let took = state.running.remove(at).1.elapsed();
-        println!("--- {name} took {:.1} s", took.as_secs_f64());
-        took
+    /// Prints how a step has ended.
+    pub(crate) fn end(&self, line: &Line) {
+        let name = &line.name;
+        self.state().running.retain(|(running, _)| running != name);
+
+        match &line.outcome {
+            Outcome::Passed => {}
+            Outcome::Failed(why) => println!("*** {name} FAILED: {why}"),
+            Outcome::Skipped(why) => println!("*** {name} is SKIPPED: {why}"),
+        }
+        println!("--- {name} took {}, and {} of CPU time", words(line.took), words(line.cpu));
     }
 
     /// Runs `work`, and prints the running steps every 30 s until it is done.
@@ -100,7 +102,7 @@ fn running_steps_are_named_until_they_end() {
     let progress = Progress::of(3);
     progress.begin("clippy", "no warning");
     progress.begin("tests", "every test");
-    progress.end("clippy");
+    progress.end(&Line::not_run("clippy", Outcome::Passed));
     assert_eq!(progress.line(), "1 of 3 steps done after 0 s; running: tests for 0 s");
 }
 

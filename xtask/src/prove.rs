@@ -3,8 +3,6 @@
 
 use std::time::{Duration, Instant};
 
-use crate::builds;
-use crate::floors;
 use crate::fuzz;
 use crate::planted_bugs;
 use crate::process::{Tally, run};
@@ -12,7 +10,7 @@ use crate::progress::{Progress, words};
 use crate::report::{self, Line, Outcome};
 use crate::seeds::{self, Taker};
 use crate::simulators;
-use crate::tools::CHAOS;
+use crate::suite;
 
 /// One search.
 struct Search {
@@ -27,7 +25,7 @@ struct Search {
 /// The searches, in the order in which they run. Time that a search does not use goes to those
 /// after it. The sweeps are last, because they can use any amount of time.
 const SEARCHES: [Search; 10] = [
-    search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors::check()),
+    search("floors", "how often claims apply, on a fixed range of seeds", 20, |_| floors()),
     search(
         "racks",
         "seeds of 20 to 50 brokers that join, are drained and lose a rack",
@@ -62,8 +60,11 @@ const fn search(
     Search { name, says, weight, run }
 }
 
-/// The time limit of each build, on a slow machine.
-const BUILD_LIMIT: Duration = Duration::from_secs(3600);
+/// Runs all seeds of the floors, however little time is left.
+fn floors() -> (Tally, Outcome) {
+    let (tally, result) = run(simulators::floors(), Duration::from_hours(1));
+    (tally, result.into())
+}
 
 /// Runs `cargo xtask prove --minutes N [--except SEARCH..]`. The builds come first and do not
 /// count.
@@ -72,11 +73,11 @@ pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
     let searches: Vec<&Search> =
         SEARCHES.iter().filter(|search| !left_out.contains(&search.name)).collect();
 
-    let builds = [builds::server(), builds::simulator(), CHAOS.build(), simulators::madsim_build()];
-    let fuzzers = (!left_out.contains(&"fuzz")).then(fuzz::build);
-    for build in builds.into_iter().chain(fuzzers) {
-        run(build, BUILD_LIMIT).1?;
+    let mut builds = vec!["server", "simulator", "workspace", "nodes"];
+    if searches.iter().any(|search| ["fuzz", "mutants"].contains(&search.name)) {
+        builds.push("fuzzers");
     }
+    suite::test(&builds)?;
 
     let progress = Progress::of(searches.len());
     let until = Instant::now() + Duration::from_secs(60 * minutes);
@@ -89,12 +90,9 @@ pub(crate) fn prove(args: &[&str]) -> Result<(), String> {
         searches.iter().enumerate().map(shared).collect::<Vec<Line>>()
     });
 
-    lines.extend(left_out.iter().map(|name| Line {
-        name: name.to_string(),
-        outcome: Outcome::Skipped("--except names it".into()),
-        tally: Tally::default(),
-        took: Duration::ZERO,
-    }));
+    for name in left_out {
+        lines.push(Line::not_run(name, Outcome::Skipped("--except names it".into())));
+    }
     report::finish(&lines, progress.elapsed())
 }
 
@@ -128,11 +126,9 @@ fn share(left: Duration, mut weights: impl Iterator<Item = u32>) -> Duration {
 
 fn perform(search: &Search, time: Duration, progress: &Progress) -> Line {
     progress.begin(search.name, &format!("{}, for {}", search.says, words(time)));
-    let (tally, outcome) = (search.run)(time);
-    if let Outcome::Failed(why) | Outcome::Skipped(why) = &outcome {
-        println!("*** {}: {why}", search.name);
-    }
-    Line { name: search.name.into(), outcome, tally, took: progress.end(search.name) }
+    let line = Line::measure(search.name, || (search.run)(time));
+    progress.end(&line);
+    line
 }
 
 #[test]

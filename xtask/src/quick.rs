@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use crate::builds::debug_server;
-use crate::changes::{Changes, Packages};
+use crate::builds::{Profile, debug_server};
+use crate::changes::{Changes, Packages, Selection};
 use crate::process::run as run_command;
 use crate::programs::{self, Program, Targets};
 use crate::progress::Progress;
 use crate::report::{self, Line};
-use crate::steps::STEPS;
-use crate::suite::{judge, perform};
+use crate::step_process::Output;
+use crate::suite::{perform_all, with_needs};
 
 /// The random searches among the unit tests of core's packages, with the sources that each tests.
 /// They take three quarters of the time of these unit tests.
@@ -38,16 +38,18 @@ pub(crate) fn run() -> Result<(), String> {
     checks.extend((!affected.is_empty()).then_some(lints));
 
     let targets = if affected.is_empty() { Targets::Named } else { Targets::WithUnitTests };
-    let mut tests = programs::build(targets, &packages.tests(&files))?;
+    let selected = packages.tests(&files);
+    let integration: Vec<&str> = selected.iter().map(|tests| tests.program.as_str()).collect();
+    let mut tests = programs::build(targets, &integration)?;
     tests.retain(|program| {
         program.name == "tidy" || affected.contains(packages.at(&program.directory))
     });
 
+    let checks = with_needs(&checks)?;
     let progress = Progress::of(checks.len() + tests.len());
     let lines = progress.shown(|| {
-        let steps = STEPS.iter().filter(|step| checks.contains(&step.name));
-        let mut lines: Vec<Line> = steps.map(|step| perform(step, &progress)).collect();
-        lines.extend(tests.iter().map(|program| test(program, &files, &progress)));
+        let mut lines = perform_all(&checks, Profile::Release, Output::Collected, &progress);
+        lines.extend(tests.iter().map(|program| test(program, &selected, &files, &progress)));
         lines
     });
     report::finish(&lines, progress.elapsed())
@@ -65,15 +67,20 @@ fn is_test(file: &str) -> bool {
     file.ends_with("tests.rs") || file.split('/').any(|part| part == "tests")
 }
 
-fn test(program: &Program, files: &[String], progress: &Progress) -> Line {
+fn test(program: &Program, selected: &[Selection], files: &[String], progress: &Progress) -> Line {
     progress.begin(&program.name, &format!("tests in {}", program.directory.display()));
 
-    let mut tests = program.command(&debug_server());
-    tests.arg("--quiet").args(skipped(files).flat_map(|name| ["--skip", name]));
-    let (tally, result) = run_command(tests, LIMIT);
+    let own = selected.iter().filter(|tests| tests.program == program.name);
+    let mut tests = program.command(&debug_server(), &["--include-ignored", "--quiet"]);
+    tests.args(own.map(|tests| &tests.filter));
+    tests.args(skipped(files).flat_map(|name| ["--skip", name]));
 
-    let outcome = judge(tally, result, 0);
-    Line { name: program.name.clone(), outcome, tally, took: progress.end(&program.name) }
+    let line = Line::measure(&program.name, || {
+        let (tally, result) = run_command(tests, LIMIT);
+        (tally, result.into())
+    });
+    progress.end(&line);
+    line
 }
 
 /// Returns the searches whose sources have not changed.

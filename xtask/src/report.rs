@@ -1,12 +1,14 @@
 //! The table of all steps, the closing line `N passed, N failed`, and the names of the steps that
 //! failed.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::process::Tally;
+use serde::{Deserialize, Serialize};
+
+use crate::process::{Tally, cpu_time};
 
 /// How a step ended.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// The step succeeded.
     Passed,
@@ -17,14 +19,39 @@ pub(crate) enum Outcome {
     Skipped(String),
 }
 
+impl From<Result<(), String>> for Outcome {
+    fn from(result: Result<(), String>) -> Outcome {
+        result.map_or_else(Outcome::Failed, |()| Outcome::Passed)
+    }
+}
+
 /// One line of the table.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Line {
     pub(crate) name: String,
     pub(crate) outcome: Outcome,
     /// The tests that the step reported.
     pub(crate) tally: Tally,
     pub(crate) took: Duration,
+    pub(crate) cpu: Duration,
+}
+
+impl Line {
+    /// Does the work and returns its line. This process must do nothing else meanwhile.
+    pub(crate) fn measure(name: &str, work: impl FnOnce() -> (Tally, Outcome)) -> Line {
+        let began = Instant::now();
+        let cpu_before = cpu_time();
+        let (tally, outcome) = work();
+
+        let cpu = cpu_time() - cpu_before;
+        Line { name: name.into(), outcome, tally, took: began.elapsed(), cpu }
+    }
+
+    /// Returns the line of a step that has no result of its own.
+    pub(crate) fn not_run(name: &str, outcome: Outcome) -> Line {
+        let tally = Tally::default();
+        Line { name: name.into(), outcome, tally, took: Duration::ZERO, cpu: Duration::ZERO }
+    }
 }
 
 /// Prints the table and the closing line. The error names the steps that failed.
@@ -40,8 +67,8 @@ pub(crate) fn finish(lines: &[Line], together: Duration) -> Result<(), String> {
 /// of the steps, because some run at the same time.
 fn table(lines: &[Line], together: Duration) -> String {
     let mut out = format!(
-        "\n{:<14} {:<8} {:>7} {:>7} {:>8}  note\n",
-        "step", "result", "tests", "failed", "seconds"
+        "\n{:<14} {:<8} {:>7} {:>7} {:>8} {:>8}  note\n",
+        "step", "result", "tests", "failed", "wall s", "CPU s"
     );
     for line in lines {
         let (word, note) = match &line.outcome {
@@ -51,20 +78,16 @@ fn table(lines: &[Line], together: Duration) -> String {
         };
         let Tally { passed, failed, .. } = line.tally;
         let seconds = line.took.as_secs_f64();
+        let cpu = line.cpu.as_secs_f64();
         let name = &line.name;
         out += &format!(
-            "{name:<14} {word:<8} {:>7} {failed:>7} {seconds:>8.1}  {note}\n",
+            "{name:<14} {word:<8} {:>7} {failed:>7} {seconds:>8.1} {cpu:>8.1}  {note}\n",
             passed + failed
         );
     }
-    out + &format!(
-        "{:<14} {:<8} {:>7} {:>7} {:>8.1}\n",
-        "total",
-        "",
-        "",
-        "",
-        together.as_secs_f64()
-    )
+
+    let cpu: f64 = lines.iter().map(|line| line.cpu.as_secs_f64()).sum();
+    out + &format!("{:<39} {:>8.1} {cpu:>8.1}\n", "total", together.as_secs_f64())
 }
 
 /// Returns `N passed, N failed` for all tests. A step without tests counts as one test.
@@ -92,7 +115,7 @@ fn closing(lines: &[Line]) -> String {
 fn summary_adds_tests_and_steps() {
     let line = |outcome, passed, failed| {
         let tally = Tally { passed, failed, skipped: 0 };
-        Line { name: "x".into(), outcome, tally, took: Duration::from_secs(1) }
+        Line { tally, ..Line::not_run("x", outcome) }
     };
     let lines = [
         line(Outcome::Passed, 5, 0),

@@ -8,7 +8,6 @@ use std::ops::Range;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::builds::tested_server;
 use crate::process::{Ending, Tally, follow};
 use crate::report::Outcome;
 use crate::simulators::{self, first_drawn};
@@ -46,8 +45,7 @@ const HANGS: u32 = 10;
 /// The additional time for `quipu-sim` to shrink a failing plan.
 const SHRINKING: Duration = Duration::from_secs(600);
 
-/// Runs seeds for this time, starting with the first one that the commit selects. The tally counts
-/// the seeds.
+/// Runs seeds for this time, starting with the first new one. The tally counts the seeds.
 pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
     let began = Instant::now();
     let first = first_drawn();
@@ -105,10 +103,11 @@ fn take(taker: Taker, seeds: &Range<u64>, limit: Duration) -> Result<usize, Stri
 }
 
 impl Taker {
-    fn command(self, seeds: &Range<u64>) -> Command {
+    /// Returns the command that runs these seeds.
+    pub(crate) fn command(self, seeds: &Range<u64>) -> Command {
         match self {
             Taker::Chaos => {
-                let mut round = CHAOS.command(0, &tested_server());
+                let mut round = CHAOS.command(0);
                 round.env("CHAOS_SEED", seeds.start.to_string());
                 round
             }
@@ -123,7 +122,7 @@ impl Taker {
             Taker::Chaos => format!("CHAOS_SEED={start} cargo xtask chaos 0"),
             Taker::Madsim => format!("cargo xtask madsim --seeds {start}..{end}"),
             Taker::Sweep(brokers) => format!(
-                "cargo run --profile sim -p quipu-sim -- sweep --brokers {brokers} --seeds \
+                "cargo run --release --bin quipu-sim -- sweep --brokers {brokers} --seeds \
                  {start}..{end}"
             ),
         }

@@ -1,20 +1,25 @@
-//! Commands of the two simulators, `quipu-sim` and the shell on madsim, and the seeds that a commit
-//! selects for them.
+//! Commands of the two simulators, `quipu-sim` and the shell on madsim, and the new seeds of
+//! searches.
 
-use std::fs;
 use std::ops::Range;
 use std::process::Command;
 
 use crate::builds::built_simulator;
-use crate::process::{cargo, command, output, root};
+use crate::process::{cargo, command, output};
 
-/// Returns the first seed that this commit selects. Everybody who tests a commit runs the same
-/// seeds, and each commit runs others.
+/// Returns the first seed of a search: `FIRST_SEED`, or else one that the commit selects.
 pub(crate) fn first_drawn() -> u64 {
-    commit().and_then(|hash| u64::from_str_radix(hash.get(..7)?, 16).ok()).unwrap_or(0)
+    let of_commit = || u64::from_str_radix(commit()?.get(..7)?, 16).ok();
+    given_seed().ok().flatten().or_else(of_commit).unwrap_or(0)
 }
 
-/// Returns the first `count` seeds that this commit selects.
+/// Returns the number in `FIRST_SEED`, if that is set.
+pub(crate) fn given_seed() -> Result<Option<u64>, String> {
+    let parse = |text: String| text.parse().map_err(|_| format!("FIRST_SEED={text} is no number"));
+    std::env::var("FIRST_SEED").ok().map(parse).transpose()
+}
+
+/// Returns the first `count` seeds of a search.
 pub(crate) fn drawn(count: u64) -> Range<u64> {
     let first = first_drawn();
     first..first + count
@@ -27,23 +32,19 @@ fn commit() -> Option<String> {
 
 /// Runs these seeds of clusters of `brokers` brokers: `1`, `3`, `5` or `mixed`.
 pub(crate) fn sweep(seeds: &Range<u64>, brokers: &str) -> Command {
-    simulator(&["sweep", "--brokers", brokers, "--seeds", &written(seeds)])
+    simulator(&["sweep", "--brokers", brokers, "--seeds", &format!("{seeds:?}")])
 }
 
-/// Runs these seeds in two processes, which must have the same histories.
-pub(crate) fn determinism(seeds: &Range<u64>) -> Command {
-    simulator(&["determinism", "--brokers", "mixed", "--seeds", &written(seeds)])
+/// Runs a fixed range of seeds. Claims must apply in enough of them, and the probes must be hit.
+pub(crate) fn floors() -> Command {
+    let mut command = sweep(&(0..1_000), "mixed");
+    command.arg("--floors");
+    command
 }
 
-fn written(seeds: &Range<u64>) -> String {
-    format!("{}..{}", seeds.start, seeds.end)
-}
-
-/// Plants up to `count` bugs that this commit selects, one after the other, in a copy of
-/// the sources. A claim of the simulator must detect each.
+/// Selects up to `count` planted bugs, in an order that depends on the first seed.
 pub(crate) fn mutants(count: usize) -> Command {
-    let by = commit().unwrap_or_else(|| "no commit".into());
-    simulator(&["mutants", "--drawn", &count.to_string(), "--by", &by])
+    simulator(&["mutants", "--drawn", &count.to_string(), "--by", &first_drawn().to_string()])
 }
 
 /// Returns the command that runs `quipu-sim` with these arguments. It must have been built.
@@ -82,9 +83,7 @@ pub(crate) fn madsim_clippy() -> Command {
 
 /// Selects the tests of the shell on madsim.
 fn on_madsim(mut command: Command) -> Command {
-    for name in madsim_tests() {
-        command.args(["--test", &name]);
-    }
+    command.args(["--test", "sim"]);
     // Another wrapper would replace the one that switches the simulator on.
     command.env_remove("RUSTC_WRAPPER");
     command
@@ -95,21 +94,4 @@ pub(crate) fn madsim_build() -> Command {
     let mut command = simtest();
     command.arg("--no-run");
     command
-}
-
-/// Returns the names of the files in sim/tests that contain `cfg(madsim)`. In an ordinary build
-/// each of them is empty.
-pub(crate) fn madsim_tests() -> Vec<String> {
-    let Ok(entries) = fs::read_dir(root().join("sim/tests")) else { return Vec::new() };
-    let mut names: Vec<String> = entries
-        .filter_map(Result::ok)
-        .filter(|entry| {
-            fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("#![cfg(madsim)]"))
-        })
-        .filter_map(|entry| {
-            entry.path().file_stem().map(|stem| stem.to_string_lossy().into_owned())
-        })
-        .collect();
-    names.sort();
-    names
 }

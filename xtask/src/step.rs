@@ -1,64 +1,129 @@
-//! What a step of `cargo xtask test` consists of.
+//! What a step of `cargo xtask test` or `cargo xtask release` consists of.
 
+use std::path::Path;
 use std::process::Command;
 
+use crate::builds::Profile;
 use crate::linters::Linter;
+use crate::process::Tally;
+use crate::report::Outcome;
+use crate::seeds::Taker;
 
 /// One step.
 pub(crate) struct Step {
     pub(crate) name: &'static str,
     /// What it proves, or what it builds.
     pub(crate) says: &'static str,
-    pub(crate) limit_minutes: u64,
+    pub(crate) work: Work,
+    pub(crate) load: Load,
+    /// The steps that must have passed before it begins.
+    pub(crate) needs: &'static [&'static str],
+    pub(crate) holds: &'static [Resource],
+    /// Checks that the machine has the step's tools. The error says why the step is skipped.
+    pub(crate) requires: fn() -> Result<(), String>,
+    /// Whether even CI may skip it.
+    pub(crate) is_optional: bool,
     /// The fewest tests that must pass. A step that succeeds with fewer has tested nothing, and
     /// fails.
     pub(crate) least_tests: usize,
-    pub(crate) work: Work,
-    pub(crate) phase: Phase,
 }
 
 /// What a step does.
 pub(crate) enum Work {
+    /// Runs a command line. The words `SERVER` and `SIMULATOR` stand for the built programs.
+    Run(&'static str),
     /// Runs a command.
     Command(fn() -> Command),
+    /// Builds something in the profile of the server under test.
+    Build(fn(Profile) -> Command),
     /// Runs a command of tests. Its ignored tests are not skipped: another step runs them.
     WithoutIgnored(fn() -> Command),
-    /// Runs `quipu-sim`, after the step `simulator` has built it.
-    Simulation(fn() -> Command),
-    /// Runs several commands, and goes on after a failure. The error says why there are none.
-    Commands(fn() -> Result<Vec<Command>, String>),
+    /// Runs test programs against a server, and goes on after a failure.
+    Programs(fn(&Path) -> Result<Vec<Command>, String>),
+    /// Runs this number of new seeds.
+    NewSeeds(Taker, u64),
     /// Checks the new files in another language.
     Lint(&'static Linter),
-    /// Checks something in this process. Returns a summary, or what is wrong.
+    /// Calls a function that returns a summary, or what is wrong.
     Check(fn() -> Result<String, String>),
-    /// Runs a command that may be impossible on this machine; the error says why.
-    Possible(fn() -> Result<Command, String>),
+    /// Calls a function that counts its own tests.
+    Counted(fn() -> (Tally, Outcome)),
 }
 
-/// When a step runs, if the whole suite runs.
+/// How a step uses the processors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    /// First: a quick check, or a build that later steps use.
-    Build,
-    /// After the builds, one at a time: these steps run servers, or wait for one build directory.
-    Test,
-    /// At the same time as the steps of `Test`, at the lowest priority: these steps need only
-    /// processors.
-    Beside,
-    /// Never: the step runs only when it is named. It is too slow for every run, or other steps
-    /// cover it.
-    Named,
+pub(crate) enum Load {
+    /// It mostly waits for real processes, whose timeouts need a processor at once.
+    Waits,
+    /// It uses all the processor time that it gets, and passes however little that is.
+    Computes,
 }
 
-/// Returns a step that needs no minimum number of tests.
-pub(crate) const fn step(phase: Phase, name: &'static str, says: &'static str, work: Work) -> Step {
-    Step { name, says, limit_minutes: 60, least_tests: 0, work, phase }
+/// Something that only one step at a time may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Resource {
+    /// Cargo's lock on `target/debug`.
+    DebugLock,
+    /// Cargo's lock on the optimized builds.
+    ReleaseLock,
+    /// The right to keep the processors busy at normal priority, as many brokers at once do.
+    Processors,
+    /// Maven's local repository, which has no lock for downloads.
+    Maven,
+    /// The virtual environment in `target/test-cluster`.
+    Pytest,
+    /// The installed linters and their samples.
+    Linters,
+}
+
+/// Returns a step that needs only processor time.
+pub(crate) const fn computes(name: &'static str, says: &'static str, work: Work) -> Step {
+    Step {
+        name,
+        says,
+        work,
+        load: Load::Computes,
+        needs: &[],
+        holds: &[],
+        requires: || Ok(()),
+        is_optional: false,
+        least_tests: 0,
+    }
+}
+
+/// Returns a step that runs the simulator.
+pub(crate) const fn simulates(name: &'static str, says: &'static str, work: Work) -> Step {
+    computes(name, says, work).needs(&["simulator"])
+}
+
+/// Returns a step with real processes. It needs the server, unless it names other needs.
+pub(crate) const fn waits(name: &'static str, says: &'static str, work: Work) -> Step {
+    Step { load: Load::Waits, ..computes(name, says, work).needs(&["server"]) }
+}
+
+/// Returns a step that runs a linter for another language.
+pub(crate) const fn lints(name: &'static str, says: &'static str, linter: &'static Linter) -> Step {
+    computes(name, says, Work::Lint(linter)).holds(&[Resource::Linters])
 }
 
 impl Step {
-    /// Returns the same step with a minimum number of tests.
-    pub(crate) const fn counts(mut self, least: usize) -> Step {
-        self.least_tests = least;
-        self
+    pub(crate) const fn needs(self, needs: &'static [&'static str]) -> Step {
+        Step { needs, ..self }
+    }
+
+    pub(crate) const fn holds(self, holds: &'static [Resource]) -> Step {
+        Step { holds, ..self }
+    }
+
+    pub(crate) const fn requires(self, requires: fn() -> Result<(), String>) -> Step {
+        Step { requires, ..self }
+    }
+
+    pub(crate) const fn optional(self) -> Step {
+        Step { is_optional: true, ..self }
+    }
+
+    pub(crate) const fn counts(self, least_tests: usize) -> Step {
+        Step { least_tests, ..self }
     }
 }

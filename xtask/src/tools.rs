@@ -1,11 +1,13 @@
 //! The single tools: wire schema, simulator, and the scripts that need a release build.
 
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::builds::{self, released_server, target};
-use crate::process::{cargo, command, root, run};
+use crate::builds::{self, Profile, target};
+use crate::process::{cargo, command, root, run, run_tests};
+use crate::programs::{self, LONG};
 use crate::simulators;
 
 /// The time limit of each tool: a working day.
@@ -37,12 +39,7 @@ pub(crate) fn madsim(args: &[&str]) -> Result<(), String> {
             ));
         }
     };
-    if simulators::madsim_tests().is_empty() {
-        return Err("sim/tests has no file with `#![cfg(madsim)]`: nothing to run".into());
-    }
-    let (tally, result) = run(simulators::madsim(&(first..end)), LIMIT);
-    result?;
-    if tally.passed == 0 { Err("the simulator ran no test".into()) } else { Ok(()) }
+    run_tests(simulators::madsim(&(first..end)), LIMIT)
 }
 
 fn seeds(range: &str) -> Result<(u64, u64), String> {
@@ -53,14 +50,20 @@ fn seeds(range: &str) -> Result<(u64, u64), String> {
     }
 }
 
-/// Builds the server for release, then runs a script of the repository with the path of the server
-/// as the value of `flag`.
+/// Builds the server, then runs a script of the repository with the path of the server as the value
+/// of `flag`. The arguments may begin with `--profile NAME`.
 pub(crate) fn script(path: &str, flag: &str, args: &[&str]) -> Result<(), String> {
     if !root().join(path).exists() {
         return Err(format!("{path} does not exist in this checkout"));
     }
-    run(builds::release(), LIMIT).1?;
-    let server = released_server();
+
+    let (profile, args) = match args {
+        ["--profile", name, rest @ ..] => (Profile::named(name)?, rest),
+        _ => (Profile::Release, args),
+    };
+    run(builds::server(profile), LIMIT).1?;
+
+    let server = profile.server();
     let mut command = command("python3", &[path, flag, &server.to_string_lossy()]);
     command.args(args);
     run(command, LIMIT).1
@@ -76,49 +79,83 @@ pub(crate) fn package(args: &[&str]) -> Result<(), String> {
 pub(crate) struct LongTest {
     /// The command of `cargo xtask`.
     name: &'static str,
-    /// The test target.
-    test: &'static str,
+    program: &'static str,
+    /// The filter that selects it among the tests of the program.
+    filter: &'static str,
     variable: &'static str,
     default: u32,
 }
 
 /// Kills one server with `kill -9` again and again. The number is that of the rounds.
-pub(crate) const KILL9: LongTest =
-    LongTest { name: "kill9", test: "kill9", variable: "KILL9_ROUNDS", default: 50 };
+pub(crate) const KILL9: LongTest = LongTest {
+    name: "kill9",
+    program: "end_to_end",
+    filter: "kill9::",
+    variable: "KILL9_ROUNDS",
+    default: 50,
+};
 
 /// Injects every fault into a cluster of three. The number is that of the minutes; 0 is one fault
 /// of each kind.
-pub(crate) const CHAOS: LongTest =
-    LongTest { name: "chaos", test: "chaos", variable: "CHAOS_MINUTES", default: 10 };
+pub(crate) const CHAOS: LongTest = LongTest {
+    name: "chaos",
+    program: LONG,
+    filter: "chaos::",
+    variable: "CHAOS_MINUTES",
+    default: 10,
+};
 
 /// Measures how long failover takes. The number is that of the rounds.
-pub(crate) const FAILOVER: LongTest =
-    LongTest { name: "failover", test: "failover", variable: "FAILOVER_ROUNDS", default: 50 };
+pub(crate) const FAILOVER: LongTest = LongTest {
+    name: "failover",
+    program: LONG,
+    filter: "failover::",
+    variable: "FAILOVER_ROUNDS",
+    default: 50,
+};
 
 /// Opens thousands of connections. The number is that of the idle ones.
-pub(crate) const MANY_CONNECTIONS: LongTest =
-    LongTest { name: "crowd", test: "many_connections", variable: "CROWD_SILENT", default: 10_000 };
+pub(crate) const MANY_CONNECTIONS: LongTest = LongTest {
+    name: "crowd",
+    program: LONG,
+    filter: "many_connections::",
+    variable: "CROWD_SILENT",
+    default: 10_000,
+};
+
+/// Returns a round of chaos for each seed, with one fault of each kind.
+pub(crate) fn chaos_rounds(seeds: Range<u64>, server: &Path) -> Result<Vec<Command>, String> {
+    let round = |seed: u64| {
+        let mut round = CHAOS.built(0, server)?;
+        round.env("CHAOS_SEED", seed.to_string());
+        Ok(round)
+    };
+    seeds.map(round).collect()
+}
 
 impl LongTest {
-    /// Returns the command that builds the test without running it. `--workspace` gives the test
-    /// the same features as all other tests.
-    pub(crate) fn build(&self) -> Command {
-        cargo(&["test", "--workspace", "--test", self.test, "--locked", "--no-run"])
+    /// Returns the command that runs the test with a fixed seed, after the step `workspace`.
+    pub(crate) fn built(&self, number: u32, server: &Path) -> Result<Command, String> {
+        let mut test =
+            programs::named(self.program)?.command(server, &[self.filter, "--nocapture"]);
+        test.env(self.variable, number.to_string());
+        Ok(test)
     }
 
-    /// Returns the command that runs the test with this number and this build of the server.
-    pub(crate) fn command(&self, number: u32, server: &Path) -> Command {
-        let mut command =
-            cargo(&["test", "--workspace", "--test", self.test, "--locked", "--", "--nocapture"]);
-        command.env(self.variable, number.to_string()).env("TESTS_SERVER", server);
-        command
+    /// Returns the command that builds the test and runs it with a new seed. `--workspace` gives
+    /// the test the same features as all other tests.
+    pub(crate) fn command(&self, number: u32) -> Command {
+        let mut test = cargo(&["test", "--workspace", "--test", self.program, "--locked"]);
+        test.args(["--", self.filter, "--nocapture"]);
+        test.env(self.variable, number.to_string()).env("TESTS_SERVER", Profile::Release.server());
+        test
     }
 
     /// Runs `cargo xtask NAME [NUMBER]`. Builds the server first.
     pub(crate) fn run(&self, args: &[&str]) -> Result<(), String> {
         let number = self.number(args)?;
-        run(builds::release(), LIMIT).1?;
-        run(self.command(number, &released_server()), LIMIT).1
+        run(builds::server(Profile::Release), LIMIT).1?;
+        run_tests(self.command(number), LIMIT)
     }
 
     fn number(&self, args: &[&str]) -> Result<u32, String> {

@@ -3,15 +3,20 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use crate::builds::{server, target, tested_server};
-use crate::process::{cargo, command, output, run};
+use crate::builds::{Profile, keep_apart, server, target};
+use crate::process::{cargo, command, output, run, run_tests};
+use crate::programs::{self, LONG};
 
-/// The commit of the last release. A release changes it, and nothing else names it.
-const LAST_RELEASE: &str = "bcc2965fe4163a6115def83d744664fd727d61ba";
+/// The commit of the last release. A release changes it.
+const LAST_RELEASE: &str = "c0a81930d1de54c4dc0255496b975524710ab1c1";
 
-/// The time limit for two optimized builds and the test, on a slow machine.
+/// The arguments of the test program.
+const TEST: [&str; 2] = ["upgrade::", "--nocapture"];
+
+/// The time limit of a build or of the test, on a slow machine.
 const LIMIT: Duration = Duration::from_secs(2 * 3600);
 
 /// Runs `cargo xtask upgrade [COMMIT]`, or `upgrade --binary PATH` with a server that is already
@@ -29,22 +34,25 @@ pub(crate) fn upgrade(args: &[&str]) -> Result<(), String> {
         }
     };
 
-    run(server(), LIMIT).1?;
-    println!("upgrade: from {} to {}", old.display(), tested_server().display());
+    let new = Profile::Release.server();
+    run(server(Profile::Release), LIMIT).1?;
+    println!("upgrade: from {} to {}", old.display(), new.display());
 
-    let mut test =
-        cargo(&["test", "--workspace", "--test", "upgrade", "--locked", "--", "--nocapture"]);
-    test.env("UPGRADE_FROM", old).env("TESTS_SERVER", tested_server());
-    let (tally, result) = run(test, LIMIT);
-    result?;
-
-    if tally.passed == 0 { Err("the upgrade test did not run".into()) } else { Ok(()) }
+    let mut test = cargo(&["test", "--workspace", "--test", LONG, "--locked", "--"]);
+    test.args(TEST).env("UPGRADE_FROM", old).env("TESTS_SERVER", new);
+    run_tests(test, LIMIT)
 }
 
-/// Runs the step `upgrade` of the suite.
-pub(crate) fn step() -> Result<String, String> {
-    upgrade(&[])?;
-    Ok(format!("a cluster of {LAST_RELEASE} was upgraded under load"))
+/// Builds the server of the last release, unless an earlier run has kept it.
+pub(crate) fn build_last() -> Result<String, String> {
+    built(LAST_RELEASE).map(|server| format!("the last release is {}", server.display()))
+}
+
+/// Returns the test that upgrades a cluster from the last release to `server`.
+pub(crate) fn from_last(server: &Path) -> Result<Vec<Command>, String> {
+    let mut test = programs::named(LONG)?.command(server, &TEST);
+    test.env("UPGRADE_FROM", built(LAST_RELEASE)?);
+    Ok(vec![test])
 }
 
 /// Returns the server of a commit. It is built once and kept.
@@ -58,41 +66,42 @@ fn built(commit: &str) -> Result<PathBuf, String> {
         )
     })?;
     let hash = hash.trim();
+
     let home = target().join("upgrade");
     let kept = home.join(format!("quipu-{hash}"));
     if kept.exists() {
         return Ok(kept);
     }
-    fs::create_dir_all(&home).map_err(|error| format!("{}: {error}", home.display()))?;
+
     let tree = home.join("tree");
-    // An interrupted run leaves its tree behind.
-    remove(&tree);
-    let path = tree.to_string_lossy();
-    let result =
-        run(command("git", &["worktree", "add", "--detach", "--force", &path, hash]), LIMIT).1;
-    let result = result.and_then(|()| build(&tree, &home.join("target"), &kept));
-    remove(&tree);
-    result.map(|()| kept)
+    run(unpack(hash, &tree), LIMIT).1?;
+    run(build(&tree), LIMIT).1?;
+
+    fs::rename(home.join("debug/quipu"), &kept)
+        .and_then(|()| fs::remove_dir_all(&tree))
+        .map_err(|error| format!("{}: {error}", home.display()))?;
+    Ok(kept)
 }
 
-/// Builds the server of a work tree as the suite builds the current one, but in `directory`. In a
-/// shared directory, cargo would take the old packages for the current ones, because their files
-/// are newer.
-fn build(tree: &Path, directory: &Path, kept: &Path) -> Result<(), String> {
-    let mut build = server();
-    build.current_dir(tree).env("CARGO_TARGET_DIR", directory);
-    run(build, LIMIT).1?;
-
-    fs::rename(directory.join("sim/quipu"), kept)
-        .map_err(|error| format!("{}: {error}", kept.display()))
+/// Writes the files of a commit to `tree`. They get the current time, so that cargo reuses nothing
+/// from another commit that was built there.
+fn unpack(hash: &str, tree: &Path) -> Command {
+    let script = r#"rm -rf "$1" && mkdir -p "$1" && git archive "$0" | tar -xm -C "$1""#;
+    command("bash", &["-o", "pipefail", "-c", script, hash, &tree.to_string_lossy()])
 }
 
-fn remove(tree: &Path) {
-    if tree.exists() {
-        // If this fails, the next `git worktree add` names what is left.
-        let _ =
-            run(command("git", &["worktree", "remove", "--force", &tree.to_string_lossy()]), LIMIT);
-    }
+/// Builds the server in `tree` without optimizations, on the dependencies that the tests have
+/// compiled. The example gives them the same features.
+fn build(tree: &Path) -> Command {
+    let mut build =
+        cargo(&["build", "--locked", "--workspace", "--bin=quipu", "--example=wire_schema"]);
+    build.current_dir(tree);
+    keep_apart(&mut build, "upgrade");
+
+    // Cargo keeps a workspace's packages apart by their wrapper, and not by their directory.
+    // Without one, it would take the old packages for the current ones.
+    build.env("RUSTC_WORKSPACE_WRAPPER", "/usr/bin/env");
+    build
 }
 
 #[test]

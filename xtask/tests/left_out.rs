@@ -6,7 +6,7 @@ Plain `cargo test` leaves out what needs more than Rust and a C toolchain:
   cargo test -- --ignored          the tests marked `ignored` above: OpenSSL, git or clippy
   cargo test -p quipu-end-to-end   librdkafka against real brokers: make and a C++ compiler
   cargo xtask test                 all of these, clients in four more languages, the packages,
-                                   whole nodes on madsim and more seeds: see CONTRIBUTING.md
+                                   chaos, fuzzing and more seeds: see CONTRIBUTING.md
 ";
 
 fn main() {

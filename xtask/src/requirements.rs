@@ -1,0 +1,57 @@
+//! What steps require of the machine. Each error says why a step cannot run here.
+
+use crate::process::{cargo, command, exists, output, root};
+
+/// The targets for which the server is only type-checked.
+const OTHER_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"];
+
+pub(crate) fn advisories() -> Result<(), String> {
+    let has_tool = exists("cargo-deny", &["--version"]);
+    require(has_tool, "cargo-deny: `cargo install --locked cargo-deny`")?;
+
+    let is_fetched = output(cargo(&["deny", "fetch", "db"])).is_ok();
+    require(is_fetched, "the database of advisories, which cannot be reached")
+}
+
+/// Requires Kafka's message definitions. Those are beside the repository on its authors' machines.
+pub(crate) fn message_definitions() -> Result<(), String> {
+    require(
+        root().join("../shared/check-wire").exists(),
+        "Kafka's message definitions and ../shared/check-wire, which are not in the repository",
+    )
+}
+
+pub(crate) fn chromium() -> Result<(), String> {
+    require(exists("chromium", &["--version"]), "chromium")
+}
+
+pub(crate) fn valgrind() -> Result<(), String> {
+    require(exists("valgrind", &["--version"]), "valgrind")
+}
+
+pub(crate) fn minio() -> Result<(), String> {
+    let has_server = exists("minio", &["--version"]) || root().join("target/minio/bin").exists();
+    require(has_server, "MinIO, such as conda-forge's minio-server in target/minio")
+}
+
+pub(crate) fn containers() -> Result<(), String> {
+    let is_root = output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0");
+    let has_tools =
+        ["podman-compose", "buildah", "debootstrap"].iter().all(|tool| exists(tool, &["--help"]));
+
+    require(is_root && has_tools, "root, podman-compose, buildah and debootstrap")
+}
+
+pub(crate) fn other_targets() -> Result<(), String> {
+    let installed = output(command("rustup", &["target", "list", "--installed"]));
+    let has_targets = installed.is_ok_and(|all| OTHER_TARGETS.iter().all(|one| all.contains(one)));
+
+    require(
+        has_targets || exists("micromamba", &["--version"]),
+        &format!("micromamba, or `rustup target add {}`", OTHER_TARGETS.join(" ")),
+    )
+}
+
+fn require(is_present: bool, what: &str) -> Result<(), String> {
+    if is_present { Ok(()) } else { Err(format!("it needs {what}")) }
+}
