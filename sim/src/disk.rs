@@ -49,6 +49,7 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quipu_core::ids::LogId;
 use quipu_core::time::Timestamp;
 
 use crate::rng::Rng;
@@ -248,9 +249,21 @@ impl SimDisk {
 
     /// Returns the length of every file, by path.
     pub fn paths(&self) -> BTreeMap<String, u64> {
+        self.paths_in(|_| true)
+    }
+
+    /// Returns the paths and lengths of the files of one log.
+    pub(crate) fn paths_of(&self, log: LogId) -> BTreeMap<String, u64> {
+        let ending = format!("-{}-{}", log.partition, log.topic);
+
+        self.paths_in(|dir| dir.ends_with(&ending))
+    }
+
+    /// Returns the paths and lengths of the files in some of the top directories.
+    pub(crate) fn paths_in(&self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<String, u64> {
         let world = self.lock();
         let mut out = BTreeMap::new();
-        for (name, node) in world.shown(|dir| &dir.now) {
+        for (name, node) in world.shown(|dir| &dir.now).filter(|(name, _)| is_wanted(name)) {
             world.collect(name, node, &mut out);
         }
         out

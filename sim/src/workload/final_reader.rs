@@ -25,6 +25,8 @@ pub struct FinalReader {
     logs: BTreeMap<TopicPartition, (FinalLog, Option<i64>, Option<i64>)>,
     /// The requests for topic configs in progress: the topic, and the time of the request.
     asked: BTreeMap<u64, (String, u64)>,
+    /// The requests for configs that have failed, which the next tick sends again.
+    failed: Vec<(u64, String)>,
     /// The impaired partitions, once it no longer waits for them.
     given_up: BTreeSet<TopicPartition>,
 }
@@ -38,6 +40,7 @@ impl FinalReader {
             retries_at: 0,
             logs: BTreeMap::new(),
             asked: BTreeMap::new(),
+            failed: Vec::new(),
             given_up: BTreeSet::new(),
         }
     }
@@ -87,6 +90,9 @@ impl Workload for FinalReader {
             self.retries_at = env.now + RETRIES_EVERY;
             self.retry_unreadable(env);
         }
+        for (tag, topic) in std::mem::take(&mut self.failed) {
+            self.ask_for_config(env, tag, topic);
+        }
 
         env.commands.push(Command::Poll);
         env.tick_about_ms(50);
@@ -134,7 +140,7 @@ impl Workload for FinalReader {
                             at: env.now,
                         });
                     }
-                    _ => self.ask_for_config(env, tag, topic),
+                    _ => self.failed.push((tag, topic)),
                 }
             }
             _ => {}
@@ -154,6 +160,7 @@ impl Workload for FinalReader {
     fn ended(&mut self) {
         self.logs.clear();
         self.asked.clear();
+        self.failed.clear();
     }
 
     fn is_at_rest(&self) -> bool {
@@ -161,13 +168,14 @@ impl Workload for FinalReader {
             |of: &TopicPartition| self.logs.get(of).is_some_and(|(_, at, end)| has_all(*at, *end));
 
         self.asked.is_empty()
+            && self.failed.is_empty()
             && self.partitions.iter().all(|of| is_read(of) || self.given_up.contains(of))
     }
 
     fn waits_for(&self) -> String {
         let at: Vec<_> =
             self.logs.iter().map(|(of, (_, at, end))| (of.to_string(), at, end)).collect();
-        let (all, asked) = (self.partitions.len(), self.asked.len());
+        let (all, asked) = (self.partitions.len(), self.asked.len() + self.failed.len());
         format!("the ends of {all} partitions; it is at {at:?}; configs of {asked} topics")
     }
 }

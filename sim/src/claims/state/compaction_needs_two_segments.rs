@@ -38,11 +38,9 @@ impl Claim for CompactionNeedsTwoSegments {
             }
             // The cleaner has completed a file, and so takes the most.
             Effect::Store { op: StoreOp::Replace { log, .. }, .. } => {
-                let dir = format!("-{}-{}/", log.partition, log.topic);
-                let paths = scene.disk.paths();
-                let files = paths.iter().filter(|(path, _)| path.contains(&dir));
+                let paths = scene.disk.paths_of(*log);
                 let files: Vec<(&str, u64)> =
-                    files.map(|(path, bytes)| (path.as_str(), *bytes)).collect();
+                    paths.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
                 fits(&files, self.segment_bytes[scene.server])
                     .map_err(|why| format!("{log:?}: {why}"))
             }

@@ -264,7 +264,7 @@ impl Claim for KeysHaveNewestValues {
 }
 
 fn read_log(disk: &SimDisk, log: LogId) -> Vec<KeyedBatch> {
-    let segments = log_model::segments(disk, &disk.paths(), log);
+    let segments = log_model::segments(disk, &disk.paths_of(log), log);
     segments.iter().flat_map(|file| KeyedBatch::read_all(file)).collect()
 }
 

@@ -99,7 +99,7 @@ impl Claim for MetadataImageMatchesLog {
             return Ok(());
         }
         let end = found.logs.iter().find(|l| l.log == LogId::METADATA).map_or(0, |l| l.end.0);
-        let there = on_disk(disk, &disk.paths(), LogId::METADATA);
+        let there = on_disk(disk, &disk.paths_of(LogId::METADATA), LogId::METADATA);
         self.brokers[server] = before.found(&there, end, damaged)?;
         Ok(())
     }

@@ -70,7 +70,8 @@ impl Server {
 /// compacted topic.
 fn left_out(disk: &SimDisk, segment: &CleanedSegment) -> Option<Vec<(i32, i64)>> {
     let name = format!("/{:020}.{}.cleaned", segment.span.base.0, segment.generation);
-    let path = disk.paths().into_keys().find(|path| path.ends_with(&name))?;
+    let files = disk.paths_in(|dir| dir.starts_with(COMPACTED));
+    let path = files.into_keys().find(|path| path.ends_with(&name))?;
     let log = log_of(path.strip_suffix(&name)?)?;
     if !path.starts_with(&format!("{COMPACTED}-{}-", log.partition)) {
         return None;
