@@ -8,6 +8,7 @@ use crate::coverage::{self, Counts};
 use crate::history::{Fate, History};
 use crate::panics;
 use crate::plan::Plan;
+use crate::plan::trigger::Trigger;
 use crate::watch::Broken;
 use crate::world::World;
 
@@ -39,6 +40,8 @@ pub struct Outcome {
     pub operations: u64,
     /// How often each kind of fault struck.
     pub struck: BTreeMap<&'static str, u64>,
+    /// How many faults each trigger fired.
+    pub triggered: Counts<Trigger>,
     /// How often each rare situation of [`coverage::NAMES`] occurred.
     pub probes: Counts<&'static str>,
     /// How often each kind of fault struck during each kind of operation.
@@ -85,6 +88,7 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
         read: world.history.polls.iter().map(|p| p.records.len() as u64).sum(),
         operations: world.history.operations() as u64,
         struck: world.struck.clone(),
+        triggered: world.armed.fired.clone(),
         discarded: guard(&world),
         applied: applied::applied(&world),
     }

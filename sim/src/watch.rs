@@ -4,6 +4,7 @@
 mod losses;
 mod markers;
 mod remote_storage;
+mod triggers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,7 @@ use crate::committed_partitions::CommittedPartitions;
 use crate::disk::SimDisk;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_model::BrokerModel;
+use crate::plan::trigger::Trigger;
 use crate::quorum_coverage::QuorumCoverage;
 pub use crate::scene::Scene;
 use crate::trace::Trace;
@@ -76,6 +78,8 @@ pub struct Watch {
     /// For each transactional record of the compacted ledger, the highest offset at which its
     /// marker was written.
     pub markers: BTreeMap<TopicPartition, BTreeMap<i64, i64>>,
+    /// The triggers of faults since the caller last cleared them.
+    pub(crate) triggers: Vec<Trigger>,
     leader_epochs: LeaderEpochs,
     /// Whether a deposed coordinator has returned committed offsets since the caller last reset
     /// this.
@@ -108,6 +112,7 @@ impl Watch {
             applied: BTreeSet::new(),
             steps: 0,
             removed: Vec::new(),
+            triggers: Vec::new(),
             markers: BTreeMap::new(),
             leader_epochs: LeaderEpochs::new(servers),
             deposed_told: false,
@@ -290,6 +295,7 @@ impl Watch {
         }
         let flushed = |log| scene.broker.log(log).filter(|_| several).map(|log| log.flushed().0);
         self.models[scene.server].effect(effect, &written, flushed);
+        self.triggers.extend(triggers::of_effect(scene, &self.metadata, effect));
         self.note_markers(scene, effect);
         self.note_tiers(scene, effect);
     }

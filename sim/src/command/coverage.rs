@@ -92,7 +92,8 @@ impl Coverage {
     }
 }
 
-fn add<K: Ord>(all: &mut Counts<K>, run: Counts<K>) {
+/// Adds the counts of a run to those of all runs.
+pub(super) fn add<K: Ord>(all: &mut Counts<K>, run: Counts<K>) {
     run.into_iter().for_each(|(key, times)| *all.entry(key).or_insert(0) += times);
 }
 

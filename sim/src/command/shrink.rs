@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use super::plan_file;
-use crate::plan::fault::Fault;
 use crate::plan::{Deeds, Plan};
 use crate::run;
 
@@ -98,25 +97,17 @@ impl Search<'_> {
     }
 }
 
-/// Returns the plan without one client. Faults that strike this client are removed too, and the
-/// others keep their targets.
+/// Returns the plan without one client.
 fn without(plan: &Plan, gone: usize) -> Plan {
     let mut plan = plan.clone();
-    plan.users.remove(gone);
-    plan.faults.retain_mut(|fault| match &mut fault.what {
-        Fault::Cut { user, .. } | Fault::Reset { user, .. } | Fault::KillUser { user, .. } => {
-            let stays = *user != gone;
-            *user -= usize::from(*user > gone);
-            stays
-        }
-        _ => true,
-    });
+    plan.remove_user(gone);
     plan
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::fault::Fault;
 
     #[test]
     fn shrinking_a_plan_keeps_fault_targets() {

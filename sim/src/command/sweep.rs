@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::claim_coverage::{RARE_PROBES, Shares};
-use super::coverage::Coverage;
+use super::coverage::{self, Coverage};
 use super::failure;
 use crate::coverage::Counts;
 use crate::plan::brokers::Brokers;
+use crate::plan::trigger::Trigger;
 use crate::run::{self, Outcome};
 use crate::watch::Broken;
 
@@ -45,6 +46,7 @@ pub(super) struct Swept {
     read: u64,
     operations: u64,
     coverage: Coverage,
+    triggered: Counts<Trigger>,
     shares: Shares,
     /// A hash of the hashes of all runs, which does not depend on their order.
     hash: u64,
@@ -156,7 +158,8 @@ impl Swept {
         self.read += outcome.read;
         self.operations += outcome.operations;
         self.hash ^= outcome.hash.wrapping_mul(seed | 1).rotate_left((seed % 63) as u32);
-        let Outcome { struck, probes, crossings, .. } = outcome;
+        let Outcome { struck, probes, crossings, triggered, .. } = outcome;
+        coverage::add(&mut self.triggered, triggered);
         self.coverage.add(Coverage { struck, probes, crossings });
         self.broken.extend(outcome.broken.map(|broken| (seed, broken)));
     }
@@ -196,6 +199,7 @@ impl Swept {
             self.elections, self.led, self.in_sync
         );
         println!("faults: {}", listed(&self.coverage.struck));
+        println!("faults by their trigger: {:?}", self.triggered);
         println!(
             "{} probes {} times, {} faults with something under way {} times",
             self.coverage.probes.len(),
@@ -217,14 +221,18 @@ impl Swept {
         println!("checks: {} passed, {failed} failed, 0 skipped", proved.saturating_sub(failed));
     }
 
-    /// Returns a line for each floor that the sweep has missed, and for each probe that it has not
-    /// hit.
+    /// Returns a line for each floor that the sweep has missed, and for each probe and trigger that
+    /// it has not hit.
     pub(super) fn below_floors(&self) -> Vec<String> {
         let unhit =
             self.coverage.unhit_probes().into_iter().filter(|probe| !RARE_PROBES.contains(probe));
         let unhit = unhit.map(|probe| format!("no seed has hit \"{probe}\""));
 
-        self.shares.below_floors().into_iter().chain(unhit).collect()
+        let triggers = Trigger::LOCAL.into_iter().chain(Trigger::OF_CLUSTERS);
+        let unfired = triggers.filter(|trigger| !self.triggered.contains_key(trigger));
+        let unfired = unfired.map(|trigger| format!("no fault was triggered by {trigger:?}"));
+
+        self.shares.below_floors().into_iter().chain(unhit).chain(unfired).collect()
     }
 
     /// Returns in words what happened, and what never did.

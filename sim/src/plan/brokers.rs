@@ -1,4 +1,4 @@
-//! The number of brokers in the plan of a seed.
+//! The number of brokers in the plan of a seed, and the kind of that plan.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,6 +12,13 @@ const BALANCED: RangeInclusive<usize> = 6..=50;
 /// The smallest of them that `Racks` draws.
 const FEWEST_IN_RACKS: usize = 20;
 
+/// The percentage of large plans for clusters. One costs as much as ten dense ones.
+const LARGE_PERCENT: u64 = 3;
+/// The percentage of large plans for a single broker. Only these last for hours.
+const LARGE_ALONE_PERCENT: u64 = 8;
+/// The percentage of plans for three brokers that have a heavy load. They count as large.
+const LOADED_PERCENT: u64 = 1;
+
 /// The number of brokers in plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Brokers {
@@ -24,7 +31,7 @@ pub enum Brokers {
     Five,
     /// One, three or five, depending on the seed; three most often.
     Mixed,
-    /// Three under heavy load, as in every tenth plan of `Three`.
+    /// Three under heavy load, as in a few plans of `Three`.
     Loaded,
     /// So many, from 6 to 50, in racks and with a balancer.
     Balanced(usize),
@@ -37,14 +44,20 @@ pub enum Brokers {
 impl Brokers {
     /// Returns the plan of a seed.
     pub fn plan(self, seed: u64) -> Plan {
-        match self.count(seed) {
-            1 if self == Brokers::Tiered => Plan::draw(seed).with_tiering(),
-            count if self == Brokers::Tiered => Plan::draw_cluster(seed, count).with_tiering(),
-            1 => Plan::draw(seed),
-            3 if self == Brokers::Loaded || seed % 10 == 9 => Plan::draw_heavy_load(seed),
-            count if BALANCED.contains(&count) => Plan::draw_balanced(seed, count),
-            count => Plan::draw_cluster(seed, count),
-        }
+        let count = self.count(seed);
+        let draw = Rng::new(seed ^ 0x7369_7a65).below(100);
+        let is_large = draw < if count == 1 { LARGE_ALONE_PERCENT } else { LARGE_PERCENT };
+
+        let plan = match count {
+            _ if BALANCED.contains(&count) => Plan::draw_balanced(seed, count),
+            _ if self == Brokers::Loaded => Plan::draw_heavy_load(seed),
+            3 if self != Brokers::Tiered && draw < LOADED_PERCENT => Plan::draw_heavy_load(seed),
+            1 if is_large => Plan::draw(seed),
+            _ if is_large => Plan::draw_cluster(seed, count),
+            _ => Plan::draw_dense(seed, count),
+        };
+
+        if self == Brokers::Tiered { plan.with_tiering() } else { plan }
     }
 
     fn count(self, seed: u64) -> usize {
@@ -124,6 +137,6 @@ mod tests {
         assert_eq!(count("12", 7), 12);
         assert!((0..20).all(|seed| (20..=50).contains(&count("racks", seed))));
         let same = |plan: Plan| serde_json::to_string(&plan).expect("a plan can be written");
-        assert_eq!(same(Brokers::default().plan(3)), same(Plan::draw(3)));
+        assert_eq!(same(Brokers::default().plan(3)), same(Brokers::One.plan(3)));
     }
 }

@@ -8,7 +8,9 @@ mod compaction;
 mod compaction_races;
 mod costs;
 mod damage;
+mod dense;
 mod disks;
+mod fault_bursts;
 mod faults;
 mod guests;
 mod heartbeat_members;
@@ -39,17 +41,30 @@ use crate::workload::topic_plan::TopicPlan;
 use crate::workload::wraparound_producer::WraparoundProducerPlan;
 use crate::world::network::Weather;
 
+/// The length of a load and its main topics, from which the size of a plan follows.
+struct Scope {
+    course: Course,
+    topics: Vec<TopicPlan>,
+}
+
 impl Plan {
-    /// Draws the plan of a seed for one broker.
+    /// Draws the large plan of a seed for one broker.
     pub fn draw(seed: u64) -> Plan {
         let mut rng = Rng::new(seed ^ 0x706c_616e);
         let course = Course::draw(&mut rng);
         let topics = draw_topics(&mut rng, &course);
-        let mut users = draw_users(&mut rng, &topics, &course);
-        let mut faults = faults::draw(&mut rng, &course, users.len());
+
+        Plan::draw_single_with(seed, &mut rng, Scope { course, topics }).with_drawn_settings()
+    }
+
+    /// Draws one broker, its clients and its faults.
+    fn draw_single_with(seed: u64, rng: &mut Rng, scope: Scope) -> Plan {
+        let Scope { course, topics } = scope;
+        let mut users = draw_users(rng, &topics, &course);
+        let mut faults = faults::draw(rng, &course, users.len());
         users.extend(draw_hostile(seed, &users));
-        let forgets = forgets(&mut rng, &course, &users, &faults);
-        let mut servers = vec![draw_server(&mut rng, &course, forgets)];
+        let forgets = forgets(rng, &course, &users, &faults);
+        let mut servers = vec![draw_server(rng, &course, forgets)];
         administrators::draw_administrator(seed, &mut users, &mut servers);
         transactions::draw_transactions(seed, &mut users, &mut servers);
         compaction::draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
@@ -74,12 +89,13 @@ impl Plan {
             costs: None,
             expectations: None,
             bucket: None,
+            ends_early: false,
         }
-        .tuned()
-        .with_writable_dead_letters()
-        .with_strict_limits()
-        .with_logins()
-        .with_disks()
+    }
+
+    /// Returns the plan with drawn configs, limits, logins and disks.
+    fn with_drawn_settings(self) -> Plan {
+        self.tuned().with_writable_dead_letters().with_strict_limits().with_logins().with_disks()
     }
 }
 
@@ -103,6 +119,12 @@ const PRODUCERS_KEPT_MS: u64 = 86_400_000;
 
 fn pair(name: &str, value: impl ToString) -> (String, String) {
     (name.to_string(), value.to_string())
+}
+
+/// Sets a config, in place of any earlier value.
+fn set(configs: &mut Vec<(String, String)>, name: &str, value: u64) {
+    configs.retain(|(other, _)| other != name);
+    configs.push(pair(name, value));
 }
 
 /// Returns the time after which group offsets expire, in minutes, and producers, in milliseconds.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::mistake::Mistake;
+use super::trigger::Trigger;
 use crate::world::network::Weather;
 
 /// A fault, and the time at which it strikes.
@@ -131,6 +132,9 @@ pub enum Fault {
     StrikeLeader { blow: Blow, ms: u64 },
     /// An operator makes a mistake, or acts at a bad moment.
     Mistake(Mistake),
+    /// Another fault waits for the next trigger of a kind, and strikes `after_us` later. It counts
+    /// brokers from the one that has triggered it: 0 is that broker, and 1 the next.
+    Triggered { on: Trigger, after_us: u64, what: Box<Fault> },
 }
 
 /// What happens to one of several disks.
@@ -225,11 +229,33 @@ impl Fault {
             Fault::AllDown { .. } => "all down",
             Fault::StrikeLeader { .. } => "leader struck",
             Fault::Mistake(mistake) => mistake.name(),
+            Fault::Triggered { what, .. } => what.name(),
         }
     }
 
     /// Changes the broker that it strikes, if it strikes a single one.
     pub fn aim(&mut self, at: usize) {
+        if let Some(server) = self.server_mut() {
+            *server = at;
+        }
+    }
+
+    /// Returns the same fault for the brokers that come `by` places later, among `count`.
+    pub(crate) fn rotated(mut self, by: usize, count: usize) -> Fault {
+        let servers: Vec<&mut usize> = match &mut self {
+            Fault::Part { ways, .. } => ways.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
+            Fault::ResetPeers { one, other, .. } => vec![one, other],
+            Fault::SlowPath { from, to, .. } => vec![from, to],
+            other => Vec::from_iter(other.server_mut()),
+        };
+
+        for server in servers {
+            *server = (*server + by) % count;
+        }
+        self
+    }
+
+    fn server_mut(&mut self) -> Option<&mut usize> {
         match self {
             Fault::Kill { server, .. }
             | Fault::PowerLoss { server, .. }
@@ -254,7 +280,7 @@ impl Fault {
             | Fault::Volume { server, .. }
             | Fault::Cut { server, .. }
             | Fault::Reset { server, .. }
-            | Fault::Jump { server, .. } => *server = at,
+            | Fault::Jump { server, .. } => Some(server),
             Fault::Storm { .. }
             | Fault::KillUser { .. }
             | Fault::Part { .. }
@@ -263,12 +289,59 @@ impl Fault {
             | Fault::AllDown { .. }
             | Fault::LoseTails { .. }
             | Fault::StrikeLeader { .. }
-            | Fault::Mistake(_) => {}
+            | Fault::Mistake(_)
+            | Fault::Triggered { .. } => None,
+        }
+    }
+
+    /// Returns the client that it strikes, if it strikes one.
+    pub(crate) fn user_mut(&mut self) -> Option<&mut usize> {
+        match self {
+            Fault::Cut { user, .. } | Fault::Reset { user, .. } | Fault::KillUser { user, .. } => {
+                Some(user)
+            }
+            Fault::Triggered { what, .. } => what.user_mut(),
+            _ => None,
+        }
+    }
+
+    /// Returns for how many milliseconds it lasts or keeps a process down, if any time will do.
+    pub(crate) fn duration_mut(&mut self) -> Option<&mut u64> {
+        match self {
+            Fault::Kill { down_ms, .. }
+            | Fault::PowerLoss { down_ms, .. }
+            | Fault::CrashWriting { down_ms, .. }
+            | Fault::CrashRecovering { down_ms, .. }
+            | Fault::CrashCheckpointing { down_ms, .. }
+            | Fault::Stop { down_ms, .. }
+            | Fault::FailSync { down_ms, .. }
+            | Fault::FailWrite { down_ms, .. }
+            | Fault::Wipe { down_ms, .. }
+            | Fault::KillUser { down_ms, .. }
+            | Fault::AllDown { down_ms, .. } => Some(down_ms),
+            Fault::Pause { ms, .. }
+            | Fault::Full { ms, .. }
+            | Fault::SlowDisk { ms, .. }
+            | Fault::Stall { ms, .. }
+            | Fault::FailReads { ms, .. }
+            | Fault::FailOpens { ms, .. }
+            | Fault::RollBack { ms, .. }
+            | Fault::Volume { ms, .. }
+            | Fault::Cut { ms, .. }
+            | Fault::Storm { ms, .. }
+            | Fault::Part { ms, .. }
+            | Fault::SlowPath { ms, .. }
+            | Fault::StrikeLeader { ms, .. } => Some(ms),
+            _ => None,
         }
     }
 
     /// Returns whether it damages the contents of a disk.
     pub fn damages(&self) -> bool {
+        if let Fault::Triggered { what, .. } = self {
+            return what.damages();
+        }
+
         matches!(
             self,
             Fault::Flip { .. }

@@ -69,6 +69,7 @@ pub(crate) fn describe(fault: &Fault) -> String {
             let how = if power { "lose power" } else { "are killed" };
             format!("all brokers {how}, and restart after about {down_ms} ms")
         }
+        Fault::Triggered { on, .. } => format!("{name}, triggered by {on:?}"),
         Fault::StrikeLeader { blow, ms } => {
             format!("the active controller {} for {ms} ms", effect_of(blow))
         }

@@ -114,6 +114,7 @@ impl Conditions {
             costs: Some(costs),
             expectations: Some(self.expectations),
             bucket: None,
+            ends_early: false,
         }
     }
 

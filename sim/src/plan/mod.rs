@@ -10,6 +10,7 @@ pub(crate) mod heavy_load;
 pub mod limits;
 pub mod load_bursts;
 pub mod mistake;
+pub mod trigger;
 
 use quipu_core::config::Settings;
 use quipu_core::config::balancer::BALANCER;
@@ -87,6 +88,10 @@ pub struct Plan {
     /// Set if the brokers have a remote storage. The claims T1 to T8 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketPlan>,
+    /// Whether the run goes on as soon as the healed cluster has converged. Otherwise the cluster is
+    /// watched for another 16 s, in which it must stay so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_early: bool,
 }
 
 /// The remote storage of a cluster.
@@ -322,6 +327,19 @@ impl Plan {
         all.find(|(key, _)| key == name)
             .and_then(|(_, value)| value.parse().ok())
             .unwrap_or(default)
+    }
+
+    /// Removes a client and the faults that strike it. The other faults keep their targets.
+    pub(crate) fn remove_user(&mut self, gone: usize) {
+        self.users.remove(gone);
+
+        self.faults.retain_mut(|fault| {
+            let Some(user) = fault.what.user_mut() else { return true };
+            let stays = *user != gone;
+
+            *user -= usize::from(*user > gone);
+            stays
+        });
     }
 
     /// Returns whether a fault damages the contents of a disk. A broker may then refuse some of

@@ -63,6 +63,7 @@ impl Size {
             costs: Some(costs),
             expectations: None,
             bucket: None,
+            ends_early: false,
             ..USUAL.plan()
         }
     }

@@ -29,7 +29,6 @@ use crate::claims::history;
 use crate::history::{Fate, History};
 use crate::panics;
 use crate::plan::Plan;
-use crate::plan::brokers::Brokers;
 use crate::rng::Rng;
 use crate::watch::Broken;
 
@@ -72,9 +71,16 @@ struct Remains {
 
 /// Returns the plan of a seed for one or three brokers, limited to what this simulator supports.
 pub fn plan_of(seed: u64) -> Plan {
-    let brokers =
-        if Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) { Brokers::One } else { Brokers::Three };
-    plan::fitted(brokers.plan(seed))
+    // The shell's queues need the busy clients of large plans.
+    let plan = if Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) {
+        Plan::draw(seed)
+    } else if seed % 10 == 9 {
+        Plan::draw_heavy_load(seed)
+    } else {
+        Plan::draw_cluster(seed, 3)
+    };
+
+    plan::fitted(plan)
 }
 
 /// Runs a plan on a thread of its own, as madsim requires. One process can run several plans, but

@@ -106,6 +106,7 @@ fn fit(FaultPlan { at_ms, what }: FaultPlan, count: usize) -> Option<FaultPlan> 
         | Fault::Reset { .. }
         | Fault::ResetPeers { .. }
         | Fault::SlowPath { .. }
+        | Fault::Triggered { .. }
         | Fault::Mistake(_) => return None,
         damaging if damaging.damages() => return None,
         other => other,

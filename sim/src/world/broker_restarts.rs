@@ -13,8 +13,13 @@ const MAX_DEATHS: u32 = 10;
 
 impl World {
     /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped
-    /// in order.
+    /// in order. Fires a fault that its last steps have triggered.
     pub(super) fn after(&mut self, id: usize) {
+        if self.phase == Phase::Load && !self.watch.triggers.is_empty() {
+            self.armed.fire(id, &self.watch.triggers, &mut self.plan, &mut self.queue);
+        }
+        self.watch.triggers.clear();
+
         let server = &self.servers[id];
         if server.disk.is_down() || server.crash_in_load == CrashInLoad::Due {
             let (power, down_ms) = self.crashes[id].take().unwrap_or((true, 100));

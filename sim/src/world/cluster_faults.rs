@@ -56,11 +56,17 @@ impl World {
         }
     }
 
-    /// Strikes the leader of the metadata quorum, if there is one.
-    fn strike_leader(&mut self, index: usize, blow: Blow, ms: u64) {
+    /// Returns a broker that leads the metadata quorum.
+    pub(super) fn quorum_leader(&self) -> Option<usize> {
         let leads =
             |s: &super::Server| s.broker().and_then(|b| b.quorum()).is_some_and(|q| q.leads);
-        let Some(leader) = self.servers.iter().position(leads) else { return };
+
+        self.servers.iter().position(leads)
+    }
+
+    /// Strikes the leader of the metadata quorum, if there is one.
+    fn strike_leader(&mut self, index: usize, blow: Blow, ms: u64) {
+        let Some(leader) = self.quorum_leader() else { return };
         let others = (0..self.servers.len()).filter(|other| *other != leader).map(Place::Server);
         let leader_place = Place::Server(leader);
         let (out, back): (BTreeSet<_>, BTreeSet<_>) =

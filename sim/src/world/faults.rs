@@ -27,6 +27,9 @@ impl World {
     /// Starts a fault of the plan.
     pub(super) fn strike(&mut self, index: usize) {
         let fault = self.plan.faults[index].what.clone();
+        if let Fault::Triggered { on, .. } = fault {
+            return self.armed.arm(on, index);
+        }
 
         // Operators go on: a restart may be what lifts the limits that refuse every record.
         let is_operation = matches!(fault, Fault::Mistake(_) | Fault::Stop { .. });
@@ -42,9 +45,12 @@ impl World {
 
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("fault: {fault:?}"));
-        *self.struck.entry(fault.name()).or_insert(0) += 1;
-        self.strikes.push((now, index));
-        self.watch.struck(fault.name());
+        if self.has_target(&fault) {
+            *self.struck.entry(fault.name()).or_insert(0) += 1;
+            self.strikes.push((now, index));
+            self.watch.struck(fault.name());
+        }
+
         self.strike_server(index, &fault);
         self.strike_peers(index, &fault);
         match fault {
@@ -75,6 +81,32 @@ impl World {
             }
             Fault::Mistake(mistake) => self.err(index, &mistake),
             _ => {}
+        }
+    }
+
+    /// Returns whether a fault finds the process or the connection that it is aimed at. Only then
+    /// does it count as struck.
+    fn has_target(&self, fault: &Fault) -> bool {
+        let is_linked = |from, to| !self.network.links_between(from, Place::Server(to)).is_empty();
+
+        match *fault {
+            Fault::AllDown { .. } => self.servers.brokers().next().is_some(),
+            Fault::StrikeLeader { .. } => self.quorum_leader().is_some(),
+            Fault::KillUser { user, .. } => self.users[user].is_up(),
+            Fault::Cut { user, server, .. } | Fault::Reset { user, server, .. } => {
+                is_linked(Place::User(user), server)
+            }
+            Fault::ResetPeers { one, other, .. } => {
+                is_linked(Place::Server(one), other) || is_linked(Place::Server(other), one)
+            }
+            Fault::Part { ref ways, .. } => !ways.is_empty(),
+            Fault::Kill { server, .. }
+            | Fault::PowerLoss { server, .. }
+            | Fault::Stop { server, .. }
+            | Fault::Pause { server, .. }
+            | Fault::Stall { server, .. }
+            | Fault::SlowDisk { server, .. } => self.servers[server].is_up(),
+            _ => true,
         }
     }
 

@@ -1,6 +1,7 @@
 //! A simulated world: machines, clocks, a network and all events, in one thread and in one order.
 
 pub(crate) mod address;
+mod armed_faults;
 mod balancing;
 mod broker_restarts;
 pub mod client_process;
@@ -52,6 +53,7 @@ use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
 use crate::workload::topic_plan::TopicPlan;
 use address::{LinkId, Place, Way};
+use armed_faults::ArmedFaults;
 use balancing::BalancerChecks;
 use client_process::User;
 use clock::Clock;
@@ -100,6 +102,8 @@ pub struct World {
     pub struck: BTreeMap<&'static str, u64>,
     /// When each fault has struck, with its index in the plan.
     pub(crate) strikes: Vec<(Moment, usize)>,
+    /// The faults that wait for a trigger.
+    pub(crate) armed: ArmedFaults,
     /// Whether any machine has lost power.
     pub lost_power: bool,
     /// The claims about progress and health.
@@ -168,6 +172,7 @@ impl World {
             history: history_of(&plan),
             struck: BTreeMap::new(),
             strikes: Vec::new(),
+            armed: ArmedFaults::default(),
             lost_power: false,
             progress: progress::Progress::default(),
             load_checks: None,

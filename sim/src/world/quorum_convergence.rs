@@ -49,6 +49,7 @@ impl QuorumConvergence {
                 self.await_agreement(cluster);
                 false
             }
+            Some(_) if cluster.plan.ends_early => true,
             Some(agreement) => self.check_agreement(cluster, agreement),
         }
     }
@@ -60,7 +61,7 @@ impl QuorumConvergence {
         match agreed_epoch(cluster.servers) {
             // Earlier faults may still have an effect: a broker that was cut off for a while may
             // give up its leader just now.
-            Some(_) if now < whole_since + SETTLES => {}
+            Some(_) if now < whole_since + SETTLES && !cluster.plan.ends_early => {}
             Some(epoch) => self.agreement = Some(Agreement { since: now, epoch }),
             None if now > whole_since + ELECTS_IN => {
                 let seconds = (now - whole_since) / 1_000_000;

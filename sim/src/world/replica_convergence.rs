@@ -59,8 +59,7 @@ impl ReplicaConvergence {
             return false;
         }
 
-        let synced_since = *self.synced_since.get_or_insert(now);
-        if now < synced_since + STAYS_FOR {
+        if !cluster.plan.ends_early && now < *self.synced_since.get_or_insert(now) + STAYS_FOR {
             return false;
         }
 

@@ -108,6 +108,7 @@ fn draw_base(seed: u64, rng: &mut Rng, course: &Course, count: usize) -> Plan {
         costs,
         expectations: None,
         bucket: None,
+        ends_early: false,
     }
 }
 

@@ -15,7 +15,7 @@ use super::roles::draw_roles;
 use super::share_workers::draw_share_workers;
 use super::throttles::draw_throttles;
 use super::transactions::draw_transactions;
-use super::{CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS};
+use super::{CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, Scope};
 use super::{
     draw_drift, draw_hostile, draw_off, draw_server, draw_topics, draw_users, forgets, pair,
 };
@@ -28,9 +28,9 @@ use crate::world::address::peer_address;
 use crate::world::network::Weather;
 
 /// The number of kinds of faults that concern a single broker, as `draw_fault` numbers them.
-const ALONE: u64 = 23;
+pub(super) const ALONE: u64 = 23;
 /// The number of all kinds, including those between brokers.
-const ALL: u64 = ALONE + 12;
+pub(super) const ALL: u64 = ALONE + 12;
 
 /// The delivery timeout of a patient producer, in milliseconds: the default of Kafka's.
 const PATIENT_MS: i64 = 120_000;
@@ -40,20 +40,28 @@ const PATIENT_MS: i64 = 120_000;
 pub(super) const FORMATION_MS: u64 = 3_000;
 
 impl Plan {
-    /// Draws the plan of a seed for several brokers.
+    /// Draws the large plan of a seed for several brokers.
     pub fn draw_cluster(seed: u64, count: usize) -> Plan {
         let mut rng = Rng::new(seed ^ 0x636c_7573_7465_7200 ^ count as u64);
         let course = Course::draw_cluster(&mut rng);
-        let mut topics = draw_topics(&mut rng, &course);
+        let topics = draw_topics(&mut rng, &course);
+
+        Plan::draw_cluster_with(seed, &mut rng, Scope { course, topics }, count)
+            .with_drawn_settings()
+    }
+
+    /// Draws several brokers, their clients and their faults.
+    pub(super) fn draw_cluster_with(seed: u64, rng: &mut Rng, scope: Scope, count: usize) -> Plan {
+        let Scope { course, mut topics } = scope;
         topics.iter_mut().for_each(|t| t.replicas = Some(1 + rng.below(count as u64) as i16));
-        let mut users = draw_users(&mut rng, &topics, &course);
+        let mut users = draw_users(rng, &topics, &course);
         let voters = draw_voters(seed, count);
-        let mut faults = draw_faults(&mut rng, &course, (count, users.len()), &voters);
+        let mut faults = draw_faults(rng, &course, (count, users.len()), &voters);
         users.extend(draw_hostile(seed, &users));
         make_one_producer_patient(&mut users);
         draw_moves(seed, count, &mut users);
-        let forgets = forgets(&mut rng, &course, &users, &faults);
-        let mut servers = draw_servers(&mut rng, &course, forgets, (count, &voters));
+        let forgets = forgets(rng, &course, &users, &faults);
+        let mut servers = draw_servers(rng, &course, forgets, (count, &voters));
         draw_racks(seed, &mut servers, &mut users);
         draw_in_sync(seed, &mut users, &mut servers);
         draw_throttles(seed, &mut users, &mut servers);
@@ -79,7 +87,7 @@ impl Plan {
             tides: course.tides,
             servers,
             users,
-            weather: draw_weather(&mut rng),
+            weather: draw_weather(rng),
             faults,
             power_loss_at_end: rng.percent(50),
             echoes_per_mille: if rng.percent(50) { rng.below(200) } else { 0 },
@@ -87,12 +95,8 @@ impl Plan {
             costs: draw_costs(seed, count),
             expectations: None,
             bucket: None,
+            ends_early: false,
         }
-        .tuned()
-        .with_writable_dead_letters()
-        .with_strict_limits()
-        .with_logins()
-        .with_disks()
     }
 }
 
@@ -262,8 +266,7 @@ pub(super) fn draw_faults(
     let mut faults = Vec::new();
     for at_ms in times {
         let kind = kinds[rng.below(kinds.len() as u64) as usize];
-        let what =
-            if kind < ALONE { draw_fault(rng, kind, users, 1) } else { among(rng, kind, count) };
+        let what = draw_of_kind(rng, kind, count, users);
         let fault = FaultPlan { at_ms, what };
         let fellows = company(rng, &fault);
         let at = rng.below(count as u64) as usize;
@@ -275,6 +278,11 @@ pub(super) fn draw_faults(
     }
     faults.sort_by_key(|fault| fault.at_ms);
     faults
+}
+
+/// Draws a fault of a kind. If it strikes a single broker, that is the first one.
+pub(super) fn draw_of_kind(rng: &mut Rng, kind: u64, count: usize, users: usize) -> Fault {
+    if kind < ALONE { draw_fault(rng, kind, users, 1) } else { among(rng, kind, count) }
 }
 
 /// Returns the percentage of seeds that have a kind of fault.

@@ -1,7 +1,7 @@
 //! Shapes some plans with compaction for a race that needs too many settings at once to be drawn by
 //! chance. This is drawn from its own random numbers.
 
-use super::pair;
+use super::set;
 use crate::history::COMPACTED;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
@@ -92,9 +92,4 @@ impl Race {
             }
         }
     }
-}
-
-fn set(configs: &mut Vec<(String, String)>, name: &str, value: u64) {
-    configs.retain(|(other, _)| other != name);
-    configs.push(pair(name, value));
 }

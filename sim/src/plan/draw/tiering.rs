@@ -1,11 +1,13 @@
 //! Gives a plan a faulty bucket, tiered topics, and copies for a restore. The rest of the plan is that
-//! of the same seed without them, except that a single broker may lose metadata, and that clocks mostly
-//! agree where there are transactions.
+//! of the same seed without them, except that uploads trigger faults, that a single broker may lose
+//! metadata, and that clocks mostly agree where there are transactions.
 
+use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::bucket::BucketFaults;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
+use crate::plan::trigger::Trigger;
 use crate::plan::{BucketPlan, Deeds, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::topic_plan::TopicPlan;
@@ -49,6 +51,8 @@ impl Plan {
         if has_transactions && rng.percent(85) {
             self.let_clocks_agree();
         }
+
+        draw_faults_on(&mut rng, &mut self, Trigger::Upload);
         self
     }
 

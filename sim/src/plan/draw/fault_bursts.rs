@@ -1,0 +1,110 @@
+//! Draws the bursts of brief faults in a dense plan. Clients are busy when a burst begins, and slow
+//! while the cluster recovers. Many of the faults wait for a trigger. None damages a disk.
+
+use super::cluster::{ALL, ALONE, draw_of_kind};
+use crate::plan::Plan;
+use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::load_bursts::{Tide, between};
+use crate::plan::trigger::Trigger;
+use crate::rng::Rng;
+
+/// How long clients are busy before a burst, in milliseconds.
+const LEAD_MS: u64 = 150;
+/// The time over which the faults of a burst are spread, in milliseconds.
+const BURST_MS: u64 = 300;
+/// The longest fault, in milliseconds. It exceeds the timeouts of a dense plan.
+const LONGEST_MS: u64 = 2_000;
+
+/// Adds the bursts, and the changes of the load around them.
+pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan) {
+    let is_cluster = plan.servers.len() > 1;
+    let kinds = draw_kinds(rng, plan);
+    let triggers = draw_triggers(rng, is_cluster);
+    let ease = between(rng, 4, 16);
+    let gap_ms = between(rng, 500, 1_500);
+
+    let mut begins_ms = between(rng, 600, 1_500);
+    plan.tides.push(Tide { at_ms: 0, ease });
+
+    while begins_ms + BURST_MS < plan.load_ms {
+        plan.tides.push(Tide { at_ms: begins_ms - LEAD_MS, ease: 1 });
+        plan.tides.push(Tide { at_ms: begins_ms + LEAD_MS, ease });
+
+        for _ in 0..2 + rng.below(15) {
+            let at_ms = begins_ms + rng.below(BURST_MS);
+            let kind = rng.pick(&kinds);
+            let trigger = rng.percent(40).then(|| rng.pick(&triggers));
+
+            let fault = draw_brief_fault(rng, plan, kind, trigger, at_ms);
+            plan.faults.push(fault);
+        }
+        begins_ms += BURST_MS + gap_ms / 2 + rng.below(gap_ms);
+    }
+
+    plan.faults.sort_by_key(|fault| fault.at_ms);
+}
+
+/// Adds a few faults that wait for one trigger.
+pub(super) fn draw_faults_on(rng: &mut Rng, plan: &mut Plan, trigger: Trigger) {
+    for kind in draw_kinds(rng, plan) {
+        let at_ms = rng.below(plan.load_ms);
+        let fault = draw_brief_fault(rng, plan, kind, Some(trigger), at_ms);
+
+        plan.faults.push(fault);
+    }
+}
+
+/// Draws a few kinds of faults. Jumps of clocks are left out, because they add up.
+fn draw_kinds(rng: &mut Rng, plan: &Plan) -> Vec<u64> {
+    let all = if plan.servers.len() > 1 { ALL } else { ALONE };
+    let wanted = between(rng, 4, 12) as usize;
+    let mut kinds = Vec::new();
+
+    while kinds.len() < wanted {
+        let kind = rng.below(all);
+        let example = draw_of_kind(rng, kind, plan.servers.len(), plan.users.len());
+
+        if !example.damages() && !matches!(example, Fault::Jump { .. }) {
+            kinds.push(kind);
+        }
+    }
+    kinds
+}
+
+fn draw_triggers(rng: &mut Rng, is_cluster: bool) -> Vec<Trigger> {
+    let mut triggers = vec![rng.pick(&[Trigger::Append, Trigger::Acknowledgement, Trigger::Roll])];
+
+    triggers.extend(Trigger::LOCAL.into_iter().filter(|_| rng.percent(40)));
+    triggers.extend(Trigger::OF_CLUSTERS.into_iter().filter(|_| is_cluster && rng.percent(60)));
+    triggers
+}
+
+fn draw_brief_fault(
+    rng: &mut Rng,
+    plan: &Plan,
+    kind: u64,
+    trigger: Option<Trigger>,
+    at_ms: u64,
+) -> FaultPlan {
+    let count = plan.servers.len();
+    let mut what = draw_of_kind(rng, kind, count, plan.users.len());
+
+    if let Some(ms) = what.duration_mut() {
+        // A single broker has no timeouts to exceed, and nobody works while it is away.
+        let is_long = count > 1 && rng.percent(20);
+        let drawn_ms = if is_long { between(rng, 400, LONGEST_MS) } else { between(rng, 5, 300) };
+
+        *ms = drawn_ms.min(plan.load_ms - at_ms - 1);
+    }
+
+    // Most triggered faults strike the broker that has triggered them.
+    if trigger.is_none() || rng.percent(25) {
+        what.aim(rng.below(count as u64) as usize);
+    }
+
+    if let Some(on) = trigger {
+        let after_us = if rng.percent(40) { 0 } else { between(rng, 100, 10_000) };
+        what = Fault::Triggered { on, after_us, what: Box::new(what) };
+    }
+    FaultPlan { at_ms, what }
+}
