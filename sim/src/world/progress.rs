@@ -327,6 +327,20 @@ impl World {
             .collect()
     }
 
+    /// Returns whether a broker has crashed, or the volume with its log of a partition. A volume
+    /// that was away remembers a crash for longer than the first one.
+    fn has_crashed(&self, broker: BrokerId, of: &TopicPartition) -> bool {
+        let server = &self.servers[place(broker)];
+        let volume = server.broker().and_then(|broker| {
+            let log = LogId { topic: broker.image().topic(&of.topic)?.id, partition: of.partition };
+
+            Some(broker.placement(log).dir.0).filter(|volume| *volume < server.disk.volumes())
+        });
+
+        let remembers = |volume| server.disk.contents(&format!("@{volume}/last-crash")).is_some();
+        remembers(0) || volume.is_some_and(remembers)
+    }
+
     /// Returns whether a start has truncated a broker's log of a partition.
     fn has_truncated(&self, broker: BrokerId, of: &TopicPartition) -> bool {
         let dir = format!("{of}-");
@@ -356,8 +370,7 @@ impl World {
         let eligible = || state.elr.iter().filter(|id| is_healthy(id));
         let is_compared =
             eligible().count() > 1 && eligible().any(|id| !self.has_truncated(*id, of));
-        let has_crashed =
-            eligible().all(|id| self.servers[place(*id)].disk.contents("last-crash").is_some());
+        let has_crashed = eligible().all(|id| self.has_crashed(*id, of));
         if state.isr.is_empty()
             && has_crashed
             && !is_compared
