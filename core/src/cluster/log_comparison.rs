@@ -257,10 +257,7 @@ impl<'a> Comparison<'a> {
     /// Returns the reports of the eligible leader replicas or, if the partition has none, of its
     /// last leader.
     fn candidates(&self) -> impl Iterator<Item = Reported<'a>> + '_ {
-        let state = self.state;
-        let brokers = if state.elr.is_empty() { &state.last_known_elr } else { &state.elr };
-
-        self.reports_of(brokers)
+        self.reports_of(self.state.candidates())
     }
 
     /// Returns the reports of all replicas that could lead, in the order of preference.

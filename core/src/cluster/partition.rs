@@ -131,6 +131,17 @@ impl PartitionState {
         [&self.isr, &self.elr, &self.last_known_elr].iter().any(|list| list.contains(&broker))
     }
 
+    /// Returns the replicas whose logs an election without an ISR starts from: the eligible leader
+    /// replicas or, if there are none, the last leader.
+    pub(crate) fn candidates(&self) -> &[BrokerId] {
+        if self.elr.is_empty() { &self.last_known_elr } else { &self.elr }
+    }
+
+    /// Returns whether a broker leads, and has followers of which none is in sync or eligible.
+    pub(crate) fn lacks_successor_of(&self, leader: BrokerId) -> bool {
+        self.replicas.len() > 1 && self.isr == [leader] && self.elr.is_empty()
+    }
+
     /// Returns whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()

@@ -174,6 +174,24 @@ impl<'a> ControllerView<'a> {
         Some(MetadataRecord::PartitionChanged { topic: topic.id, partition: log.partition, change })
     }
 
+    /// Leaves a partition without a leader if the leader's log is offline and it has no successor.
+    /// It stays eligible, as after a restart, so only a replica with all its records is elected.
+    pub(crate) fn without_offline_leader(
+        &self,
+        broker: BrokerId,
+        log: LogId,
+        epoch: LeaderEpoch,
+    ) -> Option<MetadataRecord> {
+        let topic = self.image.topic_by_id(log.topic)?;
+        let state = self.image.partition(log)?;
+        if state.leader_epoch != epoch || !state.lacks_successor_of(broker) {
+            return None;
+        }
+
+        let target = Target::of(state).without(broker);
+        self.change((topic, log.partition, state), target, None, Movement::default())
+    }
+
     /// Elects a broker that is unfenced now for partitions that have no leader, where it may lead.
     pub fn join(&self, broker: BrokerId) -> Vec<MetadataRecord> {
         let movement = Movement { joins: Some(broker), ..Movement::default() };

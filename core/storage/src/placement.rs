@@ -43,6 +43,9 @@ pub struct FoundLogDirs {
     pub unplaced: BTreeMap<LogId, LogDirId>,
     /// The files of logs that are placed in another directory.
     pub duplicates: Vec<(LogId, LogDirId)>,
+    /// The directories that an orderly stop has closed, and that remember no earlier crash. A crash
+    /// that the start reports concerns only the others.
+    pub intact: Vec<LogDirId>,
 }
 
 /// One of several log directories.

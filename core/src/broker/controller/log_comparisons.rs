@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::controller::decide::decide;
+use crate::broker::controller::decide::{decide, is_unfenced_run};
 use crate::broker::controller::state::ActiveController;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::elect_leaders::{Choice, elect_chosen};
-use crate::cluster::log_comparison::{Comparison, LogReport, MetadataPosition, Verdict};
+use crate::cluster::log_comparison::{Comparison, Condition, LogReport, MetadataPosition, Verdict};
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::replica::messages::Incarnation;
@@ -40,7 +40,7 @@ pub(crate) fn compare_logs(
     run: Incarnation,
     reports: Vec<LogReport>,
 ) {
-    let mut records = Vec::new();
+    let mut records = depose_offline_leader(metadata, controller, from, run, &reports);
     let mut blocked: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
     let mut uncompared: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
 
@@ -87,6 +87,27 @@ pub(crate) fn elect_with_least_loss(
     let leader = comparison(metadata, controller, log)?.least_loss()?;
 
     Some(elect_chosen(&controller.view(metadata), log, leader, Choice::Forced))
+}
+
+/// Returns the records that begin a comparison wherever the leader reports its own log as offline.
+fn depose_offline_leader(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    from: BrokerId,
+    run: Incarnation,
+    reports: &[LogReport],
+) -> Vec<MetadataRecord> {
+    if !is_unfenced_run(metadata, from, run.0) {
+        return Vec::new();
+    }
+
+    // Each partition only once: all decisions use the same state.
+    let offline = reports.iter().filter(|report| report.condition == Condition::Offline);
+    let offline: BTreeMap<LogId, LeaderEpoch> =
+        offline.map(|report| (report.log, report.leader_epoch)).collect();
+
+    let deposed = |(log, epoch)| controller.view(metadata).without_offline_leader(from, log, epoch);
+    offline.into_iter().filter_map(deposed).collect()
 }
 
 /// Stores the reports that are up to date, and returns their partitions, each once.

@@ -82,6 +82,7 @@ fn open_partitions(
         let tail = found.as_ref().and_then(|found| found.truncated.as_ref());
         parts.logs.reports.recovered(
             log,
+            parts.logs.lanes.placements.get(log).map(|placement| placement.dir),
             is_truncated,
             parts.logs.truncations.synced_to(log, tail),
         );

@@ -69,7 +69,8 @@ impl Logs {
     }
 
     /// Returns false if a report would make a log in an offline directory look empty to an election
-    /// that depends on it. The election then waits as for an absent broker.
+    /// that depends on it. The election then waits as for an absent broker. A replaced disk does not
+    /// return, so it holds up only an election that has no other candidate.
     fn can_describe(&self, metadata: &Metadata, log: LogId) -> bool {
         let Some(state) = metadata.image().partition(log) else { return true };
         let is_candidate =
@@ -78,8 +79,18 @@ impl Logs {
         match self.dir_of(log).state {
             LogDirState::Online => true,
             LogDirState::Offline(_) => !is_candidate,
-            LogDirState::Replaced => !is_candidate || state.elr.len() > 1,
+            LogDirState::Replaced => state.candidates() != [metadata.me()],
         }
+    }
+
+    /// Returns whether this broker leads with a log that damage has taken offline. No follower can
+    /// catch up with it, so only a comparison can find a successor.
+    fn blocks_followers(&self, metadata: &Metadata, log: LogId) -> bool {
+        let state = metadata.image().partition(log);
+
+        state.is_some_and(|state| state.lacks_successor_of(metadata.me()))
+            && self.partitions.get(&log).is_some_and(|partition| partition.offline.is_some())
+            && self.dir_of(log).is_online()
     }
 
     fn report(&self, metadata: &Metadata, log: LogId) -> Option<LogReport> {
@@ -96,7 +107,15 @@ impl Logs {
         // election chooses it.
         let empty = Log::empty(log);
         let described = if self.is_left_behind(metadata, log) { &empty } else { &partition.log };
+
+        // The appends that failed when a log went offline were never committed, so a successor need
+        // not have them.
+        let durable = described.flushed().max(described.high_watermark());
+        let failed_from =
+            (condition == Condition::Offline && durable < described.end()).then_some(durable);
         let epochs = described.epochs().newest(REPORTED_EPOCHS);
+        let epochs =
+            epochs.iter().filter(|epoch| failed_from.is_none_or(|from| epoch.start < from));
 
         // An offline log is described up to its recovery point, but whatever it has synced may be
         // committed.
@@ -108,16 +127,16 @@ impl Logs {
             leader_epoch: partition.epoch,
             start: described.start(),
             high: described.high_watermark().max(stored.unwrap_or_default()),
-            end: described.end(),
-            epochs: epochs.iter().map(|epoch| (epoch.epoch, epoch.start)).collect(),
+            end: failed_from.unwrap_or(described.end()),
+            epochs: epochs.map(|epoch| (epoch.epoch, epoch.start)).collect(),
             condition,
             checkpoint: self.reports.crash.as_ref().and_then(|crash| crash.checkpoint),
         })
     }
 }
 
-/// Reports the logs of partitions without a leader. This is repeated with each heartbeat until
-/// they have one.
+/// Reports the logs of partitions without a leader, and offline logs that this broker leads without
+/// a successor. This is repeated with each heartbeat.
 pub(crate) fn report_logs(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
@@ -129,8 +148,9 @@ pub(crate) fn report_logs(
         return;
     }
 
-    let reports: Vec<LogReport> =
-        logs.reports.leaderless.iter().filter_map(|log| logs.report(metadata, *log)).collect();
+    let offline = logs.damaged.heard_in.keys().filter(|log| logs.blocks_followers(metadata, **log));
+    let wanted = logs.reports.leaderless.iter().chain(offline);
+    let reports: Vec<LogReport> = wanted.filter_map(|log| logs.report(metadata, *log)).collect();
 
     for some in reports.chunks(metadata.bounds().reports_at_once) {
         to_controller::send(metadata_log, step, ToController::Logs(lifecycle.run(), some.to_vec()));

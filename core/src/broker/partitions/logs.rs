@@ -77,7 +77,9 @@ impl Logs {
         let dirs = LogDirs::new(config, found);
         let mut lanes =
             Lanes::new(LaneLayout { dirs: dirs.iter().count() as u32, ..LaneLayout::SINGLE });
+        let mut intact_dirs = Vec::new();
         if let Some(found) = found.log_dirs.take() {
+            intact_dirs = found.intact;
             lanes.placements.found(found.placements, found.unplaced);
         }
 
@@ -90,7 +92,7 @@ impl Logs {
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
-            reports: LogReports::new(found.crash),
+            reports: LogReports::new(found.crash, intact_dirs),
             truncations: Truncations::new(
                 found.damaged_journal.take(),
                 std::mem::take(&mut found.lost_ends),

@@ -88,7 +88,7 @@ pub(super) fn begin_next(metadata: &Metadata, logs: &mut Logs, step: &mut StepCo
         logs.lanes.placements.set(log, Placement { dir: from, target: None, former: Some(to) });
         return warn_given_up(logs, step, log, to, &why);
     }
-    if !can_be_copied(logs, log) {
+    if !can_be_copied(logs, log) || logs.reports.would_hide_crash(log, to) {
         return retry_later(logs, step, log, failures);
     }
 

@@ -389,3 +389,34 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
 
     assert!(!trio.rigs[at].broker.leads(log));
 }
+
+/// Takes a leader's log offline while its follower is away and has missed so many records. Returns
+/// the leader after the follower's return.
+fn leader_after_offline_log(missed: usize) -> Option<usize> {
+    let mut trio = Trio::with(&[("min.insync.replicas", "1")]);
+    trio.create_on("t", &[1, 2]);
+    let log = trio.rigs[0].log("t", 0);
+    trio.rigs[0].produce("t", -1, batch(&["a"]));
+    trio.run(300);
+
+    trio.crash(1);
+    trio.run(10_000);
+    for _ in 0..missed {
+        trio.rigs[0].produce("t", -1, batch(&["b"]));
+        trio.run(300);
+    }
+
+    trio.act(0, |parts, step| {
+        take_offline(parts, step, &LogFailure { log, full: false, message: "damaged".into() });
+    });
+    trio.restart(1);
+    trio.run(10_000);
+
+    leader_of(&trio, 2, log)
+}
+
+#[test]
+fn offline_leader_gives_way_only_to_a_replica_with_all_records() {
+    assert_eq!(leader_after_offline_log(0), Some(1));
+    assert_eq!(leader_after_offline_log(1), None);
+}

@@ -41,11 +41,13 @@ pub(super) fn merge<D: Disk>(
     keep_placed(all, METADATA_DIR, &mut dirs);
 
     let has_first_crashed = all.crash.is_some();
+    let mut intact = vec![METADATA_DIR];
     let mut stores = Vec::new();
     for ((dir, known), id) in further.into_iter().zip(&mut file.dirs).zip(further_ids()) {
         let (state, space, store) = match dir.opened {
             Ok((store, mut found)) => {
                 known.is_behind = found.crash.is_some() && (known.is_behind || !has_first_crashed);
+                intact.extend(found.crash.is_none().then_some(id));
                 keep_placed(&mut found, id, &mut dirs);
                 let space = found.space;
                 add(all, found, known);
@@ -63,7 +65,12 @@ pub(super) fn merge<D: Disk>(
     }
 
     all.logs.sort_by_key(|found| found.log);
-    suspect_older_copy(all, &dirs);
+    if has_older_copy(all, &dirs) {
+        all.crash.get_or_insert_default().checkpoint = None;
+    } else if !has_first_crashed {
+        dirs.intact = intact;
+    }
+
     all.log_dirs = Some(dirs);
     stores
 }
@@ -138,9 +145,9 @@ fn add(all: &mut Recovered, found: Recovered, known: &KnownDir) {
     }
 }
 
-/// Counts the start as one after a crash if a further directory lacks committed records. Runs and
+/// Returns whether a further directory lacks committed records, which counts as a crash. Runs and
 /// marks reveal an older copy only of the first one.
-fn suspect_older_copy(all: &mut Recovered, dirs: &FoundLogDirs) {
+fn has_older_copy(all: &Recovered, dirs: &FoundLogDirs) -> bool {
     let end_of = |log: &LogId| {
         let at = all.logs.binary_search_by_key(log, |found| found.log);
         at.map_or(Offset(0), |at| all.logs[at].end)
@@ -153,7 +160,5 @@ fn suspect_older_copy(all: &mut Recovered, dirs: &FoundLogDirs) {
         dirs.placements.get(log).is_some_and(is_further_and_online) && end_of(log) < *high
     };
 
-    if all.marks.iter().any(is_short) {
-        all.crash.get_or_insert_default().checkpoint = None;
-    }
+    all.marks.iter().any(is_short)
 }
