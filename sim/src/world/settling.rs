@@ -13,6 +13,7 @@ use super::replica_convergence::{ReplicaConvergence, throttled_for};
 use super::server::Server;
 use super::tiering::{self, BucketChecks};
 use super::{LOOK, Phase, World, tombstone_retention};
+use crate::claims::history::well_behaved_clients::first_unanswered;
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
 
@@ -147,12 +148,16 @@ impl World {
     }
 
     /// Returns whether the clients of the load have had their time, and may be waiting for an
-    /// impaired partition. The final reader must still read all other partitions.
+    /// impaired partition. Producers of other partitions get the time for their delivery timeout,
+    /// and the final reader must still read those partitions.
     fn gives_up_clients(&self) -> bool {
         // A broker may stay down for longer than that after the healing.
         let is_late = self.queue.now() > self.since.max(self.last_start) + PATIENCE_WITH_LOSSES;
 
-        self.phase == Phase::Rest && is_late && self.history.has_losses()
+        self.phase == Phase::Rest
+            && is_late
+            && self.history.has_losses()
+            && first_unanswered(&self.history).is_none()
     }
 
     /// Describes what the cluster still waits for.

@@ -21,6 +21,21 @@ pub fn check(history: &History) -> Verdict {
     if let Some(words) = history.trespasses.iter().chain(fenced.map(|write| &write.words)).next() {
         return Err(format!("{words} was accepted, but had to be refused"));
     }
+
+    match first_unanswered(history) {
+        Some((number, sent)) => {
+            Err(format!("record {number} of user {:?} has no reported result", sent.by))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the first record, with its number, that must get a result and has none yet.
+pub(crate) fn first_unanswered(history: &History) -> Option<(usize, &Sent)> {
+    if history.is_topic_impaired(GROUP_OFFSETS) {
+        return None;
+    }
+
     // The outcome of requests that were in flight when their client's process was killed stays
     // unknown.
     let last = |by: (usize, u64)| history.lives.get(&by.0) == Some(&by.1);
@@ -36,12 +51,7 @@ pub fn check(history: &History) -> Verdict {
 
     let is_unanswered =
         |sent: &Sent| sent.fate == Fate::Open && last(sent.by) && !held_up.contains(&sent.by.0);
-    if let Some((number, sent)) =
-        history.sends.iter().enumerate().find(|(_, sent)| is_unanswered(sent))
-    {
-        return Err(format!("record {number} of user {:?} has no reported result", sent.by));
-    }
-    Ok(())
+    history.sends.iter().enumerate().find(|(_, sent)| is_unanswered(sent))
 }
 
 #[cfg(test)]
