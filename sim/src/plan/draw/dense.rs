@@ -39,7 +39,7 @@ impl Plan {
         if count > 1 {
             shorten_timeouts(rng, &mut plan);
         } else if !rng.percent(LOSSES_ALONE_PERCENT) {
-            plan.faults.retain(|it| !it.what.damages() || matches!(it.what, Fault::Flip { .. }));
+            keep_one_flip(&mut plan);
         }
 
         let mut plan = plan.with_drawn_settings();
@@ -126,6 +126,14 @@ fn shorten_timeouts(rng: &mut Rng, plan: &mut Plan) {
             set(&mut server.configs, name, ms);
         }
     }
+}
+
+/// Removes all damage but the last flipped bit.
+fn keep_one_flip(plan: &mut Plan) {
+    let damage = plan.faults.extract_if(.., |fault| fault.what.damages());
+    let last = damage.filter(|fault| matches!(fault.what, Fault::Flip { .. })).last();
+
+    plan.faults.extend(last);
 }
 
 /// Keeps a single fault from taking up the whole load.
