@@ -24,20 +24,20 @@ const GRACE: Duration = Duration::from_secs(600);
 /// The time limit of a counted run. Only a hang may reach it, however busy the machine is.
 const COUNTED_LIMIT: Duration = Duration::from_secs(3600);
 
-/// The number of inputs that each target runs in about eight CPU seconds.
+/// The number of inputs that each target runs in about seven CPU seconds.
 const RUNS: [(&str, u64); 12] = [
-    ("batch", 1_000),
-    ("config", 1_000),
-    ("disk", 1_000),
-    ("frame", 1_000),
-    ("jaas", 1_000),
-    ("keystore", 1_000),
-    ("machine", 1_000),
-    ("mapping_rules", 1_000),
-    ("peer", 1_000),
-    ("response", 1_000),
-    ("rights", 1_000),
-    ("sasl", 1_000),
+    ("batch", 200_000),
+    ("config", 15_000),
+    ("disk", 650),
+    ("frame", 370_000),
+    ("jaas", 150_000),
+    ("keystore", 45_000),
+    ("machine", 700),
+    ("mapping_rules", 800),
+    ("peer", 950_000),
+    ("response", 300_000),
+    ("rights", 380),
+    ("sasl", 120_000),
 ];
 
 /// Runs `cargo xtask fuzz TARGET [--seconds N]`.
