@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use quipu_sim::plan::Plan;
 use quipu_sim::planted_bugs::{self, PlantedBug, Workshop};
 use tempfile::TempDir;
 
@@ -30,16 +31,27 @@ fn every_planted_bug_applies() {
 }
 
 #[test]
+fn every_planted_bug_has_a_plan() {
+    for bug in planted_bugs::named(root(), &[]).expect("the list of planted bugs") {
+        let text = std::fs::read_to_string(bug.plan_path()).unwrap_or_default();
+
+        if let Err(why) = serde_json::from_str::<Plan>(&text) {
+            panic!("{why}: run `quipu-sim mutants --search --record {}`", bug.id);
+        }
+    }
+}
+
+#[test]
 fn planted_bugs_are_found_by_id() {
     let named = |ids: &[&str]| {
         let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
         planted_bugs::named(root(), &ids)
             .map(|all| all.into_iter().map(|bug| bug.id).collect::<Vec<_>>())
     };
-    assert_eq!(named(&["F02", "C01"]).expect("both are there"), ["C01", "F02"]);
+    assert_eq!(named(&["F02", "C05"]).expect("both are there"), ["C05", "F02"]);
     assert!(named(&[]).expect("the list of planted bugs").len() >= 22);
     assert!(
-        named(&["C01", "X99"]).is_err_and(|why| why.contains("no planted bug X99; there are A01"))
+        named(&["C05", "X99"]).is_err_and(|why| why.contains("no planted bug X99; there are A01"))
     );
 }
 

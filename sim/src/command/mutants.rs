@@ -11,7 +11,7 @@ use crate::planted_bugs::{self, Detection, Options, Plans, PlantedBug, Row, Tabl
 /// Which bugs to plant, and how long to look for them.
 #[derive(Debug, Args)]
 pub struct Mutants {
-    /// The ids of the bugs, such as C01 [default: all].
+    /// The ids of the bugs, such as C05 [default: all].
     #[arg(value_name = "ID")]
     ids: Vec<String>,
     /// How many seeds to run before a bug counts as undetected.
@@ -26,8 +26,8 @@ pub struct Mutants {
     /// Shrink the plan that detects each bug, and store it in sim/mutants.
     #[arg(long)]
     record: bool,
-    /// How many millions of events to simulate for shrinking a plan.
-    #[arg(long, value_name = "N", default_value_t = 10, requires = "record")]
+    /// How many thousands of events to simulate for shrinking a plan.
+    #[arg(long, value_name = "N", default_value_t = 1_000, requires = "record")]
     effort: u64,
     /// How many seeds to run at once [default: as many as there are processors].
     #[arg(long)]
@@ -113,7 +113,7 @@ impl Mutants {
     ) -> Result<Detection, String> {
         let (detection, plan) = planted_bugs::detect(bug, workshop, self.plans(), options)?;
         if self.record {
-            planted_bugs::record(bug, workshop, plan, self.effort.saturating_mul(1_000_000))?;
+            planted_bugs::record(bug, workshop, plan, self.effort.saturating_mul(1_000))?;
         }
         Ok(detection)
     }

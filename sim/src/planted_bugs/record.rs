@@ -8,11 +8,10 @@ use std::path::PathBuf;
 
 use super::search::Program;
 use super::stored_plan;
-use crate::plan::fault::Fault;
 use crate::plan::{Deeds, Plan};
 
 /// The number of seeds under which a plan must detect its bug.
-const DETECTIONS: usize = 3;
+const DETECTIONS: usize = 2;
 
 /// By how many percent a smaller plan may cost more. Costs vary with the seeds.
 const TOLERANCE_PERCENT: u64 = 10;
@@ -34,7 +33,7 @@ pub(super) struct Recorder<'a> {
 impl<'a> Recorder<'a> {
     /// Starts with a plan that detects the bug, and may simulate about `events` events.
     pub(super) fn new(program: &'a Program<'a>, trial: PathBuf, plan: Plan, events: u64) -> Self {
-        Recorder { program, trial, events_left: events, best: plan, cost: events / 3 }
+        Recorder { program, trial, events_left: events, best: plan, cost: events / 2 }
     }
 
     /// Returns the cheapest plan found. Its own seed detects the bug.
@@ -43,6 +42,9 @@ impl<'a> Recorder<'a> {
 
         // Expectations hold only for the whole load.
         if self.best.expectations.is_none() {
+            if !self.best.ends_early {
+                self.adopt(Plan { ends_early: true, ..self.best.clone() });
+            }
             self.shorten_load();
             self.remove(|plan| plan.users.len(), without_user);
             self.remove(|plan| plan.faults.len(), without_fault);
@@ -96,7 +98,8 @@ impl<'a> Recorder<'a> {
         let mut detections = 0;
         while detections < DETECTIONS {
             // A plan that is far behind is not run to the ceiling.
-            if self.events_left == 0 || cost > ceiling / 2 * (detections as u64 + 1).min(2) {
+            if self.events_left == 0 || cost > ceiling / DETECTIONS as u64 * (detections as u64 + 1)
+            {
                 return None;
             }
 
@@ -120,20 +123,10 @@ impl<'a> Recorder<'a> {
 }
 
 /// Removes a client, unless it creates the topics.
-fn without_user(mut plan: Plan, gone: usize) -> Plan {
-    if matches!(plan.users[gone].does, Deeds::Operate(_)) {
-        return plan;
+fn without_user(mut plan: Plan, user: usize) -> Plan {
+    if !matches!(plan.users[user].does, Deeds::Operate(_)) {
+        plan.remove_user(user);
     }
-
-    plan.users.remove(gone);
-    plan.faults.retain_mut(|fault| match &mut fault.what {
-        Fault::Cut { user, .. } | Fault::Reset { user, .. } | Fault::KillUser { user, .. } => {
-            let stays = *user != gone;
-            *user -= usize::from(*user > gone);
-            stays
-        }
-        _ => true,
-    });
     plan
 }
 
