@@ -169,10 +169,10 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .counts(80_000),
     computes("fuzz", "each fuzz target, from its corpus", Counted(fuzz::from_seeds))
         .needs(&["fuzzers"])
-        .counts(1),
+        .counts(12),
     computes("planted", "each planted bug breaks a claim", Work::Command(planted_bugs::replay))
         .needs(&["fuzzers"])
-        .counts(1),
+        .counts(80),
     simulates("pinned", "plans that once broke a simulated cluster", Run("SIMULATOR regressions"))
         .counts(5),
     simulates("perf", "simulated throughput and latency are as recorded", Run("SIMULATOR perf"))
