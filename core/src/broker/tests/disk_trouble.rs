@@ -393,7 +393,7 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
 /// Takes a leader's log offline while its follower is away and has missed so many records. Returns
 /// the leader after the follower's return.
 fn leader_after_offline_log(missed: usize) -> Option<usize> {
-    let mut trio = Trio::with(&[("min.insync.replicas", "1")]);
+    let mut trio = upgraded(&[("min.insync.replicas", "1")]);
     trio.create_on("t", &[1, 2]);
     let log = trio.rigs[0].log("t", 0);
     trio.rigs[0].produce("t", -1, batch(&["a"]));
