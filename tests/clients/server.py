@@ -21,8 +21,7 @@ class Server:
         self.directory = directory or tempfile.mkdtemp(prefix="quipu-clients-")
         self.data = os.path.join(self.directory, "data")
         self.log_path = os.path.join(self.directory, "server.log")
-        self.port = free_port()
-        self.bootstrap = f"127.0.0.1:{self.port}"
+        self.bootstrap = f"127.0.0.1:{free_port()}"
         self.process = None
 
     def start(self, seconds=20):
@@ -37,7 +36,8 @@ class Server:
 
     def wait(self, seconds=20):
         """Waits until it accepts connections."""
-        self.process.wait_until("it accepts connections", lambda: accepts(self.port), seconds)
+        port = int(self.bootstrap.rsplit(":", 1)[1])
+        self.process.wait_until("it accepts connections", lambda: accepts(port), seconds)
 
     def stop(self, seconds=20):
         """Ends it as an operator would; an error when it does not end well."""
