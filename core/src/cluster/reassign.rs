@@ -29,7 +29,7 @@ pub struct Reassignment {
 /// A reassignment replaces an earlier one in progress. Replicas that only the earlier one was
 /// adding are removed at once. Cancelling returns to the replicas from before the first
 /// reassignment. A replica with all records is not removed if only replicas on `silent` brokers
-/// would remain in sync.
+/// would remain in sync, or if an election may need it.
 pub fn reassign(
     view: &ControllerView<'_>,
     asked: &Reassignment,
@@ -59,6 +59,17 @@ pub fn reassign(
     if nothing_left || ends_leadership {
         let why = "None of the replicas that would remain is in sync and running.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
+    }
+
+    // Until the logs are compared, any candidate may have the only intact copy of a record.
+    if state.isr.is_empty()
+        && let Some(broker) = state.candidates().iter().find(|b| !left(b))
+    {
+        let why = format!(
+            "The partition has no leader, and the replica on broker {broker} may be the only one \
+             with all records. Try again once a leader is elected."
+        );
+        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     }
 
     if let Some(MetadataRecord::PartitionChanged { change, .. }) = &record {
