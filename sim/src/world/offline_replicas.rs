@@ -47,6 +47,18 @@ impl World {
         }
     }
 
+    /// Returns whether a disk was replaced, and a partition has waited for such an operator since.
+    pub(super) fn needs_operator_for_replaced_disk(&self, of: &TopicPartition) -> bool {
+        let topic = self.servers.newest().and_then(|broker| broker.image().topic(&of.topic));
+        let Some(topic) = topic else { return false };
+
+        let log = LogId { topic: topic.id, partition: of.partition };
+        let state = topic.partitions.get(of.partition as usize);
+
+        self.struck.contains_key("one disk is replaced")
+            && state.is_some_and(|state| self.waits_for_offline_replica(log, state))
+    }
+
     fn waits_for_offline_replica(&self, log: LogId, state: &PartitionState) -> bool {
         let (None, [only]) = (state.leader, &state.elr[..]) else { return false };
 

@@ -363,6 +363,11 @@ impl World {
             return false;
         }
 
+        // The operator comes only once all faults are healed.
+        if self.faults_last() && self.needs_operator_for_replaced_disk(of) {
+            return false;
+        }
+
         let required = self.servers.min_in_sync(&of.topic).min(state.replicas.len());
 
         // After a crash, a replica is not promised to lead before its log was compared with another
