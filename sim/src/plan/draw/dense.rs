@@ -3,6 +3,8 @@
 
 use std::mem::discriminant;
 
+use quipu_core::storage::ops::TIDIED_AT_ONCE;
+
 use super::cluster::make_one_producer_patient;
 use super::fault_bursts::draw_bursts;
 use super::{Scope, draw_topics, set};
@@ -15,6 +17,8 @@ use crate::rng::Rng;
 const LONG_WATCH_PERCENT: u64 = 10;
 /// The percentage of plans that keep the faults which outlast the load.
 const LASTING_PERCENT: u64 = 25;
+/// One in so many single brokers has enough logs for a checkpoint in several steps.
+const MANY_LOGS_EVERY: u64 = 16;
 /// The most clients of one kind.
 const MAX_OF_A_KIND: usize = 2;
 /// The percentage of single brokers that keep their lost writes and replaced disks. Nothing can
@@ -27,7 +31,10 @@ impl Plan {
     /// Draws the small, dense plan of a seed for `count` brokers.
     pub fn draw_dense(seed: u64, count: usize) -> Plan {
         let rng = &mut Rng::new(seed ^ 0x6465_6e73_6500 ^ count as u64);
-        let scope = draw_scope(rng);
+        let mut scope = draw_scope(rng);
+        if count == 1 && seed % MANY_LOGS_EVERY == MANY_LOGS_EVERY - 1 {
+            scope.topics[0].partitions = 2 * TIDIED_AT_ONCE as i32;
+        }
 
         let mut plan = match count {
             1 => Plan::draw_single_with(seed, rng, scope),
