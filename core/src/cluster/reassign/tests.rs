@@ -105,6 +105,22 @@ fn reassignment_is_not_cancelled_without_old_in_sync_replica() {
 }
 
 #[test]
+fn leaderless_partition_keeps_every_eligible_replica() {
+    let mut stage = Stage::new(&[1, 2, 3, 4]);
+    stage.topic("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    ask(&mut stage, Some(&[3, 4]));
+    catch_up(&mut stage, &[1, 3]);
+    stage.fence(3);
+    stage.fence(1);
+
+    let (error, why) = reassign(&stage.view(), &wanted(Some(&[1, 4])), true, &[]).unwrap_err();
+
+    assert_eq!(error, ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    assert!(why.contains("broker 3 may be the only one"), "{why}");
+    assert_eq!(ask(&mut stage, Some(&[1, 3])), ErrorCode::NONE);
+}
+
+#[test]
 fn invalid_reassignments_are_refused() {
     let stage = stage();
     let refused = |asked: Reassignment, free| code(reassign(&stage.view(), &asked, free, &[]));
