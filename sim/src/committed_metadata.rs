@@ -247,6 +247,11 @@ impl CommittedMetadata {
         self.voters.is_empty() || self.ever_voters.contains(&server)
     }
 
+    /// Returns whether the last voter change in a broker's own log names it, committed or not.
+    pub fn is_voter_by(&self, log: &LogModel, server: usize) -> bool {
+        self.voters_of(log).contains_key(&server)
+    }
+
     /// Returns whether the disk of a broker that may vote has lost data without being empty.
     pub fn voter_forgot(&self) -> bool {
         (0..self.forgot.len()).any(|server| self.forgot[server] && self.may_vote(server))

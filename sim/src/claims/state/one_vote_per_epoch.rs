@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input};
-use quipu_core::ids::BrokerId;
+use quipu_core::ids::{BrokerId, LogId};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::quorum::ElectionState;
 use quipu_core::quorum::messages::{Body, QuorumAnswer, QuorumRequest};
@@ -18,6 +18,7 @@ use quipu_core::storage::ops::StoreOp;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::disk::{Loss, SimDisk};
+use crate::log_model::BrokerModel;
 use crate::scene::Scene;
 
 /// The file in which a broker stores its vote, and its length in bytes.
@@ -102,7 +103,7 @@ impl Claim for OneVotePerEpoch {
     }
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
-        stands(cluster.metadata, scene.server, effect)?;
+        stands(cluster.metadata, &cluster.models[scene.server], scene.server, effect)?;
         let own = &mut self.brokers[scene.server];
         let (to, message) = match effect {
             Effect::Store { op: StoreOp::Election { state }, .. } => {
@@ -134,12 +135,21 @@ impl Claim for OneVotePerEpoch {
     }
 }
 
-/// Checks that only voters ask for votes.
-fn stands(metadata: &CommittedMetadata, server: usize, effect: &Effect) -> Verdict {
+/// Checks that only voters ask for votes. A new set of voters counts as soon as it is in the log.
+fn stands(
+    metadata: &CommittedMetadata,
+    model: &BrokerModel,
+    server: usize,
+    effect: &Effect,
+) -> Verdict {
+    let is_new_voter =
+        || model.logs.get(&LogId::METADATA).is_some_and(|log| metadata.is_voter_by(log, server));
+
     match effect {
         Effect::Send { message: PeerMessage::Quorum(message), .. }
             if matches!(message.body, Body::Question(QuorumRequest::Vote(_)))
-                && !metadata.may_vote(server) =>
+                && !metadata.may_vote(server)
+                && !is_new_voter() =>
         {
             Err(format!(
                 "broker {} asks for votes in epoch {}, but is no voter",
@@ -201,10 +211,13 @@ mod tests {
         let body = Body::Question(QuorumRequest::Vote(vote));
         let message = PeerMessage::Quorum(Message { correlation: 1, epoch: LeaderEpoch(1), body });
         let effect = Effect::Send { to: BrokerId(1), message };
-        assert!(stands(&CommittedMetadata::formed_among(4, 3), 3, &effect).is_err());
-        assert!(stands(&CommittedMetadata::formed_among(4, 3), 2, &effect).is_ok());
+        let mut model = BrokerModel::default();
+        model.logs.entry(LogId::METADATA).or_default();
+
+        assert!(stands(&CommittedMetadata::formed_among(4, 3), &model, 3, &effect).is_err());
+        assert!(stands(&CommittedMetadata::formed_among(4, 3), &model, 2, &effect).is_ok());
         assert!(
-            stands(&CommittedMetadata::new(4), 3, &effect).is_ok(),
+            stands(&CommittedMetadata::new(4), &model, 3, &effect).is_ok(),
             "nobody knows yet who votes"
         );
     }
