@@ -171,14 +171,19 @@ fn crc32c(bytes: &[u8]) -> u32 {
 
 /// Returns a hash of `bytes`.
 pub fn hash(bytes: &[u8]) -> u64 {
-    let mut hash = 0x9e37_79b9_7f4a_7c15 ^ bytes.len() as u64;
-    for chunk in bytes.chunks(8) {
-        let mut word = [0; 8];
-        word[..chunk.len()].copy_from_slice(chunk);
-        hash =
-            (hash ^ u64::from_le_bytes(word)).wrapping_mul(0x2545_f491_4f6c_dd1d).rotate_left(29);
+    let mix = |hash: u64, word: &[u8; 8]| {
+        (hash ^ u64::from_le_bytes(*word)).wrapping_mul(0x2545_f491_4f6c_dd1d).rotate_left(29)
+    };
+
+    let (words, rest) = bytes.as_chunks();
+    let hash = words.iter().fold(0x9e37_79b9_7f4a_7c15 ^ bytes.len() as u64, mix);
+    if rest.is_empty() {
+        return hash;
     }
-    hash
+
+    let mut last = [0; 8];
+    last[..rest.len()].copy_from_slice(rest);
+    mix(hash, &last)
 }
 
 #[cfg(test)]

@@ -104,6 +104,7 @@ impl SimDisk {
             fail_at: None,
             fail_sync: false,
             is_unsynced: false,
+            last_found: 0,
             keeps_power: false,
             room: None,
             reported_size: None,

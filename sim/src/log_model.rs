@@ -151,17 +151,10 @@ fn is_journaled(batch: &Written, disk: &SimDisk, loss: Loss) -> bool {
     // A batch begins with its base offset and the length of the rest.
     let beginning = [&batch.base.to_be_bytes()[..], &(size as u32 - 12).to_be_bytes()].concat();
     let finder = Finder::new(&beginning);
-    let has = |journal: &[u8]| {
-        let mut places = finder.find_iter(journal).filter_map(|at| journal.get(at..at + size));
-        places.any(|bytes| batch::read(bytes).as_ref() == Some(batch))
-    };
 
-    let journals = disk.root_files(JOURNAL);
-
-    // Most batches are recent, and a whole journal takes long to search.
-    [64 << 10, 1 << 20, usize::MAX].into_iter().any(|last_bytes| {
-        let has_at_end = |journal: &[u8]| has(&journal[journal.len().saturating_sub(last_bytes)..]);
-        journals.iter().any(|file| disk.has_after(loss, file, has_at_end))
+    disk.search_after(loss, &disk.root_files(JOURNAL), |journal| {
+        let is_batch = |bytes: &[u8]| batch::read(bytes).as_ref() == Some(batch);
+        finder.find_iter(journal).find(|at| journal.get(*at..at + size).is_some_and(is_batch))
     })
 }
 

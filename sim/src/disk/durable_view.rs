@@ -69,6 +69,32 @@ impl SimDisk {
             .collect()
     }
 
+    /// Returns whether `find` finds a position in those contents of the files that certainly
+    /// survive a loss. The search widens from the previous find, because a step touches neighbours.
+    pub(crate) fn search_after(
+        &self,
+        loss: Loss,
+        paths: &[String],
+        find: impl Fn(&[u8]) -> Option<usize>,
+    ) -> bool {
+        let mut world = self.lock();
+        let near = world.last_found;
+
+        let search = |path: &str, reach: usize| {
+            let contents = world.files.get(&world.find_after(loss, path)?)?.after(loss);
+            let from = near.saturating_sub(reach);
+            let to = near.saturating_add(reach).min(contents.len());
+
+            Some(from + find(contents.get(from..to)?)?)
+        };
+        let found = [8 << 10, 128 << 10, usize::MAX]
+            .into_iter()
+            .find_map(|reach| paths.iter().find_map(|path| search(path, reach)));
+
+        world.last_found = found.unwrap_or(near);
+        found.is_some()
+    }
+
     /// Returns whether something is true of those contents of a file that certainly survive a loss.
     pub fn has_after(&self, loss: Loss, path: &str, is_there: impl Fn(&[u8]) -> bool) -> bool {
         let world = self.lock();

@@ -32,6 +32,8 @@ pub(super) struct DiskState {
     pub(super) fail_at: Option<u64>,
     pub(super) fail_sync: bool,
     pub(super) is_unsynced: bool,
+    /// The position at which the last search of a claim has ended.
+    pub(super) last_found: usize,
     /// Whether it never loses power, so that files need no durable copy.
     pub(super) keeps_power: bool,
     pub(super) room: Option<u64>,
