@@ -298,8 +298,8 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
         .needs(&["nodes"])
         .holds(&[Processors, ReleaseLock])
         .counts(1),
-    simulates("racks", "20 to 50 brokers, 20 new seeds", NewSeeds(Sweep("racks"), 20)).counts(15),
-    simulates("loaded", "heavy loads, 40 new seeds", NewSeeds(Sweep("loaded"), 40)).counts(30),
+    simulates("racks", "20 to 50 brokers, 60 new seeds", NewSeeds(Sweep("racks"), 60)).counts(45),
+    simulates("loaded", "heavy loads, 300 new seeds", NewSeeds(Sweep("loaded"), 300)).counts(225),
     simulates("tiered", "a bucket, 300 new seeds", NewSeeds(Sweep("tiered"), 300)).counts(150),
     simulates("sim", "one broker, 600 new seeds", NewSeeds(Sweep("1"), 600)).counts(400),
     simulates("sim3", "three brokers, 1,500 new seeds", NewSeeds(Sweep("3"), 1_500)).counts(1_000),

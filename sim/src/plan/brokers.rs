@@ -18,8 +18,6 @@ const LARGE_PERCENT: u64 = 3;
 const LARGE_ALONE_PERCENT: u64 = 8;
 /// The percentage of plans for three brokers that have a heavy load. They count as large.
 const LOADED_PERCENT: u64 = 1;
-/// Only `Loaded` has heavy loads with more partitions. One costs as much as a hundred dense plans.
-const MAX_LOADED_PARTITIONS: usize = 200;
 
 /// The number of brokers in plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,12 +49,12 @@ impl Brokers {
         let is_large = draw < if count == 1 { LARGE_ALONE_PERCENT } else { LARGE_PERCENT };
 
         let plan = match count {
-            _ if BALANCED.contains(&count) => Plan::draw_balanced(seed, count),
-            _ if self == Brokers::Loaded => Plan::draw_heavy_load(seed),
+            _ if BALANCED.contains(&count) && is_large => Plan::draw_balanced(seed, count),
+            _ if BALANCED.contains(&count) => Plan::draw_small_balanced(seed, count),
+            _ if self == Brokers::Loaded && is_large => Plan::draw_heavy_load(seed),
+            _ if self == Brokers::Loaded => Plan::draw_small_heavy_load(seed),
             3 if self != Brokers::Tiered && draw < LOADED_PERCENT => {
-                Some(Plan::draw_heavy_load(seed))
-                    .filter(|plan| plan.partitions().len() <= MAX_LOADED_PARTITIONS)
-                    .unwrap_or_else(|| Plan::draw_dense(seed, count))
+                Plan::draw_small_heavy_load(seed)
             }
             1 if is_large => Plan::draw(seed),
             _ if is_large => Plan::draw_cluster(seed, count),

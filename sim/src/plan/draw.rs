@@ -17,6 +17,7 @@ mod heartbeat_members;
 mod lasting_faults;
 mod logins;
 mod operators;
+mod outages;
 mod racks;
 mod roles;
 mod share_workers;

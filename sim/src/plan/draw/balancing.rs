@@ -5,13 +5,15 @@
 use super::cluster::{
     FORMATION_MS, draw_faults, draw_in_sync, draw_servers, draw_weather, make_one_producer_patient,
 };
+use super::dense::{draw_early_end, keep_few_clients, lengthen_fetch_waits};
 use super::heartbeat_members::draw_heartbeat_members;
 use super::transactions::draw_transactions;
 use super::{OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, draw_topics, draw_users, pair};
 use crate::plan::costs::Costs;
 use crate::plan::fault::{Blow, Fault, FaultPlan};
 use crate::plan::heavy_load::{FAST, MB};
-use crate::plan::load_bursts::{Course, between};
+use crate::plan::load_bursts::{Course, Tide, between};
+use crate::plan::trigger::Trigger;
 use crate::plan::{Deeds, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::balancer_operator::{BalancerOperatorPlan, Task};
@@ -63,6 +65,39 @@ impl Plan {
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan
     }
+
+    /// Draws the same cluster with few, slow clients. Clients cause most events of a run, and the
+    /// balancer needs only their bytes.
+    pub(crate) fn draw_small_balanced(seed: u64, count: usize) -> Plan {
+        let rng = &mut Rng::new(seed ^ 0x0073_6d61_6c6c);
+        let mut plan = Plan::draw_balanced(seed, count);
+        let ease = between(rng, 4, 16);
+
+        keep_few_clients(rng, &mut plan);
+        lengthen_fetch_waits(&mut plan);
+        plan.tides.push(Tide { at_ms: FORMATION_MS, ease });
+        plan.ends_early = draw_early_end(rng);
+
+        for server in &mut plan.servers {
+            server.reported_disk_bytes /= ease.isqrt();
+        }
+        kill_targets_of_moves(rng, &mut plan);
+        plan
+    }
+}
+
+/// After some tasks of the operator, kills the next broker that takes a replica in or gives one up.
+fn kill_targets_of_moves(rng: &mut Rng, plan: &mut Plan) {
+    let Some(Deeds::Balance(operator)) = plan.users.last().map(|user| &user.does) else { return };
+
+    for &(at_ms, _) in &operator.tasks {
+        if rng.percent(25) {
+            let what = Box::new(Fault::Kill { server: 0, down_ms: rng.below(plan.load_ms / 2) });
+            let what = Fault::Triggered { on: Trigger::Placement, after_us: 0, what };
+            plan.faults.push(FaultPlan { at_ms, what });
+        }
+    }
+    plan.faults.sort_by_key(|fault| fault.at_ms);
 }
 
 /// Draws the brokers and the load, with one to three partitions for each broker.

@@ -1,5 +1,6 @@
 //! Draws costs: moderate ones for some plans with faults, and plans whose subject is a heavy load.
 
+use super::dense::draw_early_end;
 use crate::plan::Plan;
 use crate::plan::costs::{Costs, Expectations, transfer_us};
 use crate::plan::heavy_load::{BROKERS, Conditions, FAST, MB, USUAL};
@@ -17,6 +18,29 @@ const SCALE: usize = 32;
 const SMALL_TAIL: &[(&str, &str)] = &[("quipu.hot.tail.bytes", "20000")];
 const SHORT_DISK_TIMEOUT: &[(&str, &str)] = &[("quipu.disk.timeout.ms", "2000")];
 
+/// The size of a heavy load. Most of its cost is in the number of its partitions.
+struct Size {
+    partitions: &'static [i32],
+    /// The number of partitions in the loads that need many.
+    most_partitions: i32,
+    /// The numbers of producers in an overload, and its longest time.
+    producers: &'static [u64],
+    most_seconds: u64,
+}
+
+const LARGE: Size = Size {
+    partitions: &[12, 48, 200, 1_000],
+    most_partitions: 1_000,
+    producers: &[1, 8],
+    most_seconds: 30,
+};
+const SMALL: Size = Size {
+    partitions: &[3, 12, 48],
+    most_partitions: 200,
+    producers: &[1, 8, 32],
+    most_seconds: 8,
+};
+
 /// Draws the costs of a plan with faults. This has its own random numbers, so the rest of the plan
 /// does not change.
 pub(super) fn draw_costs(seed: u64, brokers: usize) -> Option<Costs> {
@@ -33,23 +57,34 @@ pub(super) fn draw_costs(seed: u64, brokers: usize) -> Option<Costs> {
 impl Plan {
     /// Draws the plan of a seed for three brokers under heavy load.
     pub fn draw_heavy_load(seed: u64) -> Plan {
+        Plan::draw_load_of(seed, &LARGE)
+    }
+
+    /// Draws a short heavy load on few partitions.
+    pub(crate) fn draw_small_heavy_load(seed: u64) -> Plan {
+        let ends_early = draw_early_end(&mut Rng::new(seed ^ 0x0073_6d61_6c6c));
+
+        Plan { ends_early, ..Plan::draw_load_of(seed, &SMALL) }
+    }
+
+    fn draw_load_of(seed: u64, size: &Size) -> Plan {
         let rng = &mut Rng::new(seed ^ 0x6c6f_6164);
         let common = Conditions {
             seed,
             scale: SCALE,
-            round_trip_ms: pick(rng, &[2, 20, 20, 100]),
-            sync_ms: pick(rng, &[1, 2, 5, 10]),
-            partitions: pick(rng, &[12, 48, 200, 1_000]),
-            acks: pick(rng, &[-1, -1, 1]),
-            configs: pick(rng, &[SMALL_TAIL, SMALL_TAIL, &[]]),
+            round_trip_ms: rng.pick(&[2, 20, 20, 100]),
+            sync_ms: rng.pick(&[1, 2, 5, 10]),
+            partitions: rng.pick(size.partitions),
+            acks: rng.pick(&[-1, -1, 1]),
+            configs: rng.pick(&[SMALL_TAIL, SMALL_TAIL, &[]]),
             operates_every_ms: 500,
             ..USUAL
         };
 
         let conditions = match rng.below(7) {
-            0..3 => overload(rng, common),
-            3..5 => absence(rng, common),
-            5 => burst(rng, common),
+            0..3 => overload(rng, common, size),
+            3..5 => absence(rng, common, size),
+            5 => burst(rng, common, size),
             _ => slow_follower(rng, common),
         };
         Plan { power_loss_at_end: rng.percent(50), ..conditions.plan() }
@@ -57,12 +92,12 @@ impl Plan {
 }
 
 /// The producers are faster than all disks, or all links.
-fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
+fn overload(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
     // What each partition adds to messages and checkpoints does not shrink with the scale.
     let slowest = 150_000 + 1_000 * common.partitions as u64;
     let bytes_per_s = between(rng, slowest, 2 * MB);
     let records_per_s = bytes_per_s / RECORD_BYTES;
-    let seconds = (RECORDS / records_per_s).clamp(6, 30);
+    let seconds = (RECORDS / records_per_s).clamp(6, size.most_seconds);
 
     // Each disk stores all records, and each link carries those of one leader.
     let is_disk_bound = rng.percent(70);
@@ -73,7 +108,7 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
     // carried yet.
     let in_flight = records_per_s * seconds / if is_disk_bound { 2 } else { 4 };
 
-    let producers = pick(rng, &[1, 8]);
+    let producers = rng.pick(size.producers);
 
     // The first round has a fixed size, which the slowest disks do not store within the short
     // timeout.
@@ -103,14 +138,14 @@ fn overload(rng: &mut Rng, common: Conditions) -> Conditions {
 
 /// A producer has far more in flight than the hot tail holds, so leaders replicate from their
 /// disks.
-fn burst(rng: &mut Rng, common: Conditions) -> Conditions {
+fn burst(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
     let link_bytes_per_s = between(rng, 600_000, MB);
     let seconds = 4;
     let carried_records = BROKERS as u64 * link_bytes_per_s * seconds / RECORD_BYTES;
 
     Conditions {
         link_bytes_per_s,
-        partitions: pick(rng, &[200, 1_000]),
+        partitions: rng.pick(&[200, size.most_partitions]),
         acks: -1,
         most_open: RECORDS / 4,
         linger_ms: 40,
@@ -126,8 +161,8 @@ fn burst(rng: &mut Rng, common: Conditions) -> Conditions {
 }
 
 /// A broker is away for a while, and the load goes on.
-fn absence(rng: &mut Rng, common: Conditions) -> Conditions {
-    let records_per_s = pick(rng, &[200, 400, 800]);
+fn absence(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
+    let records_per_s = rng.pick(&[200, 400, 800]);
     let away_ms = between(rng, 2_500, 5_000);
     let bytes_per_s = between(rng, 8 * MB, FAST);
 
@@ -141,7 +176,7 @@ fn absence(rng: &mut Rng, common: Conditions) -> Conditions {
     let mut conditions = Conditions {
         disk_bytes_per_s: [bytes_per_s; BROKERS],
         link_bytes_per_s: bytes_per_s,
-        partitions: pick(rng, &[common.partitions, 1_000]),
+        partitions: rng.pick(&[common.partitions, size.most_partitions]),
         acks: -1,
         most_open: RECORDS,
         records_per_s: Some(records_per_s),
@@ -171,8 +206,4 @@ fn slow_follower(rng: &mut Rng, common: Conditions) -> Conditions {
         seconds: 4,
         ..common
     }
-}
-
-fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
-    choices[rng.below(choices.len() as u64) as usize]
 }

@@ -7,6 +7,7 @@ use quipu_core::storage::ops::TIDIED_AT_ONCE;
 
 use super::cluster::make_one_producer_patient;
 use super::fault_bursts::draw_bursts;
+use super::outages::draw_outage;
 use super::{Scope, draw_topics, set};
 use crate::plan::fault::Fault;
 use crate::plan::load_bursts::{Course, between};
@@ -17,6 +18,8 @@ use crate::rng::Rng;
 const LONG_WATCH_PERCENT: u64 = 10;
 /// The percentage of plans that keep the faults which outlast the load.
 const LASTING_PERCENT: u64 = 25;
+/// The percentage of clusters in which a broker stays away for seconds.
+const OUTAGE_PERCENT: u64 = 30;
 /// One in so many single brokers has enough logs for a checkpoint in several steps.
 const MANY_LOGS_EVERY: u64 = 16;
 /// The most clients of one kind.
@@ -51,10 +54,18 @@ impl Plan {
 
         let mut plan = plan.with_drawn_settings();
         shorten_faults(rng, &mut plan);
-        draw_bursts(rng, &mut plan);
-        plan.ends_early = !rng.percent(LONG_WATCH_PERCENT);
+
+        let has_outage = count > 1 && rng.percent(OUTAGE_PERCENT);
+        let outage = if has_outage { draw_outage(rng, &mut plan) } else { 0..0 };
+        draw_bursts(rng, &mut plan, outage);
+        plan.ends_early = draw_early_end(rng);
         plan
     }
+}
+
+/// Draws whether a small plan ends as soon as its cluster has converged.
+pub(super) fn draw_early_end(rng: &mut Rng) -> bool {
+    !rng.percent(LONG_WATCH_PERCENT)
 }
 
 fn draw_scope(rng: &mut Rng) -> Scope {
@@ -70,7 +81,7 @@ fn draw_scope(rng: &mut Rng) -> Scope {
 }
 
 /// Leaves out some kinds of clients, and keeps few of each other kind.
-fn keep_few_clients(rng: &mut Rng, plan: &mut Plan) {
+pub(super) fn keep_few_clients(rng: &mut Rng, plan: &mut Plan) {
     let mut kinds = Vec::new();
 
     // The clients of a feature's own topic come last, and are kept first.
@@ -93,7 +104,9 @@ fn keep_few_clients(rng: &mut Rng, plan: &mut Plan) {
 fn draw_number_kept(rng: &mut Rng, kind: &Deeds) -> usize {
     let (percent, number) = match kind {
         // Other parts of the plan count on these.
-        Deeds::Operate(_) | Deeds::Replace(_) | Deeds::Visit(_) => (100, usize::MAX),
+        Deeds::Operate(_) | Deeds::Replace(_) | Deeds::Visit(_) | Deeds::Balance(_) => {
+            (100, usize::MAX)
+        }
         Deeds::Produce(_) | Deeds::Process(_) | Deeds::ReadCommitted(_) => (100, MAX_OF_A_KIND),
         // The first worker creates the dead-letter topic.
         Deeds::Share(_) => (60, usize::MAX),
@@ -106,7 +119,7 @@ fn draw_number_kept(rng: &mut Rng, kind: &Deeds) -> usize {
     if rng.percent(percent) { number } else { 0 }
 }
 
-fn lengthen_fetch_waits(plan: &mut Plan) {
+pub(super) fn lengthen_fetch_waits(plan: &mut Plan) {
     for user in &mut plan.users {
         match &mut user.does {
             Deeds::Read(reader) => reader.wait_ms += MIN_FETCH_WAIT_MS,

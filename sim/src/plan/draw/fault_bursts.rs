@@ -1,7 +1,10 @@
 //! Draws the bursts of brief faults in a dense plan. Clients are busy when a burst begins, and slow
 //! while the cluster recovers. Many of the faults wait for a trigger. None damages a disk.
 
+use std::ops::Range;
+
 use super::cluster::{ALL, ALONE, draw_of_kind};
+use super::faults::CRASH_WRITING;
 use crate::plan::Plan;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::{Tide, between};
@@ -15,25 +18,34 @@ const BURST_MS: u64 = 300;
 /// The longest fault, in milliseconds. It exceeds the timeouts of a dense plan.
 const LONGEST_MS: u64 = 2_000;
 
-/// Adds the bursts, and the changes of the load around them.
-pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan) {
+/// Adds the bursts, and the changes of the load around them. No burst falls into the outage.
+pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan, outage: Range<u64>) {
     let is_cluster = plan.servers.len() > 1;
     let kinds = draw_kinds(rng, plan);
     let triggers = draw_triggers(rng, is_cluster);
     let ease = between(rng, 4, 16);
     let gap_ms = between(rng, 500, 1_500);
+    let crash_percent = rng.pick(&[0, 0, 50]);
 
     let mut begins_ms = between(rng, 600, 1_500);
     plan.tides.push(Tide { at_ms: 0, ease });
 
     while begins_ms + BURST_MS < plan.load_ms {
+        if outage.contains(&(begins_ms + BURST_MS)) {
+            begins_ms = outage.end + rng.below(gap_ms);
+            continue;
+        }
+
         plan.tides.push(Tide { at_ms: begins_ms - LEAD_MS, ease: 1 });
         plan.tides.push(Tide { at_ms: begins_ms + LEAD_MS, ease });
 
         for _ in 0..2 + rng.below(15) {
             let at_ms = begins_ms + rng.below(BURST_MS);
-            let kind = rng.pick(&kinds);
             let trigger = rng.percent(40).then(|| rng.pick(&triggers));
+
+            // Only this kind stops a broker between the disk operations that follow a trigger.
+            let is_crash = trigger.is_some() && rng.percent(crash_percent);
+            let kind = if is_crash { CRASH_WRITING } else { rng.pick(&kinds) };
 
             let fault = draw_brief_fault(rng, plan, kind, trigger, at_ms);
             plan.faults.push(fault);
@@ -42,6 +54,7 @@ pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan) {
     }
 
     plan.faults.sort_by_key(|fault| fault.at_ms);
+    plan.tides.sort_by_key(|tide| tide.at_ms);
 }
 
 /// Adds a few faults that wait for one trigger.
@@ -103,7 +116,9 @@ fn draw_brief_fault(
     }
 
     if let Some(on) = trigger {
-        let after_us = if rng.percent(40) { 0 } else { between(rng, 100, 10_000) };
+        let counts_operations = kind == CRASH_WRITING;
+        let is_at_once = counts_operations || rng.percent(40);
+        let after_us = if is_at_once { 0 } else { between(rng, 100, 10_000) };
         what = Fault::Triggered { on, after_us, what: Box::new(what) };
     }
     FaultPlan { at_ms, what }

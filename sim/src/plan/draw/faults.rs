@@ -6,6 +6,9 @@ use crate::plan::load_bursts::{Course, between};
 use crate::rng::Rng;
 use crate::world::network::Weather;
 
+/// The number of the kind [`Fault::CrashWriting`].
+pub(super) const CRASH_WRITING: u64 = 2;
+
 /// Draws which kinds of faults a seed has, when they strike, and their details.
 pub(super) fn draw(rng: &mut Rng, course: &Course, users: usize) -> Vec<FaultPlan> {
     let kinds: Vec<u64> = (0..23).filter(|kind| rng.percent(chance(*kind))).collect();
@@ -104,7 +107,7 @@ pub(super) fn draw_fault(rng: &mut Rng, kind: u64, users: usize, times: u64) -> 
     match kind {
         0 => Fault::Kill { server, down_ms },
         1 => Fault::PowerLoss { server, down_ms },
-        2 => Fault::CrashWriting { server, operations, power, down_ms },
+        CRASH_WRITING => Fault::CrashWriting { server, operations, power, down_ms },
         3 => {
             let operations = rng.below(60);
             Fault::CrashRecovering { server, operations, in_load: operations >= 40, power, down_ms }
