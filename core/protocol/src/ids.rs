@@ -1,5 +1,6 @@
 //! Newtypes for every id, offset and epoch, so that no two of them can be confused.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::ops::{Add, Sub};
 
@@ -115,12 +116,31 @@ impl fmt::Debug for TopicId {
 
 /// The id of a log: one partition of a topic on this broker. Files, delayed requests and reads from
 /// disk are keyed by it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogId {
     /// The topic.
     pub topic: TopicId,
     /// The partition's number within the topic, from 0.
     pub partition: i32,
+}
+
+/// Orders by topic, then by partition. A request compares dozens of ids, mostly of one topic, and
+/// the derived order would take twice the instructions for those.
+impl Ord for LogId {
+    #[inline]
+    fn cmp(&self, other: &LogId) -> Ordering {
+        if self.topic == other.topic {
+            return self.partition.cmp(&other.partition);
+        }
+        u128::from_be_bytes(self.topic.0).cmp(&u128::from_be_bytes(other.topic.0))
+    }
+}
+
+impl PartialOrd for LogId {
+    #[inline]
+    fn partial_cmp(&self, other: &LogId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl LogId {
@@ -206,6 +226,19 @@ mod tests {
             None,
             "two texts must not name one id"
         );
+    }
+
+    #[test]
+    fn logs_are_ordered_by_topic_and_then_by_partition() {
+        let topics = [0, 1, 1 << 8, 1 << 64, 1 << 127].map(|id: u128| TopicId(id.to_be_bytes()));
+        let logs = topics.map(|topic| [-1, 0, 256].map(|partition| LogId { topic, partition }));
+
+        for one in logs.as_flattened() {
+            for other in logs.as_flattened() {
+                let expected = (one.topic, one.partition).cmp(&(other.topic, other.partition));
+                assert_eq!(one.cmp(other), expected, "{one:?} and {other:?}");
+            }
+        }
     }
 
     #[test]

@@ -192,6 +192,11 @@ impl LeaderState {
         me: Voter,
         times: QuorumTimeouts,
     ) -> Option<Instant> {
+        // A single broker asks this after every step.
+        if voters.are_majority(1) && voters.holds(me) {
+            return None;
+        }
+
         // A voter that has returned with an empty disk has no vote, so its fetches do not count.
         let heard = |id: &BrokerId| {
             let votes = |p: &&NodeProgress| voters.holds(Voter { id: *id, directory: p.directory });

@@ -38,7 +38,8 @@ pub(crate) struct Pending {
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     next: u64,
-    pending: BTreeMap<AnswerId, Pending>,
+    /// Boxed, because a response is large, and each removal moves its neighbours.
+    pending: BTreeMap<AnswerId, Box<Pending>>,
     deadlines: BTreeSet<(Instant, AnswerId)>,
 }
 
@@ -62,7 +63,7 @@ impl Answers {
         if let Some(at) = deadline {
             self.deadlines.insert((at, id));
         }
-        self.pending.insert(id, Pending { to, response, outstanding: parts, deadline });
+        self.pending.insert(id, Box::new(Pending { to, response, outstanding: parts, deadline }));
     }
 
     /// Sets the deadline of an answer that has none.
@@ -84,12 +85,12 @@ impl Answers {
 
     /// Returns an answer that is still waiting.
     pub(crate) fn get(&self, id: AnswerId) -> Option<&Pending> {
-        self.pending.get(&id)
+        self.pending.get(&id).map(Box::as_ref)
     }
 
     /// Returns an answer that is still waiting, to write the error of a part into it.
     pub(crate) fn get_mut(&mut self, id: AnswerId) -> Option<&mut Pending> {
-        self.pending.get_mut(&id)
+        self.pending.get_mut(&id).map(Box::as_mut)
     }
 
     /// Removes and returns an answer, whatever it still waits for.
@@ -98,7 +99,7 @@ impl Answers {
         if let Some(at) = pending.deadline {
             self.deadlines.remove(&(at, id));
         }
-        Some(pending)
+        Some(*pending)
     }
 
     /// Removes and returns an answer that has timed out.

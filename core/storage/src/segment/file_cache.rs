@@ -36,8 +36,16 @@ struct Held<V> {
     room: usize,
     cost: usize,
     tick: u64,
-    by_key: BTreeMap<SegmentKey, (V, u64, usize)>,
+    by_key: BTreeMap<SegmentKey, Entry<V>>,
+    /// The keys by `queued_at`. Only an eviction brings it up to date, so that a hit is cheap.
     by_age: BTreeMap<u64, SegmentKey>,
+}
+
+struct Entry<V> {
+    value: V,
+    cost: usize,
+    used_at: u64,
+    queued_at: u64,
 }
 
 impl<V> Clone for Cache<V> {
@@ -57,15 +65,11 @@ impl<V: Clone> Cache<V> {
     /// Returns the value of this key and marks it as the most recently used.
     pub(crate) fn get(&self, key: &SegmentKey) -> Option<V> {
         let held = &mut *self.lock();
-        let (value, used_at, _) = held.by_key.get_mut(key)?;
+        let entry = held.by_key.get_mut(key)?;
 
-        if *used_at != held.tick {
-            held.by_age.remove(used_at);
-            held.tick += 1;
-            held.by_age.insert(held.tick, *key);
-            *used_at = held.tick;
-        }
-        Some(value.clone())
+        held.tick += 1;
+        entry.used_at = held.tick;
+        Some(entry.value.clone())
     }
 
     /// Adds a value, and drops the least recently used ones while the total cost is too high.
@@ -73,8 +77,7 @@ impl<V: Clone> Cache<V> {
         let mut held = self.lock();
         held.put(key, value, cost);
         while held.cost > held.room && held.by_age.len() > 1 {
-            let Some((_, oldest)) = held.by_age.pop_first() else { break };
-            held.drop_key(&oldest);
+            held.evict_or_requeue();
         }
     }
 
@@ -110,13 +113,26 @@ impl<V> Held<V> {
         self.tick += 1;
         self.cost += cost;
         self.by_age.insert(self.tick, key);
-        self.by_key.insert(key, (value, self.tick, cost));
+        self.by_key.insert(key, Entry { value, cost, used_at: self.tick, queued_at: self.tick });
+    }
+
+    /// Drops the first entry of the queue, unless it was used after it was queued.
+    fn evict_or_requeue(&mut self) {
+        let Some((_, key)) = self.by_age.pop_first() else { return };
+
+        match self.by_key.get_mut(&key) {
+            Some(entry) if entry.used_at > entry.queued_at => {
+                entry.queued_at = entry.used_at;
+                self.by_age.insert(entry.used_at, key);
+            }
+            _ => self.drop_key(&key),
+        }
     }
 
     fn drop_key(&mut self, key: &SegmentKey) {
-        if let Some((_, tick, cost)) = self.by_key.remove(key) {
-            self.by_age.remove(&tick);
-            self.cost -= cost;
+        if let Some(entry) = self.by_key.remove(key) {
+            self.by_age.remove(&entry.queued_at);
+            self.cost -= entry.cost;
         }
     }
 }
