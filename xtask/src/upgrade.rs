@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::builds::{Profile, keep_apart, server, target};
-use crate::process::{cargo, command, output, run, run_tests};
+use crate::process::{cargo, command, output, root, run, run_tests};
 use crate::programs::{self, LONG};
 
 /// The commit of the last release. A release changes it.
@@ -91,10 +91,11 @@ fn unpack(hash: &str, tree: &Path) -> Command {
 }
 
 /// Builds the server in `tree` without optimizations, on the dependencies that the tests have
-/// compiled. The example gives them the same features.
+/// compiled. The example gives them the same features, and the config the same flags.
 fn build(tree: &Path) -> Command {
     let mut build =
         cargo(&["build", "--locked", "--workspace", "--bin=quipu", "--example=wire_schema"]);
+    build.arg("--config").arg(root().join(".cargo/config.toml"));
     build.current_dir(tree);
     keep_apart(&mut build, "upgrade");
 
