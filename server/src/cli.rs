@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use quipu_cli::{scripts, tools};
+use quipu_disk::test_mode::TestMode;
 
 use crate::console::flags::ConsoleFlags;
 use crate::dev::flags::DevArgs;
-use crate::disk::test_mode::TestMode;
 use crate::generate::Generate;
 use crate::logs::LogFormat;
 use crate::restore::RestoreArgs;

@@ -2,7 +2,7 @@
 
 pub(crate) mod error;
 mod foreign;
-mod guard;
+pub(crate) mod guard;
 pub(crate) mod unfinished_restore;
 mod volatile;
 
@@ -14,14 +14,13 @@ use std::thread;
 use std::time::Duration;
 
 use quipu_cli::entropy::entropy;
+use quipu_disk::platform;
+use quipu_disk::real_disk::sync_directory;
 use rustix::fs::{Mode, OFlags, openat};
 use tracing::{info, warn};
 
 use self::error::DataDirError;
-use crate::disk::sync_directory;
-use crate::platform;
 
-pub(crate) use guard::{Guard, GuardedDisk, OnLoss};
 pub(crate) use volatile::check_lasting;
 
 const LOCK_FILE: &str = ".lock";

@@ -34,7 +34,7 @@ pub(crate) fn store(data_dir: &Path, entries: &[String]) -> Result<(), SecurityE
         file.write_all(
             users.iter().map(InitialUser::entry).collect::<Vec<_>>().join(";").as_bytes(),
         )?;
-        crate::platform::sync_all(&file)
+        quipu_disk::platform::sync_all(&file)
     };
 
     write().map_err(|cause| SecurityError::WriteUsers { path: data_dir.join(FILE), cause })

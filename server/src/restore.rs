@@ -21,12 +21,12 @@ use quipu_core::restore::{Restore, RestoreOptions};
 use quipu_core::storage::remote::owner;
 use quipu_core::storage::{FreshIdentity, StorageError, Store, StoreOptions};
 use quipu_core::time::Timestamp;
+use quipu_disk::descriptors;
+use quipu_disk::real_disk::RealDisk;
 
 use self::output::Progress;
 use crate::data_dir::error::DataDirError;
 use crate::data_dir::{DataDir, unfinished_restore};
-use crate::descriptors;
-use crate::disk::RealDisk;
 use crate::file_modes;
 use crate::remote_storage::error::StoreError;
 use crate::remote_storage::{Bucket, Use};

@@ -15,6 +15,9 @@ use std::sync::Arc;
 use quipu_cli::entropy::entropy;
 use quipu_cli::signals::{Signals, StopRequest};
 use quipu_core::config::Settings;
+use quipu_disk::descriptors::{self, Descriptors};
+use quipu_disk::start::start_node;
+use quipu_disk::test_mode;
 use quipu_net::peer::discovery::Discovery;
 use quipu_net::security::Security;
 use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused};
@@ -30,8 +33,6 @@ use crate::banner::Banner;
 use crate::cli::ServeArgs;
 use crate::console::plan::ConsolePlan;
 use crate::data_dir::{DataDir, check_lasting};
-use crate::descriptors::{self, Descriptors};
-use crate::disk::test_mode;
 use crate::endpoint::Endpoint;
 use crate::file_modes;
 use crate::logs;
@@ -182,7 +183,7 @@ fn start(
 
     runtime.block_on(async {
         plan.protection.stores.await_metadata();
-        let node = Node::start_at(ports, options, dirs, found).await.map_err(cannot_start)?;
+        let node = start_node(ports, options, dirs, found).await.map_err(cannot_start)?;
         let web = web.start(plan, &node)?;
 
         let signals = starting.finish();

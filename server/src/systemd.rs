@@ -3,7 +3,7 @@
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use crate::platform;
+use quipu_disk::platform;
 
 /// Sends lines such as `READY=1`, if a service manager has asked for them.
 pub(crate) fn notify(state: &str) {

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use futures::future::{join_all, select_ok};
 use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
+use quipu_disk::platform;
+use quipu_disk::real_disk::sync_directory;
 use quipu_net::peer::DiscoveryError;
 use quipu_net::peer::discovery::Discovery;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::disk::sync_directory;
 use crate::endpoint::Endpoint;
-use crate::platform;
 
 /// The file with the result of the last search, as a list of `id@host:port`.
 const FILE: &str = "voter-addresses";

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Type-checks the server for macOS and for Linux on aarch64. Nothing is linked or run, and no C code is compiled.
 
-Without --whole it checks what depends on the platform: server/src/platform.rs, and every import from rustix and std::os.
+Without --whole it checks what depends on the platform: server/disk/src/platform.rs, and every import from rustix and std::os.
 It uses your toolchain if that has both targets (`rustup target add`). Otherwise micromamba installs one from conda-forge.
 """
 
@@ -21,7 +21,7 @@ TARGETS = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"]
 # The newest release for which conda-forge has the standard library of both targets.
 CONDA_RUST = "1.94.0"
 
-PLATFORM_FILE = ROOT / "server/src/platform.rs"
+PLATFORM_FILE = ROOT / "server/disk/src/platform.rs"
 SYSTEM_IMPORT = re.compile(r"^\s*(use (?:rustix|std::os)::[^;]+;)", re.MULTILINE)
 CONDITION = re.compile(r"\btarget_(?:os|arch|vendor|family)\b")
 

@@ -222,6 +222,7 @@ mod tests {
         let all = [
             "quipu",
             "quipu-core",
+            "quipu-disk",
             END_TO_END,
             "quipu-fuzz",
             "quipu-net",
@@ -237,6 +238,7 @@ mod tests {
             "quipu-cli",
             "quipu-client",
             "quipu-console",
+            "quipu-disk",
             "quipu-fuzz",
             "quipu-net",
             "quipu-security",

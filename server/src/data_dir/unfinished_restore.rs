@@ -5,7 +5,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use super::error::DataDirError;
-use crate::disk::sync_directory;
+use quipu_disk::real_disk::sync_directory;
 
 /// The name of the file.
 pub(crate) const MARKER: &str = "restore-is-unfinished";

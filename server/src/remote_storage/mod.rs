@@ -21,13 +21,13 @@ use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt, PutMode, PutPay
 use quipu_core::config::Settings;
 use quipu_core::config::remote::REMOTE_URL;
 use quipu_core::storage::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
+use quipu_disk::platform;
 use quipu_net::RemoteStorage;
 use tokio::runtime::Runtime;
 
 use self::directory::Listing;
 use self::error::{ENDPOINT, StoreError, explain};
 use self::location::Location;
-use crate::platform;
 
 const TIMEOUT: &str = "quipu.remote.request.timeout.ms";
 /// A transfer may take as long as at this rate, besides the time limit of a request.

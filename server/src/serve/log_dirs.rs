@@ -11,18 +11,18 @@ use quipu_core::storage::ops::Recovered;
 use quipu_core::storage::placement::LogDirState;
 use quipu_core::storage::{FreshIdentity, StoreOptions};
 use quipu_core::time::Timestamp;
+use quipu_disk::descriptors::Descriptors;
+use quipu_disk::guarded_disk::{GuardedDisk, OnLoss};
+use quipu_disk::real_disk::RealDisk;
+use quipu_disk::start::{ServerDisk, open_log_dirs};
 use tracing::{info, warn};
 
 use super::error::ServeError;
 use crate::cli::ServeArgs;
 use crate::data_dir::error::DataDirError;
-use crate::data_dir::{DataDir, Guard, GuardedDisk, OnLoss, unfinished_restore};
-use crate::descriptors::Descriptors;
-use crate::disk::RealDisk;
+use crate::data_dir::{DataDir, guard, unfinished_restore};
 use crate::lane_count;
 use crate::plan::Plan;
-
-type ServerDisk = GuardedDisk<RealDisk>;
 
 /// The directories that this process owns.
 pub(super) struct HeldDirs {
@@ -89,7 +89,7 @@ impl HeldDirs {
 
         let disk = |dir: &DataDir, on_loss| -> Result<ServerDisk, DataDirError> {
             let disk = RealDisk::new(dir.path().to_path_buf(), descriptors.files / 4 / paths.len());
-            Ok(GuardedDisk::new(disk, Guard::start(dir, on_loss)?))
+            Ok(GuardedDisk::new(disk, guard::start(dir, on_loss)?))
         };
         let mut further = Vec::new();
         for (path, held) in &self.further {
@@ -102,7 +102,7 @@ impl HeldDirs {
 
         let first = disk(&self.first, OnLoss::EndProcess)?;
         let (dirs, found) =
-            LogDirs::open(first, further, &options, &fresh, wall_clock()).map_err(|e| {
+            open_log_dirs(first, further, &options, &fresh, wall_clock()).map_err(|e| {
                 ServeError::Storage { path: self.first.path().to_path_buf(), reason: e.to_string() }
             })?;
 

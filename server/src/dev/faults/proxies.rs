@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use quipu_console::processes::{ProcessState, Processes};
+use quipu_disk::descriptors;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -15,7 +16,6 @@ use tokio::time::{Instant, sleep};
 use super::error::FaultError;
 use super::traffic::Traffic;
 use super::{client_proxy, peer_proxy};
-use crate::descriptors;
 use crate::dev::ports::{BrokerRoutes, Route};
 
 /// How long a broker that starts may take to open its port.

@@ -3,9 +3,7 @@
 //! This file uses only `std` and `rustix`, so that `cargo xtask test platforms` can compile it for
 //! other targets in seconds. No other file of the server depends on the target.
 
-pub(crate) use system::{
-    lower_thread_priority, max_open_files, socket_address, sync_all, sync_data,
-};
+pub use system::{lower_thread_priority, max_open_files, socket_address, sync_all, sync_data};
 
 #[cfg(target_os = "linux")]
 mod system {
@@ -18,22 +16,22 @@ mod system {
     use rustix::process::{getpid, getpriority_process, setpriority_process};
 
     /// Makes the contents and the length of a file durable.
-    pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+    pub fn sync_data(file: &File) -> io::Result<()> {
         file.sync_data()
     }
 
     /// Makes a file or a directory durable, with all its metadata.
-    pub(crate) fn sync_all(file: &File) -> io::Result<()> {
+    pub fn sync_all(file: &File) -> io::Result<()> {
         file.sync_all()
     }
 
     /// Returns the highest limit of open files that a process can set; `None` means no limit.
-    pub(crate) fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
+    pub fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
         hard_limit
     }
 
     /// Returns the address of a Unix socket. A name that begins with `@` is an abstract one.
-    pub(crate) fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
+    pub fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
         match name.as_encoded_bytes().strip_prefix(b"@") {
             Some(name) => SocketAddr::from_abstract_name(name),
             None => SocketAddr::from_pathname(name),
@@ -41,7 +39,7 @@ mod system {
     }
 
     /// Makes this thread nicer than its process by so much, if the system allows it.
-    pub(crate) fn lower_thread_priority(niceness: i32) {
+    pub fn lower_thread_priority(niceness: i32) {
         if let Ok(usual) = getpriority_process(Some(getpid())) {
             let _ = setpriority_process(None, usual + niceness);
         }
@@ -62,13 +60,13 @@ mod system {
     const OPEN_MAX: u64 = 10_240;
 
     /// Makes the contents and the length of a file durable.
-    pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+    pub fn sync_data(file: &File) -> io::Result<()> {
         sync_all(file)
     }
 
     /// Makes a file or a directory durable, with all its metadata. Here `fsync` leaves the bytes in
     /// the drive's cache, so it is used only where `F_FULLFSYNC` does not exist, as on SMB.
-    pub(crate) fn sync_all(file: &File) -> io::Result<()> {
+    pub fn sync_all(file: &File) -> io::Result<()> {
         let synced = match retry_on_intr(|| fcntl_fullfsync(file)) {
             Err(Errno::NOTSUP | Errno::NOTTY | Errno::INVAL) => retry_on_intr(|| fsync(file)),
             other => other,
@@ -79,15 +77,15 @@ mod system {
 
     /// Returns the highest limit of open files that a process can set. The usual hard limit is
     /// "unlimited", which the system does not grant.
-    pub(crate) fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
+    pub fn max_open_files(hard_limit: Option<u64>) -> Option<u64> {
         hard_limit.or(Some(OPEN_MAX))
     }
 
     /// Returns the address of a Unix socket.
-    pub(crate) fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
+    pub fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
         SocketAddr::from_pathname(name)
     }
 
     /// Does nothing: here all threads of a process have the same niceness.
-    pub(crate) fn lower_thread_priority(_niceness: i32) {}
+    pub fn lower_thread_priority(_niceness: i32) {}
 }

@@ -9,7 +9,7 @@ static TEST_MODE: OnceLock<TestMode> = OnceLock::new();
 
 /// How the disk differs from the real one.
 #[derive(Args, Debug)]
-pub(crate) struct TestMode {
+pub struct TestMode {
     /// Never sync: the data is not meant to outlast the machine
     #[arg(long)]
     no_syncs: bool,
@@ -21,15 +21,16 @@ pub(crate) struct TestMode {
 
 impl TestMode {
     /// Applies the mode to all disks of this process.
-    pub(crate) fn enter(self) {
+    pub fn enter(self) {
         TEST_MODE.get_or_init(|| self);
     }
 }
 
-pub(crate) fn skips_syncs() -> bool {
+/// Returns true if the disks of this process never sync.
+pub fn skips_syncs() -> bool {
     TEST_MODE.get().is_some_and(|mode| mode.no_syncs)
 }
 
-pub(super) fn is_full() -> bool {
+pub(crate) fn is_full() -> bool {
     TEST_MODE.get().is_some_and(|mode| mode.full_while.exists())
 }

@@ -30,6 +30,7 @@ pub(super) fn empty(path: &Path, replaced: &ReplacedFiles) -> io::Result<()> {
 pub(super) fn remove_tree(path: &Path, replaced: &ReplacedFiles) -> io::Result<()> {
     if let Ok(target) = fs::read_link(path) {
         warn!(
+            target: "quipu::disk::removal",
             path = %path.display(),
             link_target = %target.display(),
             "{} was a link to {}, whose files are kept; remove them by hand",
@@ -43,6 +44,7 @@ pub(super) fn remove_tree(path: &Path, replaced: &ReplacedFiles) -> io::Result<(
     match fs::remove_dir_all(path) {
         Err(e) if is_out_of_reach(&e) => {
             warn!(
+                target: "quipu::disk::removal",
                 path = %path.display(),
                 error = %e,
                 "{} is no longer used, but cannot be removed: {e}; remove it by hand",

@@ -5,7 +5,6 @@ mod parallel;
 mod removal;
 mod replaced_files;
 mod sync;
-pub(crate) mod test_mode;
 
 use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -21,7 +20,7 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::{StatVfs, statvfs};
 use rustix::io::{Errno, pread, pwritev};
 
-use crate::{descriptors, platform};
+use crate::{descriptors, platform, test_mode};
 use replaced_files::ReplacedFiles;
 use sync::{SyncPool, Target};
 
@@ -37,7 +36,7 @@ const WITHOUT_SIZE: (u64, u64) = (i64::MAX as u64, 0);
 
 /// A directory of a real file system. Clones share it and its sync threads.
 #[derive(Clone)]
-pub(crate) struct RealDisk {
+pub struct RealDisk {
     root: Arc<PathBuf>,
     pool: Arc<SyncPool>,
     replaced: ReplacedFiles,
@@ -45,7 +44,7 @@ pub(crate) struct RealDisk {
 
 /// An open file, with its path for error messages.
 #[derive(Clone)]
-pub(crate) struct RealFile(Arc<Open>);
+pub struct RealFile(Arc<Open>);
 
 struct Open {
     file: File,
@@ -54,7 +53,7 @@ struct Open {
 
 impl RealDisk {
     /// Uses an existing directory. Its syncs may open so many files at once.
-    pub(crate) fn new(root: PathBuf, sync_descriptors: usize) -> RealDisk {
+    pub fn new(root: PathBuf, sync_descriptors: usize) -> RealDisk {
         let pool = Arc::new(SyncPool::new(sync_descriptors));
 
         RealDisk { root: Arc::new(root), pool, replaced: ReplacedFiles::default() }
@@ -217,7 +216,7 @@ fn space_of(reported: Result<StatVfs, Errno>) -> Result<(u64, u64), Errno> {
 
 /// Makes the entries of a directory durable. If there is no free file descriptor, waits for one,
 /// because a failed sync would stop the log directory for good.
-pub(crate) fn sync_directory(path: &Path) -> DiskResult<()> {
+pub fn sync_directory(path: &Path) -> DiskResult<()> {
     if test_mode::skips_syncs() {
         return Ok(());
     }

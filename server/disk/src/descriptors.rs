@@ -9,15 +9,15 @@ use crate::platform;
 
 /// The number of file descriptors for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Descriptors {
+pub struct Descriptors {
     /// The most segment files that stay open.
-    pub(crate) files: usize,
+    pub files: usize,
     /// The most connections.
-    pub(crate) connections: usize,
+    pub connections: usize,
 }
 
 /// Raises the soft limit to the hard limit, and divides the descriptors.
-pub(crate) fn claim() -> Descriptors {
+pub fn claim() -> Descriptors {
     let mut limit = getrlimit(Resource::Nofile);
     let soft = limit.current;
     let highest = platform::max_open_files(limit.maximum);
