@@ -117,6 +117,13 @@ const CLOCKS_AGREE_MS: i64 = 2_000;
 const OFFSETS_KEPT_MINUTES: u64 = 10_080;
 /// How long idle producers are kept: a day, as in Kafka.
 const PRODUCERS_KEPT_MS: u64 = 86_400_000;
+/// The percentage of small plans whose cluster is watched for long after it has converged.
+const LONG_WATCH_PERCENT: u64 = 10;
+
+/// Draws whether a small plan ends as soon as its cluster has converged.
+fn draw_early_end(rng: &mut Rng) -> bool {
+    !rng.percent(LONG_WATCH_PERCENT)
+}
 
 fn pair(name: &str, value: impl ToString) -> (String, String) {
     (name.to_string(), value.to_string())

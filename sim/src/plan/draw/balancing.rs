@@ -5,10 +5,12 @@
 use super::cluster::{
     FORMATION_MS, draw_faults, draw_in_sync, draw_servers, draw_weather, make_one_producer_patient,
 };
-use super::dense::{draw_early_end, keep_few_clients, lengthen_fetch_waits};
+use super::dense::{keep_few_clients, lengthen_fetch_waits};
 use super::heartbeat_members::draw_heartbeat_members;
 use super::transactions::draw_transactions;
-use super::{OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, draw_topics, draw_users, pair};
+use super::{
+    OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, draw_early_end, draw_topics, draw_users, pair,
+};
 use crate::plan::costs::Costs;
 use crate::plan::fault::{Blow, Fault, FaultPlan};
 use crate::plan::heavy_load::{FAST, MB};

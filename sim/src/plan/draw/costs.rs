@@ -1,6 +1,6 @@
 //! Draws costs: moderate ones for some plans with faults, and plans whose subject is a heavy load.
 
-use super::dense::draw_early_end;
+use super::draw_early_end;
 use crate::plan::Plan;
 use crate::plan::costs::{Costs, Expectations, transfer_us};
 use crate::plan::heavy_load::{BROKERS, Conditions, FAST, MB, USUAL};

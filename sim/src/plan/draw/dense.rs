@@ -8,14 +8,12 @@ use quipu_core::storage::ops::TIDIED_AT_ONCE;
 use super::cluster::make_one_producer_patient;
 use super::fault_bursts::draw_bursts;
 use super::outages::draw_outage;
-use super::{Scope, draw_topics, set};
+use super::{Scope, draw_early_end, draw_topics, set};
 use crate::plan::fault::Fault;
 use crate::plan::load_bursts::{Course, between};
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 
-/// The percentage of plans whose cluster is watched for long after it has converged.
-const LONG_WATCH_PERCENT: u64 = 10;
 /// The percentage of plans that keep the faults which outlast the load.
 const LASTING_PERCENT: u64 = 25;
 /// The percentage of clusters in which a broker stays away for seconds.
@@ -61,11 +59,6 @@ impl Plan {
         plan.ends_early = draw_early_end(rng);
         plan
     }
-}
-
-/// Draws whether a small plan ends as soon as its cluster has converged.
-pub(super) fn draw_early_end(rng: &mut Rng) -> bool {
-    !rng.percent(LONG_WATCH_PERCENT)
 }
 
 fn draw_scope(rng: &mut Rng) -> Scope {
