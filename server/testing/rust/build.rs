@@ -4,6 +4,21 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// What the server is built from. `server` as a whole would include this package's build directory.
+const SOURCES: &[&str] = &[
+    "Cargo.lock",
+    "core",
+    "net",
+    "server/admin",
+    "server/cli",
+    "server/console",
+    "server/credentials",
+    "server/disk",
+    "server/picture",
+    "server/security",
+    "server/src",
+];
+
 fn main() {
     println!("cargo::rerun-if-env-changed=QUIPU_BINARY");
 
@@ -14,7 +29,7 @@ fn main() {
 fn build() -> PathBuf {
     let variable = |name: &str| env::var(name).expect("cargo sets it");
     let checkout = Path::new(&variable("CARGO_MANIFEST_DIR")).join("../../..");
-    for sources in ["Cargo.lock", "core", "net", "server/src", "server/admin", "server/console"] {
+    for sources in SOURCES {
         println!("cargo::rerun-if-changed={}", checkout.join(sources).display());
     }
 
