@@ -90,6 +90,10 @@ pub(crate) fn observe(
         | MetadataRecord::BrokerUnfenced { broker, .. }
         | MetadataRecord::BrokerStopping { broker, .. }
         | MetadataRecord::BrokerUnregistered { broker, .. } => {
+            // A broker that hands its partitions over is still there.
+            if matches!(record, MetadataRecord::BrokerFenced { .. }) {
+                balancer.absent_since.remove(broker);
+            }
             balancer.broker_changed(metadata, config, now, *broker);
         }
         MetadataRecord::PartitionChanged { change, .. }

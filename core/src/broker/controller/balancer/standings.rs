@@ -80,7 +80,7 @@ impl<'a> Standings<'a> {
     }
 
     fn is_gone(self, broker: BrokerId) -> bool {
-        !self.image.is_active(broker)
+        self.image.brokers().get(&broker).is_none_or(|it| it.fenced)
             && self.balancer.is_away_for(broker, self.config.heal_after_ms, self.now)
     }
 

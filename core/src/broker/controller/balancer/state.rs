@@ -19,7 +19,8 @@ const REPORTS_PER_INTERVAL: i64 = 3;
 pub(crate) struct Balancer {
     pub(super) next_tick: Instant,
     pub(super) next_round: Instant,
-    /// Since when each registered broker is not active, at the earliest since this controller is.
+    /// Since when each registered broker is fenced or stopping, at the earliest since this
+    /// controller is active.
     pub(super) absent_since: BTreeMap<BrokerId, Instant>,
     /// When a broker has last come or gone, or an operator has changed something. It ends a plan.
     pub(super) changed_at: Instant,
