@@ -13,6 +13,7 @@ use quipu_disk::test_mode::TestMode;
 use crate::console::flags::ConsoleFlags;
 use crate::dev::flags::DevArgs;
 use crate::generate::Generate;
+use crate::kept_logs::LogCommand;
 use crate::logs::LogFormat;
 use crate::restore::RestoreArgs;
 
@@ -35,6 +36,9 @@ pub(crate) enum Command {
     Local(LocalCommand),
     /// Prepare a new cluster from the remote storage of an old one.
     Restore(RestoreArgs),
+    /// List, print or remove the records that a broker has set aside.
+    #[command(subcommand)]
+    Log(LogCommand),
     /// Serve the web console for a cluster of Quipu or of any other Kafka.
     Console(console::ConsoleArgs),
     /// Generate shell completion or man pages.

@@ -13,6 +13,7 @@ mod endpoint;
 mod file_modes;
 mod generate;
 mod initial_users;
+mod kept_logs;
 mod lane_count;
 mod logs;
 mod memory_limit;
@@ -55,6 +56,7 @@ pub fn run(linking: Linking) -> ExitCode {
     match Command::read() {
         Command::Serve(args) => serve::run(&args),
         Command::Restore(args) => args.run(),
+        Command::Log(command) => command.run(),
         Command::Generate(what) => what.run(Cli::command()),
         Command::Local(LocalCommand::Dev(args)) => dev::run(&args),
         Command::Local(LocalCommand::DevBroker { disk, serve }) => {

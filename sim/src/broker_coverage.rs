@@ -274,6 +274,7 @@ impl UnderWay {
                 noted("directory: an older copy gets another id", "directory id")
             }
             StoreOp::KeepTail { .. } => noted("log: a diverged tail is kept", "diverged tail"),
+            StoreOp::ListKept => "kept records",
             StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {
                 trimmed(scene, *log, *start);

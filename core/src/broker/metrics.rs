@@ -49,6 +49,8 @@ pub struct Summary {
     pub is_disk_stalled: bool,
     /// The number of logs that could not be read or written for that long.
     pub failing_logs: usize,
+    /// The size of the records that are set aside.
+    pub set_aside_bytes: u64,
     /// The dead letters that this broker has written for share groups.
     pub dead_letters: u64,
     /// Its tries to write some that have failed.
@@ -196,6 +198,7 @@ impl Broker {
             disk: (fullest.free, fullest.total),
             offline_dirs: self.parts.logs.dirs.offline_reports(),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
+            set_aside_bytes: self.parts.logs.kept_bytes(),
             failing_logs: self.parts.logs.failing.lasting().len(),
             remote: self.parts.remote.is_in_use().then_some(self.parts.remote.counts),
             remote_problems: self.parts.remote.problems.all(),

@@ -6,11 +6,11 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::checkpoint_progress::Stage;
-use crate::broker::partitions::compaction_reports;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTask;
 use crate::broker::partitions::usage_reports;
+use crate::broker::partitions::{compaction_reports, kept_records};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
@@ -38,6 +38,7 @@ pub(crate) fn start_timers(metadata: &Metadata, logs: &mut Logs, step: &mut Step
     for task in all.iter().chain(shared) {
         logs.tasks.again(step.now.mono.after_ms(period_ms(metadata, *task)), *task);
     }
+    logs.watch_kept(step.now.mono);
 }
 
 /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
@@ -74,6 +75,7 @@ fn period_ms(metadata: &Metadata, task: PeriodicTask) -> i64 {
         PeriodicTask::Compaction => metadata.config().cleaner.backoff_ms,
         PeriodicTask::CompactionReports => metadata.config().cleaner.backoff_ms.clamp(250, 15_000),
         PeriodicTask::UsageReport => 0,
+        PeriodicTask::KeptRecords => kept_records::CHECK_MS,
     }
     .max(1)
 }
@@ -101,6 +103,10 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
         }
         PeriodicTask::HighWatermarks => {
             logs.keep_high_watermarks(metadata, step);
+            return false;
+        }
+        PeriodicTask::KeptRecords => {
+            logs.list_kept(step);
             return false;
         }
         PeriodicTask::Followers

@@ -72,6 +72,13 @@ const AHEAD: &str = "quipu.logs.ahead";
 const AHEAD_DOC: &str =
     "Logs with committed records that their leaders lack, separated by semicolons. Not a setting.";
 
+const UNCLAIMED: &str = "quipu.unclaimed.logs";
+const UNCLAIMED_DOC: &str =
+    "Logs that are set aside, and may be the only copy, one a line. Not a setting.";
+
+const SET_ASIDE: &str = "quipu.records.set.aside";
+const SET_ASIDE_DOC: &str = "Other records that are set aside, one path a line. Not a setting.";
+
 /// The voters of the metadata quorum. `quipu.voters` may still name brokers whose votes were
 /// removed.
 const QUORUM: &str = "quipu.quorum.voters";
@@ -101,6 +108,7 @@ const TRAFFIC_DOC: &str =
 /// Returns those of the `names` that are shown only to a request that names them.
 pub(crate) fn named_entries(
     metadata: &Metadata,
+    logs: &Logs,
     history: &History,
     names: &[String],
 ) -> Vec<ConfigEntry> {
@@ -110,6 +118,14 @@ pub(crate) fn named_entries(
     if is_named(HISTORY) {
         let lines = history.events().map(|event| format!("{event}\n")).collect();
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
+    }
+    if is_named(UNCLAIMED) {
+        let paths = logs.unclaimed_logs(metadata.image()).join("\n");
+        entries.push(entry(UNCLAIMED, Kind::String, paths, UNCLAIMED_DOC));
+    }
+    if is_named(SET_ASIDE) {
+        let paths = logs.other_kept(metadata.image()).join("\n");
+        entries.push(entry(SET_ASIDE, Kind::String, paths, SET_ASIDE_DOC));
     }
     if is_named(EXPECTED) {
         let ids = list(metadata.expected_voters().into_iter().flatten());

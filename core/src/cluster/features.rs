@@ -22,6 +22,7 @@
 //! | 11 | 12 | share groups write to dead-letter topics |
 //! | 12 | 13 | the balancer and added voters, with snapshot format 8; reports of disks and sizes |
 //! | 13 | 14 | the catalog of the remote storage, with snapshot format 9; commit markers that name the next partition |
+//! | 14 | 15 | deleted topics, recoveries and the settings of brokers, with snapshot format 10; copies in elections; checks before a replication factor is lowered |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
 //! brokers have new messages.
@@ -82,8 +83,10 @@ impl FeatureLevel {
 
     /// The level from which on the metadata may have the catalog of the remote storage.
     pub const REMOTE_STORAGE: FeatureLevel = FeatureLevel(13);
+    /// The level from which on the metadata has what a broker must know before it deletes records.
+    pub const SAFEGUARDS: FeatureLevel = FeatureLevel(14);
     /// The newest level that this release supports.
-    pub const NEWEST: FeatureLevel = FeatureLevel::REMOTE_STORAGE;
+    pub const NEWEST: FeatureLevel = FeatureLevel::SAFEGUARDS;
 
     /// Returns the oldest peer protocol that every broker of a cluster at this level supports.
     pub fn oldest_protocol(self) -> u16 {

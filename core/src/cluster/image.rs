@@ -12,6 +12,7 @@ use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
 use crate::cluster::remote::remote_log::RemoteCatalog;
+use crate::cluster::safeguards::Safeguards;
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::client_metrics::SubscriptionConfigs;
 use crate::config::group_protocols::GroupOverrides;
@@ -69,6 +70,9 @@ pub struct MetadataImage {
     /// Only snapshots of format 9 have it.
     #[serde(skip)]
     pub(super) remote: RemoteCatalog,
+    /// Only snapshots of format 10 have them.
+    #[serde(skip)]
+    pub(super) safeguards: Safeguards,
 }
 
 /// A topic.
@@ -241,6 +245,9 @@ impl MetadataImage {
 
     fn topic_deleted(&mut self, id: TopicId) {
         if let Some(topic) = self.topics.remove(&id) {
+            if self.level >= FeatureLevel::SAFEGUARDS {
+                self.safeguards.topic_deleted(id);
+            }
             self.names.remove(&topic.name);
             self.balancer.topic_deleted(id);
             self.remote.topic_deleted(id);
@@ -316,6 +323,17 @@ impl MetadataImage {
     #[inline]
     pub fn remote(&self) -> &RemoteCatalog {
         &self.remote
+    }
+
+    /// Returns what a broker must know before it deletes records.
+    pub fn safeguards(&self) -> &Safeguards {
+        &self.safeguards
+    }
+
+    /// Returns the leader epoch since which the leaders of a partition have had all of its committed
+    /// records. An unclean election or a recovery of the quorum may have left older ones behind.
+    pub fn complete_since(&self, log: LogId) -> LeaderEpoch {
+        self.unclean_election(log).unwrap_or_default().max(self.safeguards.first_leader_epoch)
     }
 
     /// Returns the topic with this name.

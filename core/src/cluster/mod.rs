@@ -28,6 +28,7 @@ pub mod records;
 pub mod registered_broker;
 pub mod remote;
 pub(crate) mod restored_image;
+pub mod safeguards;
 pub mod snapshot;
 pub mod topics;
 pub mod view;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::cluster::balancer::state::BalancerState;
 use crate::cluster::features::FeatureLevel;
@@ -13,6 +13,8 @@ use crate::cluster::registered_broker::Registration;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 
+/// Format 9, followed by the safeguards. It is written from feature level 14 on.
+const GUARDED: u8 = 10;
 /// Format 8, followed by the catalog of the remote storage. It is written only if there is one.
 const TIERED: u8 = 9;
 
@@ -48,7 +50,7 @@ const NO_RUNS: &[u8] = &[1, 0, 0, 0];
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The snapshot has this unknown format, or is empty.
-    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {TIERED}")]
+    #[error("the metadata snapshot has format {0:?}, this version reads {ALONE} to {GUARDED}")]
     UnknownFormat(Option<u8>),
     /// The bytes do not fit their format.
     #[error("the metadata snapshot cannot be read: {0}")]
@@ -67,13 +69,12 @@ impl MetadataImage {
         let parts = (self, &self.security, &self.group_configs, &self.compaction_watermarks);
         let balanced = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
 
+        let tiered = (balanced, &self.remote);
+        if self.level >= FeatureLevel::SAFEGUARDS {
+            return encode_large(&(tiered, &self.safeguards), start(GUARDED));
+        }
         if self.remote.owner.is_some() {
-            // The catalog may take tens of megabytes, and a buffer that doubles would take twice that.
-            let tiered = (balanced, &self.remote);
-            let mut bytes = start(TIERED);
-            bytes.reserve_exact(postcard::experimental::serialized_size(&tiered).unwrap_or(0));
-
-            return postcard::to_extend(&tiered, bytes).expect("an image has a postcard form");
+            return encode_large(&tiered, start(TIERED));
         }
         if self.balancer != BalancerState::default() || !self.added_voters.is_empty() {
             return postcard::to_extend(&balanced, start(BALANCED))
@@ -112,6 +113,10 @@ impl MetadataImage {
     /// Decodes a snapshot.
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
+            Some((&GUARDED, body)) => decode_balanced(body).and_then(|(image, rest)| {
+                let (remote, safeguards) = postcard::from_bytes(rest)?;
+                Ok(MetadataImage { remote, safeguards, ..image })
+            }),
             Some((&TIERED, body)) => decode_balanced(body).and_then(|(image, rest)| {
                 Ok(MetadataImage { remote: postcard::from_bytes(rest)?, ..image })
             }),
@@ -152,6 +157,12 @@ impl MetadataImage {
 
         read.map_err(SnapshotError::Malformed)
     }
+}
+
+/// The catalog may take tens of megabytes, and a buffer that doubles would take twice that.
+fn encode_large(fields: &impl Serialize, mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.reserve_exact(postcard::experimental::serialized_size(fields).unwrap_or(0));
+    postcard::to_extend(fields, bytes).expect("an image has a postcard form")
 }
 
 /// Decodes the fields of format 8. Returns the bytes after them, too.

@@ -194,6 +194,11 @@ impl Following {
         self.leader
     }
 
+    /// Returns whether the leader has confirmed that this log is a prefix of its own.
+    pub fn is_reconciled(&self) -> bool {
+        self.reconciled
+    }
+
     /// Returns the epoch in which it follows.
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, WriteSequence};
+use quipu_protocol::ids::{LeaderEpoch, LogDirId, LogId, Offset, WriteSequence};
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::Batch;
 use quipu_protocol::time::Timestamp;
@@ -50,7 +50,7 @@ pub enum StoreOp {
         to: Offset,
     },
     /// Copies the records that a `Truncate` is about to remove into a `.diverged` file beside the
-    /// segments, durably. On a full disk they are not kept.
+    /// segments, durably. On a full disk, that truncation fails and tries this again.
     KeepTail {
         /// The log.
         log: LogId,
@@ -117,13 +117,12 @@ pub enum StoreOp {
         /// The log.
         log: LogId,
     },
-    /// Removes a log and its files.
+    /// Removes a log. Its truncated tails are kept in a directory whose name ends with `.aside`.
     Remove {
         /// The log.
         log: LogId,
     },
-    /// Removes a log that another directory has taken over. Its `.damaged` and `.diverged` files
-    /// are kept in a directory whose name ends with `.aside`.
+    /// Does the same for a log that another directory has taken over.
     Vacate {
         /// The log.
         log: LogId,
@@ -177,6 +176,8 @@ pub enum StoreOp {
     Place(PlacementChanges),
     /// Forgets [`Recovered::crash`], because no election depends on it any more. Each lane gets it.
     ForgetCrash,
+    /// Looks at the records that are set aside, since an operator may have removed some.
+    ListKept,
     /// Writes the index files and leader epoch files of these logs, and releases memory and disk
     /// space that a log needs only while it is being written. Recovery works without these files.
     Tidy {
@@ -218,6 +219,7 @@ impl StoreOp {
             | StoreOp::Directory { .. }
             | StoreOp::Place(_)
             | StoreOp::ForgetCrash
+            | StoreOp::ListKept
             | StoreOp::Tidy { .. }
             | StoreOp::Checkpoint { .. } => None,
         }
@@ -256,6 +258,8 @@ pub struct Stored {
     pub more: bool,
     /// The segments that `Replace` has put in their places.
     pub replaced: Vec<(LogId, CleanedSegment)>,
+    /// All records that are set aside in the directory, if they may have changed.
+    pub set_aside: Option<Vec<KeptRecords>>,
     /// Free bytes on the volume after the round.
     pub free_bytes: u64,
     /// The size of the volume in bytes.
@@ -314,6 +318,8 @@ pub struct Recovered {
     pub lost_ends: BTreeMap<LogId, SyncedEnd>,
     /// The damage that reads of an earlier run have met, and that is still there.
     pub unreadable: BTreeMap<LogId, String>,
+    /// The records that are set aside, in each directory.
+    pub set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
     /// The logs, by id.
     pub logs: Vec<RecoveredLog>,
     /// The election state of the metadata quorum that was written last, `None` if there is none, or
@@ -473,3 +479,16 @@ pub struct Found {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("quorum-state is damaged in both of its places")]
 pub struct BothSlotsDamaged;
+
+/// A file or a directory with records that were set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeptRecords {
+    /// Its path in the log directory.
+    pub path: String,
+    /// The log that the records were in. A journal has those of several.
+    pub log: Option<LogId>,
+    /// The size of its files with records.
+    pub bytes: u64,
+    /// Whether it is a directory that has the segments of its log.
+    pub is_whole_log: bool,
+}

@@ -34,8 +34,12 @@ const DAMAGED: &str = "quipu.damaged.partitions";
 const LOSSES: &str = "quipu.lost.records";
 const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
+const UNCLAIMED: &str = "quipu.unclaimed.logs";
+const SET_ASIDE: &str = "quipu.records.set.aside";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 18] = [
+const REPORTED_CONFIGS: [&str; 20] = [
+    UNCLAIMED,
+    SET_ASIDE,
     DECOMMISSIONING,
     EXPECTED_VOTERS,
     MAINTENANCE,
@@ -93,6 +97,10 @@ pub struct BrokerReport {
     pub diverged: Vec<String>,
     /// Descriptions of its logs that are offline because their leaders lack committed records.
     pub ahead: Vec<String>,
+    /// The paths of the logs that it has set aside, and that may be the only copy of their records.
+    pub unclaimed_logs: Vec<String>,
+    /// The paths of the other records that it has set aside.
+    pub set_aside: Vec<String>,
     /// `offsets.topic.replication.factor`, if somebody has set it.
     pub offsets_factor: Option<usize>,
     /// True if the user may not ask for the report. The other fields say nothing then.
@@ -110,6 +118,7 @@ impl BrokerReport {
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
         let words = |name: &str| values.get(name).cloned().flatten().unwrap_or_default();
+        let lines = |name: &str| words(name).lines().map(str::to_string).collect();
         let descriptions =
             |name: &str| words(name).split_terminator("; ").map(str::to_string).collect();
 
@@ -141,12 +150,14 @@ impl BrokerReport {
                 .and_then(number)
                 .zip(values.get(DISK_RESERVE).and_then(number)),
             is_stalled: words(STALLED) == "true",
-            remote_problems: words(REMOTE_PROBLEMS).lines().map(str::to_string).collect(),
-            offline_dirs: words(OFFLINE_DIRS).lines().map(str::to_string).collect(),
+            remote_problems: lines(REMOTE_PROBLEMS),
+            offline_dirs: lines(OFFLINE_DIRS),
             failing: words(FAILING).split(',').filter_map(partition).collect(),
             losses: descriptions(LOSSES),
             diverged: descriptions(DIVERGED),
             ahead: descriptions(AHEAD),
+            unclaimed_logs: lines(UNCLAIMED),
+            set_aside: lines(SET_ASIDE),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
             offsets_factor: words(OFFSETS_FACTOR).parse().ok(),
             is_denied,

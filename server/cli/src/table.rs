@@ -1,7 +1,7 @@
 //! Text for a terminal: tables, lists, and the escaping of control characters.
 
 /// Formats rows below a header, with two spaces between columns and no spaces at the end of a line.
-pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
+pub fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let rows = &printable_rows(rows);
     let cell = |row: &[String], i: usize| row.get(i).map_or(0, |c| c.chars().count());
     let widths: Vec<usize> = head
@@ -43,7 +43,7 @@ pub(crate) fn printable_rows(rows: &[Vec<String>]) -> Vec<Vec<String>> {
 
 /// Escapes the control characters of a whole output, except for line breaks and tabs. JSON keeps
 /// its meaning.
-pub(crate) fn printable_lines(text: &str) -> String {
+pub fn printable_lines(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
 
     for character in text.chars() {

@@ -33,6 +33,12 @@ pub(super) fn write(
     quorum(page, summary);
     network(page, node);
     resources(page, node, summary);
+    stored_records(page, summary);
+}
+
+fn stored_records(page: &mut Page, summary: &Summary) {
+    page.gauge("quipu_set_aside_bytes", "Records that wait for an operator's decision.")
+        .one(summary.set_aside_bytes);
 }
 
 fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMetrics]) {

@@ -140,7 +140,7 @@ fn described(
                 ));
                 entries.extend(status_configs::remote_entry(&parts.remote));
                 let named = configuration_keys.as_deref().unwrap_or_default();
-                entries.extend(status_configs::named_entries(metadata, history, named));
+                entries.extend(status_configs::named_entries(metadata, logs, history, named));
 
                 let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
                 (

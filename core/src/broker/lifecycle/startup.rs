@@ -93,14 +93,13 @@ fn open_partitions(
         }
     }
 
-    for (stray, found) in logs {
+    for found in logs.values() {
         stray_logs::remove_stray_log(
             &parts.metadata,
             &parts.metadata_log,
             &mut parts.logs,
             step,
-            stray,
-            found.known_at,
+            found,
         );
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::{groups, share_state};
-use crate::broker::partitions::roles;
+use crate::broker::partitions::{log_removal, roles};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::ids::TopicId;
@@ -14,8 +14,9 @@ pub(super) fn remove_topic(
     id: TopicId,
     name: Option<String>,
 ) {
+    let proof = log_removal::prove_deleted(parts.metadata.image(), id);
     for log in parts.logs.logs_of(id) {
-        roles::remove_log(parts, step, log, "the topic has been deleted");
+        roles::remove_log(parts, step, log, proof.clone(), "the topic has been deleted");
     }
 
     parts.logs.counters.produced.remove(&id);

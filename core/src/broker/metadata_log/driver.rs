@@ -13,6 +13,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::{batches, current_voters, fetches, snapshots};
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
@@ -290,7 +291,7 @@ fn truncate_metadata(parts: &mut Parts, step: &mut StepContext, to: Offset) {
     let end = metadata.log.end();
     metadata.log.truncate(to, tails);
     let undecided = metadata.waiters.take_beyond(to);
-    logs.lanes.store(step, StoreOp::Truncate { log: LogId::METADATA, to });
+    logs.lanes.store(step, Deletion::Uncommitted(to).of(LogId::METADATA));
     parts.metadata.truncate(to);
     current_voters::voters_changed(&parts.metadata, metadata_log, lifecycle);
     if !is_reported {

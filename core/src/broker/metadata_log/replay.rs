@@ -20,6 +20,7 @@ use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
 use crate::broker::metadata_log::{batches, join_quorum};
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
@@ -217,7 +218,7 @@ fn begin_behind_snapshot(
     log.restart(*at, Some(*epoch), tails);
 
     let truncations = log.truncations();
-    let op = StoreOp::Restart { log: LogId::METADATA, at: *at, epoch: Some(*epoch) };
+    let op = Deletion::Superseded(*at, Some(*epoch)).of(LogId::METADATA);
     logs.lanes.append(step, op, *at, truncations);
 }
 

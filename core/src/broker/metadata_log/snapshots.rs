@@ -11,6 +11,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::current_voters;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Kept;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::peers::forwarding::DEPOSED;
@@ -45,7 +46,7 @@ pub(crate) fn trim_metadata(logs: &mut Logs, step: &mut StepContext, to: Offset)
     log.roll_next();
     if log.raise_start(to) {
         log.trim_tail(&mut logs.tails);
-        logs.lanes.store(step, StoreOp::Trim { log: LogId::METADATA, start: to });
+        logs.lanes.store(step, Deletion::BelowStart(to).of(LogId::METADATA));
     }
 }
 
@@ -97,7 +98,7 @@ pub(crate) fn begin_at_snapshot(
     replica.heard = (of.end, Offset(0));
 
     let truncations = replica.log.truncations();
-    let op = StoreOp::Restart { log: LogId::METADATA, at: of.end, epoch: Some(of.epoch) };
+    let op = Deletion::Superseded(of.end, Some(of.epoch)).of(LogId::METADATA);
     logs.lanes.append(step, op, of.end, truncations);
     step.info(format!(
         "the metadata log ended at offset {end}, but its leader has already deleted the records \
@@ -158,7 +159,7 @@ pub(crate) fn keep_snapshot(metadata: &Metadata, logs: &mut Logs, step: &mut Ste
     logs.lanes.store(step, StoreOp::Snapshot { log: LogId::METADATA, at, epoch, bytes });
     replica.log.raise_start(at);
     replica.log.trim_tail(&mut logs.tails);
-    logs.lanes.store(step, StoreOp::Trim { log: LogId::METADATA, start: at });
+    logs.lanes.store(step, Deletion::BelowStart(at).of(LogId::METADATA));
     logs.tasks.snapshot_made();
 }
 

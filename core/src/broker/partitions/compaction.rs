@@ -15,6 +15,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::compaction_state::{Current, Stage};
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
@@ -202,7 +203,11 @@ impl Logs {
         let dir = self.lanes.placements.dir_of(log);
         let is_same_dir = self.compactions.current.is_some_and(|current| current.dir == dir);
         if self.partitions.contains_key(&log) && is_same_dir && self.dirs.get(dir).is_online() {
-            self.lanes.store_and_wait(step, StoreOp::Replace { log, with }, Completion::Replaced);
+            self.lanes.store_and_wait(
+                step,
+                Deletion::Compacted(with).of(log),
+                Completion::Replaced,
+            );
         } else {
             self.segment_placed(step);
         }

@@ -3,11 +3,12 @@
 //! A diverging tail was never committed, unless the other disks have lost it without a trace and
 //! elected a leader while this broker was away. Only a restart can bring such a loss to light. So
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
-//! an unclean election has given it up.
+//! an unclean election or a recovery of the quorum may have given it up.
 
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::log_removal::Contents;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::truncation_reports;
 use crate::broker::step_context::StepContext;
@@ -33,7 +34,9 @@ impl Logs {
             has_restarted_voter(metadata, lifecycle)
                 && metadata.records_beyond(from).any(is_made_by_user)
         } else {
-            partition.copy.is_none() && has_restarted_leader(metadata, log, partition.appended_at)
+            partition.copy.is_none()
+                && (has_restarted_leader(metadata, log, partition.appended_at)
+                    || Contents::of(partition).may_be_left_behind(metadata.image(), log))
         };
         let meaning = "They were never acknowledged with acks=all, unless the disks of other \
                        brokers have lost synced data";
@@ -54,6 +57,21 @@ impl Logs {
         );
     }
 
+    /// Keeps a log that is about to be copied anew, if its leader may lack committed records of it.
+    pub(crate) fn keep_uncompared_log(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+
+        if Contents::of(partition).may_be_left_behind(metadata.image(), log) {
+            let meaning = "The leader may have some of them: the logs could not be compared";
+            self.keep_tail(step, log, partition.log.start(), meaning);
+        }
+    }
+
     fn keep_tail(
         &mut self,
         step: &mut StepContext,
@@ -72,7 +90,7 @@ impl Logs {
             names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
         let description = format!(
             "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in \
-             {file} if the disk has room. {meaning}",
+             {file}. {meaning}",
             partition.topic,
             log.partition,
             truncation_reports::offsets_were(from, to)

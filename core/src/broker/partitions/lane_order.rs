@@ -1,6 +1,7 @@
 //! What the broker orders from its lanes, and the orders that wait while a log changes its
 //! directory.
 
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;
@@ -89,7 +90,7 @@ impl MovingLog {
         let without_notes = pause.deferred.drain(..).map(|deferred| match deferred {
             Deferred::Order(Order::Append { op, .. }) => Deferred::Order(Order::Store(op)),
             Deferred::Order(Order::Trim(start)) => {
-                Deferred::Order(Order::Store(StoreOp::Trim { log, start }))
+                Deferred::Order(Order::Store(Deletion::BelowStart(start).of(log)))
             }
             other => other,
         });

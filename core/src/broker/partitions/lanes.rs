@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::disk_speed::LaneSpeeds;
 use crate::broker::partitions::lane::{Completion, Lane};
 use crate::broker::partitions::lane_order::{Deferred, MovingLog, Order};
@@ -208,7 +209,7 @@ impl Lanes {
                 self.get(id).note_append(log, end, truncations);
             }
             Order::Trim(start) => {
-                self.store_in(step, id, StoreOp::Trim { log, start });
+                self.store_in(step, id, Deletion::BelowStart(start).of(log));
                 self.get(id).note_trim(log, start);
             }
             Order::Fetched { bytes, is_in_sync } => self.get(id).note_fetched(bytes, is_in_sync),

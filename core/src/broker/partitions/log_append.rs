@@ -1,6 +1,7 @@
 //! Appending a batch to a log, and sending it to the disk.
 
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_answers::AnswerPart;
@@ -101,7 +102,7 @@ impl Logs {
         let op = StoreOp::Append { log, batches: vec![batch], roll: appended.roll };
         self.lanes.append(step, op, appended.end, truncations);
         if appended.roll && start == appended.base {
-            self.lanes.store(step, StoreOp::Trim { log, start });
+            self.lanes.store(step, Deletion::BelowStart(start).of(log));
         }
     }
 }

@@ -4,6 +4,7 @@
 use crate::broker::interface::Effect;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::moves;
@@ -76,7 +77,7 @@ pub(crate) fn open_dirs(metadata: &Metadata, logs: &mut Logs, step: &mut StepCon
 fn remove_duplicate(logs: &mut Logs, step: &mut StepContext, log: LogId, dir: LogDirId) {
     let placement = logs.lanes.placements.get(log);
     if placement.is_some_and(|placed| [placed.target, placed.former].contains(&Some(dir))) {
-        logs.lanes.store_copy(step, log, dir, StoreOp::Vacate { log });
+        logs.lanes.store_copy(step, log, dir, Deletion::InOtherDirectory.of(log));
         return;
     }
 

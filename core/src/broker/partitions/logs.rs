@@ -19,13 +19,13 @@ use crate::broker::partitions::task_schedule::PeriodicTasks;
 use crate::broker::partitions::truncation_reports::Truncations;
 use crate::caller::ReplyTo;
 use crate::config::BrokerConfig;
-use crate::ids::{LogId, Offset, TopicId};
+use crate::ids::{LogDirId, LogId, Offset, TopicId};
 use crate::log::Log;
 use crate::log::tail::TailSpace;
 use crate::replica::overload::FollowerLags;
 use crate::replica::refused_batches::Gaps;
 use crate::storage::lanes::LaneLayout;
-use crate::storage::ops::Recovered;
+use crate::storage::ops::{KeptRecords, Recovered};
 use crate::wire::Response;
 
 /// The partitions on this broker, and their disk.
@@ -43,6 +43,8 @@ pub(crate) struct Logs {
     pub(crate) damaged: DamagedLogs,
     pub(crate) reports: LogReports,
     pub(crate) truncations: Truncations,
+    /// The records that are set aside, in each directory.
+    pub(super) set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
     pub(crate) compactions: Compactions,
     pub(crate) truncate_retries: TruncateRetries,
     /// The logs whose high watermark has advanced in this step.
@@ -97,6 +99,7 @@ impl Logs {
                 found.damaged_journal.take(),
                 std::mem::take(&mut found.lost_ends),
             ),
+            set_aside: std::mem::take(&mut found.set_aside),
             compactions: Compactions::default(),
             truncate_retries: TruncateRetries::default(),
             moved: BTreeSet::new(),

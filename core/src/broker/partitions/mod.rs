@@ -9,7 +9,10 @@ pub(super) mod compaction;
 pub(super) mod compaction_reports;
 pub(super) mod compaction_state;
 pub(super) mod damaged_logs;
+pub(crate) mod deletions;
 pub(super) mod disk_errors;
+pub(crate) mod kept_records;
+pub(crate) mod log_removal;
 
 pub(super) mod disk_speed;
 pub(super) mod disk_stall;

@@ -3,6 +3,7 @@
 
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::lane_order::Pause;
 use crate::broker::partitions::log_loads::{LoadPurpose, Loads};
@@ -195,7 +196,7 @@ fn begin_copy_at(logs: &mut Logs, step: &mut StepContext, at: Offset, epoch: Opt
     let Some(Move { log, has_old_batches, .. }) = logs.moves.current else { return };
 
     if at > Offset(0) || has_old_batches {
-        write(logs, step, StoreOp::Restart { log, at, epoch });
+        write(logs, step, Deletion::Superseded(at, epoch).of(log));
     }
 }
 
@@ -260,7 +261,7 @@ fn copy_rest(metadata: &Metadata, logs: &mut Logs, loads: &mut Loads, step: &mut
     }
 
     write(logs, step, StoreOp::Producers { log, at: end, table: producers });
-    write(logs, step, StoreOp::Trim { log, start });
+    write(logs, step, Deletion::BelowStart(start).of(log));
     write(logs, step, StoreOp::Compacted { log, to: compacted_to });
     write(logs, step, StoreOp::Tidy { logs: vec![log] });
     write(logs, step, StoreOp::Checkpoint { clean: false });

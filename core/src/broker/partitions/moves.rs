@@ -11,6 +11,7 @@
 use crate::broker::interface::Effect;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane_order::MovingLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::move_state::{Move, Stage};
@@ -68,7 +69,7 @@ fn abandon(logs: &mut Logs, step: &mut StepContext, target: Option<LogDirId>) ->
     let Move { log, from, to, .. } = current;
 
     logs.lanes.placements.set(log, Placement { dir: from, target, former: Some(to) });
-    logs.lanes.store_copy(step, log, to, StoreOp::Remove { log });
+    logs.lanes.store_copy(step, log, to, Deletion::UnfinishedMove.of(log));
     logs.lanes.end_move(step);
     Some(current)
 }
@@ -243,7 +244,7 @@ pub(super) fn placements_stored(logs: &mut Logs, step: &mut StepContext) {
 
     step.emit(Effect::Placed { log, dir: Some(to) });
     logs.lanes.get(logs.lanes.layout.of_log(from, log)).forget(log);
-    logs.lanes.store_copy(step, log, from, StoreOp::Vacate { log });
+    logs.lanes.store_copy(step, log, from, Deletion::InOtherDirectory.of(log));
     logs.lanes.end_move(step);
     logs.trim_again(step, log);
 

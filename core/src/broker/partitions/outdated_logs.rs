@@ -12,6 +12,7 @@
 
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::truncate_retry;
@@ -56,6 +57,7 @@ impl Logs {
             // The same is true of an incomplete copy.
             self.abandon_copy(step, log);
             self.damaged.forget(log);
+            self.keep_uncompared_log(metadata, step, log);
             self.begin_copy(step, log, why);
         }
         self.begin_as_compacted(metadata, step, log);
@@ -133,7 +135,7 @@ impl Logs {
             *copy = LogCopy::Finishing;
             self.lanes.store_and_wait(
                 step,
-                StoreOp::FinishCopy { log },
+                Deletion::CopiedAnew.of(log),
                 Completion::CopyFinished(log),
             );
         }
@@ -160,7 +162,7 @@ impl Logs {
         let Some(LogCopy::Fetching { outdated, .. }) = copy else { return false };
 
         self.exchange_log(log, *outdated);
-        self.lanes.store(step, StoreOp::AbandonCopy { log });
+        self.lanes.store(step, Deletion::UnfinishedCopy.of(log));
         // The disk may have records that were not flushed when the copy began.
         truncate_retry::truncate_on_disk(self, step, log);
         true

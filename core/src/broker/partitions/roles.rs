@@ -6,7 +6,9 @@ use crate::broker::interface::Note;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::log_placement;
+use crate::broker::partitions::log_removal::{self, Contents, Proof};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
@@ -46,14 +48,24 @@ pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: L
     let Some(state) = parts.metadata.image().partition(log) else { return };
     let here = parts.logs.partitions.contains_key(&log);
     if !state.replicas.contains(&parts.metadata.me()) {
-        if here {
-            step.info(Subject::log(log).line(format!(
-                "removing the log {log:?}: it is not assigned to this broker any more"
-            )));
+        if let Some(replica) = parts.logs.partitions.get(&log) {
+            let proof = Contents::of(replica).prove_reassigned(parts.metadata.image(), log);
+            if proof.is_ok() {
+                step.info(Subject::log(log).line(format!(
+                    "removing the log {log:?}: it is not assigned to this broker any more"
+                )));
+            }
+
             // The other replicas have what was appended here, or may have it, so no client is
             // told that it is missing.
             give_up_role(parts, step, log, Waiting::Fails);
-            remove_log(parts, step, log, "the partition is not assigned to this broker any more");
+            remove_log(
+                parts,
+                step,
+                log,
+                proof,
+                "the partition is not assigned to this broker any more",
+            );
         }
 
         return;
@@ -69,11 +81,17 @@ pub(crate) fn settle_partition(parts: &mut Parts, step: &mut StepContext, log: L
     take_role(parts, step, log, &state);
 }
 
-/// Removes a partition and its files, and refuses the requests that wait for it with the reason
-/// `why`.
-pub(crate) fn remove_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) {
+/// Removes a partition, with its files if there is a proof. Refuses the requests that wait for it
+/// with the reason `why`.
+pub(crate) fn remove_log(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    log: LogId,
+    proof: Proof,
+    why: &str,
+) {
     if close_log(parts, step, log, why).is_some() {
-        log_placement::take_out(&mut parts.logs, step, StoreOp::Remove { log });
+        log_removal::remove_or_keep(&mut parts.logs, step, log, proof);
     }
 }
 
@@ -376,8 +394,8 @@ fn may_copy_again(
     let leader = state.leader.map_or(-1, |leader| leader.0);
     step.warn(Subject::partition(&topic, log.partition).line(format!(
         "{topic}-{}: the damaged log is copied again from broker {leader}. If it has files, they \
-         are kept in a directory whose name ends with .aside: delete that once this broker is in \
-         sync",
+         are kept in a directory whose name ends with .aside: `quipu log remove` deletes that once \
+         this broker is in sync",
         log.partition
     )));
     make_log(parts, step, log, topic);
@@ -401,7 +419,7 @@ fn recreate_replaced(
 
     let path = parts.logs.dir_of(log).path.clone();
     let Some(topic) = close_log(parts, step, log, "its disk was replaced") else { return false };
-    log_placement::take_out(&mut parts.logs, step, StoreOp::Remove { log });
+    log_placement::take_out(&mut parts.logs, step, Deletion::DiskReplaced.of(log));
 
     let subject = Subject::partition(&topic, log.partition);
     let was = format!("{topic}-{} was on the replaced disk of {path}", log.partition);

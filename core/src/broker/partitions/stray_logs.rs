@@ -1,58 +1,62 @@
-//! Stray logs, which a start finds on disk but the metadata does not assign to this broker: those
-//! of deleted topics are removed, and those that are newer than the metadata are kept.
+//! Stray logs, which a start finds on disk but the metadata does not assign to this broker.
 
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::log_placement;
+use crate::broker::partitions::deletions::Deletion;
+use crate::broker::partitions::log_removal::{self, Contents, Doubt, Proof};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LeaderEpoch, LogId, Offset};
-use crate::storage::ops::StoreOp;
+use crate::storage::ops::RecoveredLog;
 
-/// Removes a stray log if its topic was deleted, or if other brokers have the partition. A log
-/// that is newer than the metadata was never deleted: the metadata is an older copy, and the
-/// records are set aside.
+/// Removes a stray log if its topic was deleted, or if other brokers have taken it over. Otherwise
+/// sets it aside.
 pub(crate) fn remove_stray_log(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
     logs: &mut Logs,
     step: &mut StepContext,
-    log: LogId,
-    known_at: Option<(Offset, LeaderEpoch)>,
+    found: &RecoveredLog,
 ) {
-    let metadata_end = metadata.position().0;
-    let is_known = metadata.image().topic_by_id(log.topic).is_some();
-    if is_known || known_at.is_some_and(|at| has_metadata(metadata, metadata_log, logs, at)) {
+    let log = found.log;
+    let proof = prove_unneeded(metadata, metadata_log, logs, found);
+
+    if proof.is_ok() {
         step.info(Subject::log(log).line(format!(
             "removing the log {log:?}: its topic has been deleted, or it has other replicas"
         )));
-        log_placement::take_out(logs, step, StoreOp::Remove { log });
-        return;
+    }
+    log_removal::remove_or_keep(logs, step, log, proof);
+}
+
+fn prove_unneeded(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    logs: &Logs,
+    found: &RecoveredLog,
+) -> Proof {
+    let image = metadata.image();
+    let topic = found.log.topic;
+    if image.safeguards().is_deleted(topic) {
+        return Ok(Deletion::TopicDeleted);
+    }
+    if found.known_at.is_some_and(|at| !has_metadata(metadata, metadata_log, logs, at)) {
+        return Err(Doubt::NewerThanMetadata);
     }
 
-    let when =
-        known_at.map_or("at an unknown time".into(), |(at, _)| format!("at metadata offset {at}"));
-    logs.truncations.diverged(
-        log,
-        format!(
-            "the cluster's metadata lacks a topic of which this broker had records. They are kept \
-             in the directory *-{}-{}.*.aside, whose name begins with the topic's",
-            log.partition, log.topic
-        ),
-    );
+    if image.topic_by_id(topic).is_none() {
+        // A directory without its metadata may even be that of another cluster.
+        let has_had_topic = found.known_at.is_some() && !logs.reports.has_lost_metadata();
+        return match has_had_topic {
+            true => log_removal::prove_deleted(image, topic),
+            false => Err(Doubt::UnknownPartition),
+        };
+    }
 
-    step.warn(Subject::log(log).line(format!(
-        "the metadata on this broker ends at offset {metadata_end} and does not contain the log \
-         {}-{}, which was created {when}: probably an older copy of the metadata was restored. \
-         The log is not deleted, but set aside in the directory whose name ends with \
-         {}-{}.*.aside. To get it back, restore the newer __cluster_metadata, remove .*.aside from \
-         the name, delete the file recovery-point, and start once with --rescan. Otherwise \
-         delete that directory",
-        log.topic, log.partition, log.partition, log.topic
-    )));
-
-    log_placement::take_out(logs, step, StoreOp::SetAside { log });
+    let last_epoch = found.epochs.last().filter(|_| found.start < found.end).map(|it| it.epoch);
+    let contents = Contents { last_epoch, compared_in: None, is_offline: found.damage.is_some() };
+    contents.prove_reassigned(image, found.log)
 }
 
 /// Returns whether this broker's metadata includes the metadata that ended at this offset and
@@ -67,10 +71,6 @@ fn has_metadata(
     let (end, epoch) = known_at;
     let log = &logs.partitions[&LogId::METADATA].log;
 
-    // A directory without its metadata may even be that of another cluster.
-    if logs.reports.has_lost_metadata() {
-        return false;
-    }
     if !metadata.has_other_voters() && end > metadata_log.end_at_start() {
         return false;
     }

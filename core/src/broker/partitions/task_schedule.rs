@@ -42,6 +42,8 @@ pub(crate) enum PeriodicTask {
     CompactionReports,
     /// When the balancer has asked for the sizes of the logs. It does not repeat by itself.
     UsageReport,
+    /// When an operator may have removed records that are set aside.
+    KeptRecords,
 }
 
 impl PeriodicTasks {

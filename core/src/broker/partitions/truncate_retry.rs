@@ -2,10 +2,10 @@
 //! has to write a new recovery point. Each is retried after a while and not at once, since the disk
 //! may stay full for long.
 
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::LogId;
-use crate::storage::ops::StoreOp;
 use crate::time::Instant;
 
 /// The delay before a retry, in milliseconds. Each retry that finds no room logs a line.
@@ -41,7 +41,7 @@ pub(crate) fn truncate_on_disk(logs: &mut Logs, step: &mut StepContext, log: Log
     let Some(partition) = logs.partitions.get(&log) else { return };
     let end = partition.log.end();
     let truncations = partition.log.truncations();
-    let op = StoreOp::Truncate { log, to: end };
+    let op = Deletion::NotStored(end).of(log);
 
     // For a log that could not restart, this does it. For any other log, the truncation does
     // not show that all of it is on disk, as that of a follower does (`truncate_follower`): records

@@ -53,6 +53,9 @@ pub(crate) fn stored(
     measured.free = stored.free_bytes;
     measured.total = stored.total_bytes;
     logs.watch_space(metadata, step, dir);
+    if let Some(kept) = &stored.set_aside {
+        logs.kept_listed(step.now.mono, dir, kept);
+    }
 
     while let Some(append) = parts.logs.lanes.get(lane).next_append(stored.done) {
         let has_failed = stored.failed.iter().any(|f| f.log == append.log);

@@ -3,11 +3,11 @@
 
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::replica::divergence::OffsetAndEpoch;
-use crate::storage::ops::StoreOp;
 
 pub(crate) fn truncate_follower(logs: &mut Logs, step: &mut StepContext, log: LogId, to: Offset) {
     let Logs { partitions, tails, .. } = logs;
@@ -22,7 +22,7 @@ pub(crate) fn truncate_follower(logs: &mut Logs, step: &mut StepContext, log: Lo
 
     let flushed = partition.log.flushed();
     let truncations = partition.log.truncations();
-    let op = StoreOp::Truncate { log, to };
+    let op = Deletion::Uncommitted(to).of(log);
 
     // Pending writes say nothing about the truncated log, and no other write may follow for
     // long. Once the truncation is done, the whole log is known to be on disk.
@@ -54,7 +54,7 @@ pub(crate) fn restart_follower(
 
     let truncations = partition.log.truncations();
     logs.compactions.forget(log);
-    logs.lanes.append(step, StoreOp::Restart { log, at, epoch: None }, at, truncations);
+    logs.lanes.append(step, Deletion::Superseded(at, None).of(log), at, truncations);
 }
 
 /// Returns whether the leader may lack committed records because of an unclean election after

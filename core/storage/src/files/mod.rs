@@ -8,6 +8,7 @@ pub(crate) mod epoch_file;
 pub(crate) mod gap_bound;
 pub(crate) mod high_watermark_file;
 pub(crate) mod journal_frames;
+pub mod kept;
 pub mod meta_properties;
 pub mod names;
 pub(crate) mod placements;

@@ -90,6 +90,13 @@ pub(crate) fn parse_log_dir(name: &str) -> Option<LogId> {
     canonical.then(|| partition.parse().ok()).flatten().map(|partition| LogId { topic, partition })
 }
 
+/// Returns the topic and the partition in the name of a log's directory, which may be set aside.
+pub fn partition_of(dir: &str) -> Option<(&str, i32)> {
+    let log = parse_log_dir(dir).or_else(|| Some(parse_aside_dir(dir)?.0))?;
+    let (topic, _) = dir.rsplit_once(&log_dir(log, ""))?;
+    Some((topic, log.partition))
+}
+
 /// Returns the log that a removed directory belonged to, and the number of the removal.
 pub(crate) fn parse_deleted_dir(name: &str) -> Option<(LogId, u64)> {
     let (dir, n) = name.strip_suffix(DELETED)?.rsplit_once('.')?;

@@ -9,11 +9,9 @@ use quipu_protocol::record::batch::HEADER_BYTES;
 
 use crate::disk::{Disk, DiskResult, SECTOR};
 use crate::files::zeros::are_zeros;
-use crate::files::{checksummed_file, names};
+use crate::files::{checksummed_file, kept, names};
 use crate::ops::{TailKind, TruncatedTail};
 
-/// The most files of one kind that a log keeps although it has grown. The oldest go first.
-const MAX_OF_A_KIND: usize = 4;
 /// The number of bytes read at once.
 const CHUNK: usize = 256 << 10;
 /// Bytes count as the header of a later batch only if it begins within so many offsets of the known
@@ -82,7 +80,7 @@ pub(crate) fn save<D: Disk>(
 
     match copy(disk, ranges, &tmp).and_then(|file| disk.sync(&[file], &[])) {
         Ok(()) => {
-            disk.rename(&tmp, path)?;
+            kept::rename(disk, &tmp, path)?;
             disk.sync(&[], &[dir])?;
             Ok(true)
         }
@@ -95,7 +93,7 @@ pub(crate) fn save<D: Disk>(
 }
 
 /// Returns the tail at which a log still ends: this start or an earlier one has truncated it, and
-/// nothing was appended since. Files that are no longer needed are added to `leftovers`.
+/// nothing was appended since. Torn tails at other offsets are added to `leftovers`.
 pub(crate) fn at_end(
     end: Offset,
     mut tails: Vec<TruncatedTail>,
@@ -106,14 +104,8 @@ pub(crate) fn at_end(
     let (current, earlier): (Vec<_>, Vec<_>) =
         tails.into_iter().partition(|tail| tail.from == end && tail.kind != TailKind::Diverged);
 
-    // Each kind has its own limit: what ordinary crashes leave must not displace the bytes of a
-    // damaged log.
-    for kind in [TailKind::Damaged, TailKind::Holed, TailKind::Diverged, TailKind::Torn] {
-        let kept = if kind == TailKind::Torn { 0 } else { MAX_OF_A_KIND };
-        let newest_first = earlier.iter().rev().filter(|tail| tail.kind == kind);
-
-        leftovers.extend(newest_first.skip(kept).filter_map(|tail| tail.file.clone()));
-    }
+    let torn = earlier.into_iter().filter(|tail| tail.kind == TailKind::Torn);
+    leftovers.extend(torn.filter_map(|tail| tail.file));
 
     current.into_iter().next_back()
 }

@@ -49,6 +49,7 @@ pub(super) fn merge<D: Disk>(
                 known.is_behind = found.crash.is_some() && (known.is_behind || !has_first_crashed);
                 intact.extend(found.crash.is_none().then_some(id));
                 keep_placed(&mut found, id, &mut dirs);
+                all.set_aside.extend(found.set_aside.remove(&METADATA_DIR).map(|kept| (id, kept)));
                 let space = found.space;
                 add(all, found, known);
                 (LogDirState::Online, space, Some(store))

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use crate::files::checksummed_file;
 use crate::files::journal_frames::{self, WriteLocation};
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::RecoveryPoint;
+use crate::files::{checksummed_file, kept};
 use crate::recovery::journal_holes::Holes;
 
 /// The most frames that are checked after an invalid one.
@@ -40,7 +40,7 @@ impl Replayed {
         let mut kept = Vec::new();
         for (journal, file) in &self.damaged {
             let name = names::damaged_journal(*journal);
-            disk.rename(file, &name)?;
+            kept::rename(disk, file, &name)?;
             kept.push(name);
         }
 

@@ -47,6 +47,10 @@ pub(crate) fn recover_log<D: Disk>(
     let mut own = Vec::new();
     let mut files = list_files(&store.shared.disk, &dir, &mut own)?;
 
+    if files.has_kept {
+        store.shared.note_kept(&dir);
+    }
+
     // An entry without segments belongs to a restart that was not finished.
     if let Some(point) = found.point.as_ref().filter(|point| point.segments.is_empty()) {
         let restarted = finish_restart(store, point, &dir, &files, leftovers);
@@ -59,7 +63,9 @@ pub(crate) fn recover_log<D: Disk>(
         if let Some(salvage) = found.salvage.as_ref().filter(|_| !files.tails.is_empty()) {
             return Err(salvage.refusal(SalvageRefusal::OnlyTruncatedTails { dir }).into());
         }
-        if !files.are_all_foreign {
+        if files.has_kept {
+            set_aside(store, &dir)?;
+        } else if !files.are_all_foreign {
             leftovers.push(dir);
         }
         return Ok(None);
@@ -84,6 +90,19 @@ pub(crate) fn recover_log<D: Disk>(
         leftovers.extend(own);
     }
     or_offline(store, found, recovered).map(Some)
+}
+
+/// Sets the directory of a log aside that cannot be opened. The recovery point has no entry that
+/// its number would have to void, so that is zero, with as many digits as make the name new.
+fn set_aside<D: Disk>(store: &mut Store<D>, dir: &str) -> DiskResult<()> {
+    let disk = &store.shared.disk;
+    let mut names = (1..usize::MAX).map(|digits| format!("{dir}.{:0digits$}{}", 0, names::ASIDE));
+    let aside = names.find(|name| disk.list(name).is_err()).expect("a free name");
+
+    disk.rename(dir, &aside)?;
+    disk.sync(&[], &[""])?;
+    store.shared.note_kept(&aside);
+    Ok(())
 }
 
 /// Returns a recovered log as it is, and takes a damaged one offline.
@@ -138,6 +157,9 @@ fn recover_files<D: Disk>(
     };
     store.logs.insert(found.log, writer);
 
+    if scanned.truncated.is_some() {
+        store.shared.note_kept(dir);
+    }
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
     let log = recovered_log(found.log, start, scanned);

@@ -12,7 +12,8 @@ use crate::files::checksummed_file::{self, remove_dir_if_there};
 use crate::files::election::{self, Kept};
 use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
-use crate::files::{crash_file, high_watermark_file, names, unreadable_records};
+use crate::files::{crash_file, high_watermark_file, kept, names, unreadable_records};
+use crate::lanes::METADATA_DIR;
 use crate::locks::{read, write};
 use crate::ops::{Identity, Recovered};
 use crate::options::StoreOptions;
@@ -37,6 +38,8 @@ struct Root {
     outdated: Vec<OutdatedDir>,
     /// The append journals that have files.
     journals: BTreeSet<u32>,
+    /// The names under which records are set aside, or may be by this start.
+    kept: BTreeSet<String>,
 }
 
 /// See [`Store::open`].
@@ -104,6 +107,10 @@ fn recover<D: Disk>(
     let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
     let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
 
+    let journals = root.journals.iter().map(|journal| names::damaged_journal(*journal));
+    root.kept.extend(journals.filter(|_| damaged_journal.is_some()));
+    *write(&shared.kept) = std::mem::take(&mut root.kept);
+
     let mut store = Store::new(shared, options);
     store.point = SharedPoint::new(removals, store.options.lanes);
     store.lost_tail = lost_tail;
@@ -141,6 +148,7 @@ fn recover<D: Disk>(
         damaged_journal,
         lost_ends,
         unreadable: unreadable.into_iter().map(|(log, error)| (log, error.to_string())).collect(),
+        set_aside: [(METADATA_DIR, store.shared.list_kept()?)].into(),
         logs,
         election,
         marks,
@@ -167,6 +175,7 @@ fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
     for (name, bytes) in disk.list("")? {
         if bytes.is_some() {
             root.journals.extend(names::parse_journal_file(&name));
+            root.kept.extend(kept::is_tail(&name).then_some(name));
             continue;
         }
 
@@ -178,7 +187,9 @@ fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
             root.deleted.push((log, n, name));
         } else if let Some(aside) = names::parse_aside_dir(&name) {
             root.aside.push(aside);
+            root.kept.insert(name);
         } else if let Some(outdated) = OutdatedDir::parse(&name) {
+            root.kept.insert(outdated.aside_name());
             root.outdated.push(outdated);
         }
     }

@@ -12,8 +12,8 @@ use crate::error::StorageError;
 use crate::error::{BatchDefect, LogDamage};
 use crate::files::names::{self, FileKind, Named};
 use crate::files::recovery_point::LogPoint;
-use crate::files::snapshot_file;
 use crate::files::zeros::are_zeros;
+use crate::files::{kept, snapshot_file};
 use crate::ops::{SegmentSpan, TruncatedTail};
 use crate::recovery::error::RecoveryError;
 use crate::recovery::salvage::Salvage;
@@ -63,6 +63,8 @@ pub(crate) struct LogFiles {
     pub(crate) aborted: Vec<Offset>,
     /// The tails that earlier starts have truncated.
     pub(crate) tails: Vec<TruncatedTail>,
+    /// Whether it has files that only an operator may remove.
+    pub(crate) has_kept: bool,
     /// Whether the directory holds only what other programs have made. Its name may look like a
     /// log's by chance.
     pub(crate) are_all_foreign: bool,
@@ -76,10 +78,15 @@ pub(crate) fn list_files<D: Disk>(
 ) -> Result<LogFiles, StorageError> {
     let is_own =
         |(name, bytes): &(String, Option<u64>)| bytes.is_some() && names::parse(name).is_some();
-    let (own, foreign): (Vec<_>, Vec<_>) = disk.list(dir)?.into_iter().partition(is_own);
+    let entries = disk.list(dir)?;
+    let has_kept = entries.iter().any(|(name, _)| kept::is_tail(name));
+    let (own, foreign): (Vec<_>, Vec<_>) = entries.into_iter().partition(is_own);
 
-    let mut files =
-        LogFiles { are_all_foreign: own.is_empty() && !foreign.is_empty(), ..LogFiles::default() };
+    let mut files = LogFiles {
+        has_kept,
+        are_all_foreign: own.is_empty() && !foreign.is_empty(),
+        ..LogFiles::default()
+    };
     for (name, bytes) in own {
         match (names::parse(&name), bytes) {
             (Some(Named::File(base, FileKind::Log)), Some(bytes)) => {
@@ -121,7 +128,8 @@ pub(crate) fn list_files<D: Disk>(
 
 /// Drops the segments below the log start offset: those below a segment that was being removed must
 /// be removed as well. If neither a recovery point nor a removed segment says where the log starts,
-/// its first segment must begin at offset 0. Otherwise the crash has removed the segment before it.
+/// its first segment must begin at offset 0. Otherwise a crash or an operator has removed the
+/// segment before it, and the rest is set aside.
 pub(crate) fn drop_trimmed(
     files: &mut LogFiles,
     found: &FoundLog,
@@ -136,6 +144,7 @@ pub(crate) fn drop_trimmed(
     let (gone, kept) =
         std::mem::take(&mut files.segments).into_iter().partition(|(b, _)| *b < first || !keep_all);
     let gone: BTreeMap<Offset, u64> = gone;
+    files.has_kept |= !keep_all && gone.values().any(|bytes| *bytes > 0);
 
     leftovers.extend(gone.keys().map(|base| names::file(dir, *base, FileKind::Log)));
     files.segments = kept;

@@ -32,6 +32,11 @@ impl OutdatedDir {
         })
     }
 
+    /// Returns the name under which its truncated tails are kept.
+    pub(crate) fn aside_name(&self) -> String {
+        names::aside_dir(&self.own_name, self.number)
+    }
+
     /// Puts the outdated log back in the place of its copy, or removes it if the copy was finished.
     /// `logs` has the directories of all logs.
     pub(crate) fn recover<D: Disk>(
@@ -46,8 +51,7 @@ impl OutdatedDir {
 
         let is_named = point.logs.iter().any(|log| log.dir == self.name);
         if !is_named && self.number <= point.removals {
-            if !keep_tails_aside(disk, &self.name, &names::aside_dir(&self.own_name, self.number))?
-            {
+            if !keep_tails_aside(disk, &self.name, &self.aside_name())? {
                 remove_dir_if_there(disk, &self.name)?;
             }
             return disk.sync(&[], &[""]);

@@ -1,13 +1,15 @@
 //! The logs of a directory as writers and readers share them, with their files and indexes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLock};
 
 use quipu_protocol::ids::{LogId, Offset};
 
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::files::kept;
 use crate::files::names::{self, FileKind};
 use crate::locks::{read, write};
+use crate::ops::KeptRecords;
 use crate::segment::file_cache::{Cache, SegmentKey};
 use crate::segment::index::Indexes;
 use crate::segment::log_state::{LogState, SegmentView};
@@ -20,6 +22,8 @@ pub(crate) struct SharedLogs<D: Disk> {
     pub(crate) indexes: Cache<Arc<Indexes>>,
     /// The offset at which a read has last met damage in each log.
     pub(crate) unreadable: Arc<RwLock<BTreeMap<LogId, Offset>>>,
+    /// The names in the root under which records may be set aside.
+    pub(crate) kept: Arc<RwLock<BTreeSet<String>>>,
 }
 
 impl<D: Disk> Clone for SharedLogs<D> {
@@ -30,6 +34,7 @@ impl<D: Disk> Clone for SharedLogs<D> {
             files: self.files.clone(),
             indexes: self.indexes.clone(),
             unreadable: Arc::clone(&self.unreadable),
+            kept: Arc::clone(&self.kept),
         }
     }
 }
@@ -40,7 +45,25 @@ impl<D: Disk> SharedLogs<D> {
     pub(crate) fn new(disk: D, open_files: usize, index_bytes: usize) -> SharedLogs<D> {
         let files = Cache::new(open_files);
         let indexes = Cache::new(index_bytes);
-        SharedLogs { disk, logs: Arc::default(), files, indexes, unreadable: Arc::default() }
+        SharedLogs {
+            disk,
+            logs: Arc::default(),
+            files,
+            indexes,
+            unreadable: Arc::default(),
+            kept: Arc::default(),
+        }
+    }
+
+    /// Notes that records are set aside under a name in the root.
+    pub(crate) fn note_kept(&self, place: &str) {
+        write(&self.kept).insert(place.to_owned());
+    }
+
+    /// Lists the records that are set aside.
+    pub(crate) fn list_kept(&self) -> DiskResult<Vec<KeptRecords>> {
+        let places = read(&self.kept).clone();
+        kept::find(&self.disk, &places)
     }
 
     /// Adds a log.

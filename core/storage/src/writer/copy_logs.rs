@@ -115,10 +115,10 @@ impl<D: Disk> Store<D> {
     /// the recovery point.
     pub(crate) fn remove_outdated(&mut self, log: LogId) -> DiskResult<()> {
         let Some(old) = self.outdated.remove(&log) else { return Ok(()) };
-        let gone = self
+        let renamed = self
             .point
             .remove(self.id, log, |number| Ok((self.rename_outdated(log, &old, number)?, None)))?;
-        self.delete_renamed(gone)
+        self.delete_renamed(renamed)
     }
 
     /// Removes the outdated logs whose copies the recovery point on disk describes.
@@ -126,29 +126,36 @@ impl<D: Disk> Store<D> {
         let superseded: Vec<_> = self.outdated.extract_if(.., |_, old| old.is_superseded).collect();
 
         for (log, old) in superseded {
-            let aside = names::aside_dir(&old.own_dir(), old.number);
-
-            if keep_tails_aside(&self.shared.disk, &old.outdated_dir(), &aside)? {
-                self.shared.take(log.outdated());
-            } else {
-                let gone = self.rename_outdated(log, &old, old.number)?;
-                self.delete_renamed(gone)?;
-            }
+            let renamed = self.rename_outdated(log, &old, old.number)?;
+            self.delete_renamed(renamed)?;
         }
         Ok(())
     }
 
+    /// Renames the directory of an outdated log, to remove it or to keep its tails. Returns the name.
     fn rename_outdated(&self, log: LogId, old: &OutdatedLog, removal: u64) -> DiskResult<String> {
         self.shared.take(log.outdated());
+
+        let aside = names::aside_dir(&old.own_dir(), removal);
+        if old.writer.unsaved_tail.is_some() {
+            self.shared.disk.rename(&old.outdated_dir(), &aside)?;
+            return Ok(aside);
+        }
+        if keep_tails_aside(&self.shared.disk, &old.outdated_dir(), &aside)? {
+            return Ok(aside);
+        }
 
         let gone = names::deleted_dir(&old.own_dir(), removal);
         self.shared.disk.rename(&old.outdated_dir(), &gone)?;
         Ok(gone)
     }
 
-    fn delete_renamed(&mut self, gone: String) -> DiskResult<()> {
+    fn delete_renamed(&mut self, renamed: String) -> DiskResult<()> {
         self.shared.disk.sync(&[], &[""])?;
-        self.deletions.push(Deleted::Directory(gone));
+        match renamed.ends_with(names::ASIDE) {
+            true => self.note_kept(&renamed),
+            false => self.deletions.push(Deleted::Directory(renamed)),
+        }
         Ok(())
     }
 

@@ -11,24 +11,27 @@ use crate::writer::pending_deletions::Deleted;
 use crate::writer::store::Store;
 
 impl<D: Disk> Store<D> {
-    /// Removes a log. Its directory is emptied once the removal is durable.
+    /// Removes a log, but for its truncated tails. Its directory is emptied once the removal is durable.
     pub(crate) fn remove(&mut self, log: LogId) -> Result<(), StoreError> {
-        if let Some(gone) = self.take_out(log, names::deleted_dir)? {
-            self.deletions.push(Deleted::Directory(gone));
+        if self.writer(log).unsaved_tail.is_some() {
+            return self.set_aside(log);
         }
-        Ok(())
-    }
+        self.remove_outdated(log)?;
 
-    /// Removes a log, and keeps the truncated tails in its directory.
-    pub(crate) fn vacate(&mut self, log: LogId) -> Result<(), StoreError> {
         let dir = read(&self.writer(log).state).dir.to_string();
         let others = match files_beside_tails(&self.shared.disk, &dir) {
             Err(error) if error.kind == DiskErrorKind::NotFound => None,
             listed => listed?,
         };
-        let Some(others) = others else { return self.remove(log) };
+        let Some(others) = others else {
+            if let Some(gone) = self.take_out(log, names::deleted_dir)? {
+                self.deletions.push(Deleted::Directory(gone));
+            }
+            return Ok(());
+        };
 
         if let Some(aside) = self.take_out(log, names::aside_dir)? {
+            self.note_kept(&aside);
             remove_renamed(&self.shared.disk, &aside, &others)?;
         }
         Ok(())
@@ -44,8 +47,15 @@ impl<D: Disk> Store<D> {
             }
         }
 
-        self.take_out(log, names::aside_dir)?;
+        // A copy has only what the leader has.
+        if self.outdated.get(&log).is_some_and(|old| !old.is_superseded) {
+            self.abandon_copy(log)?;
+        }
+        self.remove_outdated(log)?;
 
+        if let Some(aside) = self.take_out(log, names::aside_dir)? {
+            self.note_kept(&aside);
+        }
         Ok(())
     }
 
@@ -57,7 +67,6 @@ impl<D: Disk> Store<D> {
         renamed: impl Fn(&str, u64) -> String,
     ) -> Result<Option<String>, StoreError> {
         self.writer(log);
-        self.remove_outdated(log)?;
         self.round.pending.remove(&log);
         if self.journal.has_log(log) {
             // Otherwise a start could write its records to a later log with the same id.

@@ -10,6 +10,7 @@ use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::error::ReadError;
 use crate::error::StoreError;
 use crate::files::checksummed_file::remove_if_there;
+use crate::files::kept;
 use crate::files::names::{self, FileKind};
 use crate::files::truncated_tails::{self, FileRange};
 use crate::locks::read;
@@ -32,6 +33,7 @@ pub(crate) fn save_diverged_tails<D: Disk>(
     for (log, offsets) in tails {
         let writer = store.writer(log);
         let state = read(&writer.state).clone();
+        writer.unsaved_tail = None;
         if state.offline.is_some()
             || writer.pending_reset.is_some()
             || !(state.start..state.end).contains(&offsets.start)
@@ -41,9 +43,9 @@ pub(crate) fn save_diverged_tails<D: Disk>(
 
         let path = names::tail(&state.dir, offsets.start, offsets.end, TailKind::Diverged);
         let tmp = format!("{path}{}", names::TMP);
-        let ranges = ranges_from(store, log, &state, offsets.start)?;
+        let ranges = ranges_from(store, log, &state, offsets.start);
 
-        match truncated_tails::copy(&store.shared.disk, &ranges, &tmp) {
+        match ranges.and_then(|ranges| truncated_tails::copy(&store.shared.disk, &ranges, &tmp)) {
             Ok(file) => {
                 store.round.others.push(file);
                 copies.push((state.dir, tmp, path));
@@ -51,6 +53,10 @@ pub(crate) fn save_diverged_tails<D: Disk>(
             // A missing segment is damage to one log, and no failure of the disk.
             Err(error) if error.is_shortage() || error.kind == DiskErrorKind::NotFound => {
                 remove_if_there(&store.shared.disk, &tmp)?;
+
+                // A broker needs its metadata to free space.
+                let must_wait = error.is_shortage() && log != LogId::METADATA;
+                store.writer(log).unsaved_tail = must_wait.then_some(offsets);
             }
             Err(error) => return Err(error.into()),
         }
@@ -63,10 +69,22 @@ pub(crate) fn save_diverged_tails<D: Disk>(
     store.sync_other_files()?;
 
     for (dir, tmp, path) in copies {
-        store.shared.disk.rename(&tmp, &path)?;
+        kept::rename(&store.shared.disk, &tmp, &path)?;
+        store.note_kept(&dir);
         store.round.dirs.insert(dir.to_string());
     }
     Ok(store.sync_other_files()?)
+}
+
+/// Tries again to keep the tails of these logs that have found no room.
+pub(crate) fn save_unsaved_tails<D: Disk>(
+    store: &mut Store<D>,
+    logs: impl Iterator<Item = LogId>,
+) -> Result<(), StoreError> {
+    let unsaved = logs.filter_map(|log| Some((log, store.writer(log).unsaved_tail.clone()?)));
+    let tails: BTreeMap<LogId, Range<Offset>> = unsaved.collect();
+
+    if tails.is_empty() { Ok(()) } else { save_diverged_tails(store, tails) }
 }
 
 /// Returns the bytes of a log from an offset on.

@@ -15,7 +15,7 @@ use crate::files::{crash_file, election, high_watermark_file, meta_properties, s
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
 use crate::placement::PlacementChanges;
-use crate::writer::diverged_tails::save_diverged_tails;
+use crate::writer::diverged_tails::{save_diverged_tails, save_unsaved_tails};
 use crate::writer::pending_reset::NewStart;
 use crate::writer::round::Round;
 use crate::writer::store::{RunState, Store};
@@ -141,6 +141,7 @@ impl<D: Disk> Store<D> {
             lacks_placements: round.lacks_placements,
             more,
             replaced,
+            set_aside: round.lists_kept.then(|| self.shared.list_kept().ok()).flatten(),
             free_bytes: self.space.0,
             total_bytes: self.space.1,
         }
@@ -213,10 +214,14 @@ impl<D: Disk> Store<D> {
                 self.append_to_new_segment(log, batches)
             }
             StoreOp::Append { log, batches, roll: false } => self.append(log, batches),
-            StoreOp::Truncate { .. } => self.truncate_all(together(&op, later, |op| match op {
-                StoreOp::Truncate { to, .. } => Some(*to),
-                _ => None,
-            })),
+            StoreOp::Truncate { .. } => {
+                let logs = together(&op, later, |op| match op {
+                    StoreOp::Truncate { to, .. } => Some(*to),
+                    _ => None,
+                });
+                save_unsaved_tails(self, logs.keys().copied())?;
+                self.truncate_all(logs)
+            }
             StoreOp::KeepTail { .. } => {
                 let tails = together(&op, later, |op| match op {
                     StoreOp::KeepTail { from, to, .. } => Some(*from..*to),
@@ -237,8 +242,7 @@ impl<D: Disk> Store<D> {
             StoreOp::BeginCopy { log } => self.begin_copy(log),
             StoreOp::FinishCopy { log } => self.finish_copy(log),
             StoreOp::AbandonCopy { log } => self.abandon_copy(log),
-            StoreOp::Remove { log } => self.remove(log),
-            StoreOp::Vacate { log } => self.vacate(log),
+            StoreOp::Remove { log } | StoreOp::Vacate { log } => self.remove(log),
             StoreOp::SetAside { log } => self.set_aside(log),
             StoreOp::HighWatermarks { marks } => {
                 Ok(high_watermark_file::save(&self.shared.disk, &marks)?)
@@ -254,9 +258,10 @@ impl<D: Disk> Store<D> {
                 Ok(meta_properties::change_directory_id(&self.shared.disk, directory_id)?)
             }
             StoreOp::Place(changes) => self.place(changes),
-            StoreOp::ForgetCrash => {
-                self.unsaved_crash = None;
-                crash_file::forget(&self.shared.disk).map_err(StoreError::from)
+            StoreOp::ForgetCrash => self.forget_crash(),
+            StoreOp::ListKept => {
+                self.round.lists_kept = true;
+                Ok(())
             }
             StoreOp::Tidy { logs } => self.tidy(&logs, RunState::Running),
             StoreOp::Checkpoint { clean } => {
@@ -265,6 +270,11 @@ impl<D: Disk> Store<D> {
                 kept.map(|_| ())
             }
         }
+    }
+
+    fn forget_crash(&mut self) -> Result<(), StoreError> {
+        self.unsaved_crash = None;
+        Ok(crash_file::forget(&self.shared.disk)?)
     }
 
     /// Changes the file `log-dirs`, durably. On a full disk, a later operation writes the changes.

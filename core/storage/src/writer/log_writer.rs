@@ -1,6 +1,7 @@
 //! One log as its lane writes it, and its entry in the recovery point.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, RwLock};
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
@@ -45,6 +46,8 @@ pub(crate) struct LogWriter {
     pub(crate) fills_to: Option<(Offset, LeaderEpoch)>,
     /// The gap bound in the log's directory, if there is one.
     pub(crate) gap_bound: Option<Offset>,
+    /// The offsets that are to be kept in a file, while the disk has no room for it.
+    pub(crate) unsaved_tail: Option<Range<Offset>>,
 }
 
 impl LogWriter {
@@ -65,6 +68,7 @@ impl LogWriter {
             pending_reset: None,
             fills_to: None,
             gap_bound: None,
+            unsaved_tail: None,
         }
     }
 

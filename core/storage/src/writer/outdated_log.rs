@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::{remove_dir_if_there, remove_if_there};
-use crate::files::names::{self, Named};
+use crate::files::kept;
 use crate::files::recovery_point::LogPoint;
 use crate::locks::read;
-use crate::ops::TailKind;
 use crate::writer::log_writer::LogWriter;
 use crate::writer::pending_deletions::Deleted;
 use crate::writer::replacements::Replaced;
@@ -61,20 +60,16 @@ pub(crate) fn keep_tails_aside<D: Disk>(disk: &D, dir: &str, aside: &str) -> Dis
 
 /// Returns the other files of a directory if it has truncated tails that are worth keeping.
 pub(crate) fn files_beside_tails<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Vec<String>>> {
-    let is_kept = |name: &str| match names::parse(name) {
-        Some(Named::Tail(.., kind)) => kind != TailKind::Torn,
-        _ => false,
-    };
-
     let entries = match disk.list(dir) {
-        Ok(entries) if entries.iter().any(|(name, _)| is_kept(name)) => entries,
+        Ok(entries) if entries.iter().any(|(name, _)| kept::is_tail(name)) => entries,
         Ok(_) => return Ok(None),
         // Nothing is removed unseen.
         Err(error) if error.is_shortage() => Vec::new(),
         Err(error) => return Err(error),
     };
 
-    let others = entries.into_iter().filter(|(name, bytes)| bytes.is_some() && !is_kept(name));
+    let others =
+        entries.into_iter().filter(|(name, bytes)| bytes.is_some() && !kept::is_tail(name));
     Ok(Some(others.map(|(name, _)| name).collect()))
 }
 

@@ -39,7 +39,13 @@ impl<D: Disk> Store<D> {
 
     fn reset_logs(&mut self, mut logs: BTreeMap<LogId, NewStart>) -> Result<(), StoreError> {
         self.keep_if(&mut logs, |store, log, _| {
-            let offline = read(&store.writer(log).state).offline.clone();
+            // An offline log is set aside as a whole, which needs no room.
+            let writer = store.writer(log);
+            let unsaved = writer
+                .unsaved_tail
+                .as_ref()
+                .map(|_| "there is no room to keep its old records".to_owned());
+            let offline = read(&writer.state).offline.clone().or(unsaved);
             offline.map_or(Ok(()), |why| Err(store.take_offline(log, why)))
         })?;
         if logs.is_empty() {

@@ -39,6 +39,8 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) lacks_placements: bool,
     /// Whether a removed file or directory was emptied.
     pub(crate) emptied: bool,
+    /// Whether the result lists the records that are set aside.
+    pub(crate) lists_kept: bool,
     /// The segments that compaction has written and that are in use now.
     pub(crate) replaced: Vec<(LogId, CleanedSegment)>,
 }
@@ -65,6 +67,7 @@ impl<D: Disk> Round<D> {
             is_point_behind: false,
             lacks_placements: false,
             emptied: false,
+            lists_kept: false,
             replaced: Vec::new(),
         }
     }

@@ -159,6 +159,12 @@ impl<D: Disk> Store<D> {
         StoreError::Log(LogFailure { log, full: true, message: message.into() })
     }
 
+    /// Notes that this round sets records aside under a name in the root.
+    pub(crate) fn note_kept(&mut self, place: &str) {
+        self.shared.note_kept(place);
+        self.round.lists_kept = true;
+    }
+
     /// Takes a log offline after damage was found.
     pub(crate) fn take_offline(&mut self, log: LogId, why: String) -> StoreError {
         write(&self.writer(log).state).offline = Some(why.clone());

@@ -80,6 +80,9 @@ impl<D: Disk> Store<D> {
             return Err(self.take_offline(log, why));
         }
 
+        if self.writer(log).unsaved_tail.is_some() {
+            return Err(self.out_of_space(log, "there is no room to keep the truncated records"));
+        }
         self.finish_copy_again(log)?;
         if let Some(pending_reset) = self.writer(log).pending_reset.clone() {
             return self.restart_again(log, pending_reset, to).map(|()| None);

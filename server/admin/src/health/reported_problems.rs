@@ -8,6 +8,9 @@ use crate::broker_reports::BrokerReport;
 use crate::cluster_view::ClusterView;
 use crate::text::{list, named};
 
+/// The most paths that a finding names.
+const PATHS_SHOWN: usize = 3;
+
 /// Finds the problems in the settings that brokers report.
 pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
@@ -21,6 +24,7 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_losses(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_diverged(*id, settings)));
+    findings.extend(view.reports.iter().flat_map(|(id, settings)| of_set_aside(*id, settings)));
     findings
 }
 
@@ -201,6 +205,29 @@ fn of_diverged(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding
     });
 
     committed.chain(unknown)
+}
+
+/// Returns the findings about records that wait for an operator's decision.
+fn of_set_aside(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Finding> {
+    let text = |what: &str, paths: &[String]| {
+        let more = if paths.len() > PATHS_SHOWN { " and more" } else { "" };
+        format!(
+            "broker {id} has set aside {what}: {}{more}. On its machine, `quipu log list \
+             DATA-DIR` shows all, `quipu log print PATH` prints their records, and `quipu log \
+             remove PATH` deletes them",
+            paths[..paths.len().min(PATHS_SHOWN)].join(", ")
+        )
+    };
+
+    let logs = (!settings.unclaimed_logs.is_empty()).then(|| {
+        let what = "logs that may be the only copy of their records";
+        bad("logs_set_aside", vec![id], text(what, &settings.unclaimed_logs))
+    });
+    let others = (!settings.set_aside.is_empty()).then(|| {
+        let what = "records that were truncated or replaced";
+        note("records_set_aside", vec![id], text(what, &settings.set_aside))
+    });
+    logs.into_iter().chain(others)
 }
 
 fn shown(ids: &BTreeSet<i32>) -> String {

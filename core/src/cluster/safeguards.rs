@@ -1,0 +1,38 @@
+//! What a broker must know of the cluster and its past before it deletes records.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{LeaderEpoch, TopicId};
+
+/// The most deleted topics that are remembered. The log of an older one is set aside.
+const MAX_DELETED_TOPICS: usize = 10_000;
+
+/// The part of the metadata that feature level 14 adds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Safeguards {
+    /// The topics that were deleted last, the oldest first.
+    deleted_topics: VecDeque<TopicId>,
+    /// The lowest leader epoch since the quorum was last recovered, or 0.
+    pub(super) first_leader_epoch: LeaderEpoch,
+}
+
+impl Safeguards {
+    pub(super) fn topic_deleted(&mut self, topic: TopicId) {
+        if self.deleted_topics.len() == MAX_DELETED_TOPICS {
+            self.deleted_topics.pop_front();
+        }
+        self.deleted_topics.push_back(topic);
+    }
+
+    /// Returns whether a topic is known to be deleted.
+    pub fn is_deleted(&self, topic: TopicId) -> bool {
+        self.deleted_topics.contains(&topic)
+    }
+
+    /// Returns the lowest leader epoch since the quorum was last recovered, or 0.
+    pub fn first_leader_epoch(&self) -> LeaderEpoch {
+        self.first_leader_epoch
+    }
+}

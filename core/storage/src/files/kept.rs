@@ -1,0 +1,108 @@
+//! Records that were set aside: truncated tails, damaged journals, and whole logs. Only an operator
+//! removes them.
+
+use std::collections::BTreeSet;
+
+use quipu_protocol::ids::LogId;
+
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::files::names;
+use crate::files::names::{FileKind, Named};
+use crate::ops::KeptRecords;
+
+/// The number of bytes that are compared at once.
+const CHUNK: usize = 256 << 10;
+
+/// Returns whether a file has truncated bytes that may have been acknowledged.
+pub fn is_tail(name: &str) -> bool {
+    let is_own =
+        name.starts_with(|c: char| c.is_ascii_digit()) || name.starts_with("append-journal");
+    is_own && [".holed", ".damaged", ".diverged"].iter().any(|suffix| name.ends_with(suffix))
+}
+
+/// Returns whether a file is a segment.
+pub fn is_segment(name: &str) -> bool {
+    matches!(names::parse(name), Some(Named::File(_, FileKind::Log)))
+}
+
+/// Finds all that is set aside in a log directory. This lists the directory of every log.
+pub fn find_all<D: Disk>(disk: &D) -> DiskResult<Vec<KeptRecords>> {
+    let is_own = |name: &String| log_of(name).is_some() || is_tail(name);
+    let names = disk.list("")?.into_iter().map(|(name, _)| name);
+
+    find(disk, &names.filter(is_own).collect())
+}
+
+/// Removes what [`find_all`] has found. The directory of a log keeps a name that tells a start
+/// why the log is missing, and that start removes it.
+pub fn remove<D: Disk>(disk: &D, kept: &KeptRecords) -> DiskResult<()> {
+    let Some(stem) = kept.path.strip_suffix(names::ASIDE) else { return disk.remove(&kept.path) };
+
+    disk.empty_dir(&kept.path)?;
+    disk.rename(&kept.path, &format!("{stem}{}", names::DELETED))
+}
+
+/// Finds what is set aside under these names in the root of a log directory.
+pub(crate) fn find<D: Disk>(disk: &D, places: &BTreeSet<String>) -> DiskResult<Vec<KeptRecords>> {
+    let mut found = Vec::new();
+
+    for place in places {
+        match find_in(disk, place) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => {}
+            kept => found.extend(kept?),
+        }
+    }
+    found.retain(|kept| kept.bytes > 0);
+    Ok(found)
+}
+
+fn find_in<D: Disk>(disk: &D, place: &str) -> DiskResult<Vec<KeptRecords>> {
+    let log = log_of(place);
+    let file = |path: String, bytes: u64| KeptRecords { path, log, bytes, is_whole_log: false };
+    if log.is_none() {
+        return Ok(vec![file(place.to_owned(), disk.len(&disk.open(place)?)?)]);
+    }
+
+    let entries = disk.list(place)?;
+    let files = || entries.iter().filter_map(|(name, bytes)| Some((name, (*bytes)?)));
+    let tails = files().filter(|(name, _)| is_tail(name));
+    if !place.ends_with(names::ASIDE) {
+        return Ok(tails.map(|(name, bytes)| file(format!("{place}/{name}"), bytes)).collect());
+    }
+
+    let in_segments: u64 =
+        files().filter(|(name, _)| is_segment(name)).map(|(_, bytes)| bytes).sum();
+    let bytes = in_segments + tails.map(|(_, bytes)| bytes).sum::<u64>();
+    Ok(vec![KeptRecords { path: place.to_owned(), log, bytes, is_whole_log: in_segments > 0 }])
+}
+
+fn log_of(dir: &str) -> Option<LogId> {
+    names::parse_log_dir(dir).or_else(|| Some(names::parse_aside_dir(dir)?.0))
+}
+
+/// Gives a file the name under which it is kept. Other bytes that have this name get a number.
+pub(crate) fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
+    let (dir, name) = to.rsplit_once('/').unwrap_or(("", to));
+    let is_taken = |path: &str| disk.written_at(path).is_ok();
+
+    if is_tail(name) && is_taken(to) && are_equal(disk, from, to) != Ok(true) {
+        let (stem, suffix) = to.rsplit_once('.').expect("a tail has a suffix");
+        let mut numbered = (1..u32::MAX).map(|number| format!("{stem}.{number}.{suffix}"));
+
+        disk.rename(to, &numbered.find(|path| !is_taken(path)).expect("a free name"))?;
+        disk.sync(&[], &[dir])?;
+    }
+    disk.rename(from, to)
+}
+
+fn are_equal<D: Disk>(disk: &D, one: &str, other: &str) -> DiskResult<bool> {
+    let one = disk.open(one)?;
+    let other = disk.open(other)?;
+
+    for at in (0..=disk.len(&one)?).step_by(CHUNK) {
+        if disk.read_at(&one, at, CHUNK)? != disk.read_at(&other, at, CHUNK)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
