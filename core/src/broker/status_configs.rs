@@ -76,6 +76,9 @@ const UNCLAIMED: &str = "quipu.unclaimed.logs";
 const UNCLAIMED_DOC: &str =
     "Logs that are set aside, and may be the only copy, one a line. Not a setting.";
 
+const DIFFERENCES: &str = "quipu.setting.differences";
+const DIFFERENCES_DOC: &str = "Settings that differ between brokers, one a line. Not a setting.";
+
 const SET_ASIDE: &str = "quipu.records.set.aside";
 const SET_ASIDE_DOC: &str = "Other records that are set aside, one path a line. Not a setting.";
 
@@ -126,6 +129,10 @@ pub(crate) fn named_entries(
     if is_named(SET_ASIDE) {
         let paths = logs.other_kept(metadata.image()).join("\n");
         entries.push(entry(SET_ASIDE, Kind::String, paths, SET_ASIDE_DOC));
+    }
+    if is_named(DIFFERENCES) {
+        let lines = metadata.image().setting_differences().join("\n");
+        entries.push(entry(DIFFERENCES, Kind::String, lines, DIFFERENCES_DOC));
     }
     if is_named(EXPECTED) {
         let ids = list(metadata.expected_voters().into_iter().flatten());

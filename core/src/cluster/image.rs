@@ -131,6 +131,9 @@ impl MetadataImage {
             MetadataRecord::Remote(record) => self.remote.apply(record),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
+            MetadataRecord::SettingsReported(broker, settings) => {
+                self.safeguards.settings.set(*broker, settings.as_deref())
+            }
             MetadataRecord::GroupConfigured { group, configs } => {
                 replace_configs(&mut self.group_configs, group, configs)
             }
@@ -198,6 +201,7 @@ impl MetadataImage {
                 if self.brokers.get(broker).is_some_and(|r| r.incarnation == *incarnation) {
                     let directory = self.brokers.remove(broker).and_then(|it| it.directory);
                     self.balancer.broker_unregistered(*broker, directory);
+                    self.safeguards.settings.set(*broker, None);
                     self.marks.remove(broker);
                 }
             }

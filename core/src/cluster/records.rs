@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::balancer::state::BalancerRecord;
+use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress};
@@ -209,6 +210,8 @@ pub enum MetadataRecord {
     Balancer(BalancerRecord),
     /// The catalog of the remote storage has changed.
     Remote(RemoteRecord),
+    /// A broker has other settings. A dedicated controller has none.
+    SettingsReported(BrokerId, Option<Box<BrokerSettings>>),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

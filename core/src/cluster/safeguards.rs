@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::cluster_settings::ClusterSettings;
 use crate::ids::{LeaderEpoch, TopicId};
 
 /// The most deleted topics that are remembered. The log of an older one is set aside.
@@ -16,6 +17,8 @@ pub struct Safeguards {
     deleted_topics: VecDeque<TopicId>,
     /// The lowest leader epoch since the quorum was last recovered, or 0.
     pub(super) first_leader_epoch: LeaderEpoch,
+    /// The settings of the brokers.
+    pub settings: ClusterSettings,
 }
 
 impl Safeguards {

@@ -84,6 +84,11 @@ impl Groups {
         self.limit_records(max_message_bytes)
     }
 
+    /// Sets how long offsets outlive their group's last member.
+    pub fn retain_offsets(&mut self, ms: i64) {
+        self.config.offsets_retention_ms = ms;
+    }
+
     /// Sets the configs of single groups.
     pub fn configure(&mut self, overrides: &Arc<GroupOverrides>) {
         self.config.consumer.overrides = Arc::clone(overrides);

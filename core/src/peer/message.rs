@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::caller::FormerUser;
 use crate::cluster::balancer::plan::DiskUsage;
 use crate::cluster::broker_registration::RegistrationRequest;
+use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::clock_check::ClockVerdict;
 use crate::cluster::compaction_watermarks::CompactedLog;
 use crate::cluster::features::FeatureLevel;
@@ -252,6 +253,8 @@ pub enum ToController {
     /// The remote storage has a manifest with this number, which is ahead of the broker's metadata.
     /// Since version 14.
     ManifestAhead(Offset),
+    /// The broker's settings. They precede its request to be registered. Since version 15.
+    Settings(Incarnation, Box<BrokerSettings>),
 }
 
 /// The sizes of some logs that a broker leads.
@@ -353,6 +356,7 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
+            PeerMessage::ToController(ToController::Settings(..)) => 15,
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {

@@ -36,8 +36,10 @@ const DIVERGED: &str = "quipu.diverged.records";
 const AHEAD: &str = "quipu.logs.ahead";
 const UNCLAIMED: &str = "quipu.unclaimed.logs";
 const SET_ASIDE: &str = "quipu.records.set.aside";
+const DIFFERENCES: &str = "quipu.setting.differences";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 20] = [
+const REPORTED_CONFIGS: [&str; 21] = [
+    DIFFERENCES,
     UNCLAIMED,
     SET_ASIDE,
     DECOMMISSIONING,
@@ -101,6 +103,8 @@ pub struct BrokerReport {
     pub unclaimed_logs: Vec<String>,
     /// The paths of the other records that it has set aside.
     pub set_aside: Vec<String>,
+    /// Descriptions of the settings in which brokers differ, by its metadata.
+    pub differences: Vec<String>,
     /// `offsets.topic.replication.factor`, if somebody has set it.
     pub offsets_factor: Option<usize>,
     /// True if the user may not ask for the report. The other fields say nothing then.
@@ -158,6 +162,7 @@ impl BrokerReport {
             ahead: descriptions(AHEAD),
             unclaimed_logs: lines(UNCLAIMED),
             set_aside: lines(SET_ASIDE),
+            differences: lines(DIFFERENCES),
             damaged: words(DAMAGED).split(',').filter_map(partition).collect(),
             offsets_factor: words(OFFSETS_FACTOR).parse().ok(),
             is_denied,

@@ -147,7 +147,8 @@ fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&
         return None;
     }
 
-    if mapped(settings, HTTP_LISTENER)
+    if settings
+        .mapped_protocol(HTTP_LISTENER)
         .is_some_and(|protocol| Protocol::parse(protocol).is_ok_and(|it| it.tls))
     {
         return Some("HTTP in listener.security.protocol.map");
@@ -174,18 +175,8 @@ pub(super) fn exposed_secrets(layers: &[Vec<Given>]) -> Vec<String> {
         .collect()
 }
 
-/// Returns the protocol that `listener.security.protocol.map` gives a listener.
-fn mapped<'a>(settings: &'a Settings, listener: &str) -> Option<&'a str> {
-    let pairs = words(settings.get("listener.security.protocol.map")?)
-        .filter_map(|pair| pair.split_once(':'));
-    pairs
-        .filter(|(of, _)| of.trim().eq_ignore_ascii_case(listener))
-        .map(|(_, protocol)| protocol.trim())
-        .last()
-}
-
 pub(super) fn protocol(settings: &Settings, listener: &str) -> Result<Protocol, PlanError> {
-    Protocol::parse(mapped(settings, listener).unwrap_or(listener))
+    Protocol::parse(settings.mapped_protocol(listener).unwrap_or(listener))
         .map_err(|cause| PlanError::UnmappedListener { cause })
 }
 
@@ -212,7 +203,7 @@ fn between_nodes<'a>(
     let mut used = Vec::new();
     for name in names {
         let unmapped = Protocol::parse(name).unwrap_or_default();
-        used.push((name, mapped(settings, name).map_or(Ok(unmapped), Protocol::parse)?));
+        used.push((name, settings.mapped_protocol(name).map_or(Ok(unmapped), Protocol::parse)?));
     }
 
     let encrypted = used.iter().find(|(_, protocol)| protocol.tls);

@@ -34,6 +34,7 @@ pub mod security;
 pub mod settings;
 pub mod throttled_replicas;
 pub mod topic;
+pub mod topic_defaults;
 mod topic_overrides;
 pub mod topic_table;
 pub mod transactions;

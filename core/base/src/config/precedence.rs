@@ -1,14 +1,16 @@
 //! Which source of a config wins: this broker's dynamic value, that of all brokers, the static one,
-//! or the default.
+//! or the default. A value that is adopted from other brokers precedes them all.
 
 use super::broker_table::broker_def;
 use super::definition::ConfigDef;
+use super::list::words;
 use crate::config::settings::{Settings, Source, scaled};
 
 impl Settings {
     /// Returns the values that are set for a name with their sources, the most specific first.
     pub fn layers(&self, name: &str) -> impl Iterator<Item = (&str, Source)> {
         let layers = [
+            (&self.adopted, Source::StaticBroker),
             (&self.broker, Source::DynamicBroker),
             (&self.cluster, Source::DynamicDefaultBroker),
             (&self.fixed, Source::StaticBroker),
@@ -22,7 +24,7 @@ impl Settings {
 
     /// Returns the value that is set for a name, if any.
     pub fn get(&self, name: &str) -> Option<&str> {
-        [&self.broker, &self.cluster, &self.fixed]
+        [&self.adopted, &self.broker, &self.cluster, &self.fixed]
             .into_iter()
             .find_map(|layer| layer.get(name))
             .map(String::as_str)
@@ -42,6 +44,16 @@ impl Settings {
         }
 
         def.default.map(str::to_string).or_else(|| self.default_of_synonyms(def))
+    }
+
+    /// Returns the protocol that `listener.security.protocol.map` gives a listener.
+    pub fn mapped_protocol(&self, listener: &str) -> Option<&str> {
+        let pairs = words(self.get("listener.security.protocol.map")?)
+            .filter_map(|pair| pair.split_once(':'));
+        pairs
+            .filter(|(of, _)| of.trim().eq_ignore_ascii_case(listener))
+            .map(|(_, protocol)| protocol.trim())
+            .last()
     }
 
     fn default_of_synonyms(&self, def: &ConfigDef) -> Option<String> {

@@ -56,6 +56,8 @@ pub struct Settings {
     pub(super) fixed: BTreeMap<&'static str, String>,
     pub(super) cluster: BTreeMap<&'static str, String>,
     pub(super) broker: BTreeMap<&'static str, String>,
+    /// The values of other brokers that apply instead of all these.
+    pub(super) adopted: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
@@ -83,7 +85,16 @@ impl Settings {
         let mut wrong = Vec::new();
         self.cluster = accepted(cluster, &mut wrong);
         self.broker = accepted(broker, &mut wrong);
+        self.adopted.clear();
         wrong
+    }
+
+    /// Lets a value of other brokers apply, until the dynamic configs are replaced. An invalid value is
+    /// ignored.
+    pub fn adopt(&mut self, def: &ConfigDef, value: String) {
+        if validate(def, &value).is_ok() {
+            self.adopted.insert(def.name, value);
+        }
     }
 
     /// Returns the configs that are set in the file, the environment or a flag.

@@ -14,14 +14,13 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::elect_leaders::settle_eligible;
-use crate::cluster::image::Configs;
+use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::liveness::Liveness;
-use crate::cluster::records::ConfigOwner;
 use crate::config::BrokerConfig;
 
 /// Applies a change of the dynamic configs of all brokers.
 pub(crate) fn reconfigure_active(metadata: &Metadata, controller: &mut ActiveController) {
-    let config = common_config(metadata);
+    let config = common_config(metadata, metadata.draft());
     if let Some(active) = &mut controller.active {
         active.config = config;
     }
@@ -47,7 +46,7 @@ pub(crate) fn become_active(
         liveness.silent_since(before, at);
     }
 
-    let config = common_config(metadata);
+    let config = common_config(metadata, metadata.draft());
     controller.active = Some(Active {
         liveness,
         balancer: Balancer::new(metadata.image(), &config.cluster.balancer, step.now.mono),
@@ -55,6 +54,7 @@ pub(crate) fn become_active(
         reports: BTreeMap::new(),
         clocks: Clocks::default(),
         returning: BTreeMap::new(),
+        offered_settings: BTreeMap::new(),
         extends_later: false,
         awaits_voters_until: Some(step.now.mono.after_ms(session)),
         comparisons: LogComparisons::default(),
@@ -68,8 +68,7 @@ pub(crate) fn become_active(
     decide::decide_some(metadata, logs, step, settled);
 }
 
-fn common_config(metadata: &Metadata) -> BrokerConfig {
-    let altered =
-        metadata.draft().broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
-    metadata.config().altered(&altered, &Configs::new()).0
+/// Returns the configs that decisions about this metadata are based on.
+pub(super) fn common_config(metadata: &Metadata, image: &MetadataImage) -> BrokerConfig {
+    BrokerConfig::new(image.effective_settings(metadata.config(), &Configs::new()).0)
 }

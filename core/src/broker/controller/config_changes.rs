@@ -2,7 +2,7 @@
 //! partitions.
 
 use crate::broker::controller::state::ActiveController;
-use crate::broker::controller::{config_owners, config_subscriptions};
+use crate::broker::controller::{activation, config_owners, config_subscriptions};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::{listener_stores, repeated_names};
 use crate::cluster::api_error::ApiError;
@@ -61,8 +61,7 @@ pub(crate) fn with_what_follows(
 
     let mut after = metadata.draft().clone();
     records.iter().for_each(|record| after.apply(record));
-    let common = after.broker_configs(ConfigOwner::Cluster).cloned().unwrap_or_default();
-    let config = metadata.config().altered(&common, &Configs::new()).0;
+    let config = activation::common_config(metadata, &after);
     let settled = settle_eligible(&ControllerView { image: &after, config: &config });
 
     settled.iter().for_each(|record| after.apply(record));

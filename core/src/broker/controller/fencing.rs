@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
-use crate::broker::controller::{decide, feature_level};
+use crate::broker::controller::{decide, feature_level, reported_settings};
 use crate::broker::history::EventKind;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
@@ -92,13 +92,20 @@ pub(crate) fn decide_registration(
     request: &broker_registration::RegistrationRequest,
 ) {
     feature_level::set_first_feature_level(metadata, controller, lifecycle, logs, step);
+    let settings = match reported_settings::admit(metadata, controller, request) {
+        Ok(record) => record,
+        Err(why) => {
+            return step.send_as_controller(from, FromController::NotRegistered(why.to_string()));
+        }
+    };
 
     let now = step.now.mono;
     match controller.deciding(metadata, logs, now, |view, liveness, (now, at)| {
         broker_registration::register(view, liveness, request, now, at)
     }) {
         Some(Ok(records)) if records.is_empty() => {}
-        Some(Ok(records)) => {
+        Some(Ok(mut records)) => {
+            records.extend(settings);
             step.cluster_changed(Subject::broker(from).line(format!("broker {from} registers")));
             decide(metadata, logs, step, records);
             if !request.lost_tail {

@@ -4,7 +4,7 @@ use crate::broker::controller::decide::decide;
 use crate::broker::controller::failing_leaders::hand_over;
 use crate::broker::controller::{
     balancer, compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations,
-    remote_logs, topic_creation,
+    remote_logs, reported_settings, topic_creation,
 };
 use crate::broker::coordinators;
 use crate::broker::metadata::state::Metadata;
@@ -34,6 +34,9 @@ pub(crate) fn handle(
     match message {
         ToController::Register(request) => {
             registrations::register(metadata, controller, lifecycle, logs, step, from, &request)
+        }
+        ToController::Settings(run, settings) => {
+            reported_settings::reported(metadata, controller, logs, step, from, run, *settings)
         }
         ToController::Heartbeat(beat) => heartbeats::heartbeat(parts, step, from, beat),
         ToController::Report(beat, report) => heartbeats::reported(parts, step, from, beat, report),

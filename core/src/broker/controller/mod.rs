@@ -24,6 +24,7 @@ pub(super) mod pending_fences;
 pub(super) mod registrations;
 pub(super) mod remote_logs;
 pub(super) mod replication_factor;
+pub(crate) mod reported_settings;
 pub(super) mod security_changes;
 pub(super) mod state;
 pub(super) mod topic_creation;

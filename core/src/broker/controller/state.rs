@@ -6,6 +6,7 @@ use crate::broker::controller::balancer::state::Balancer;
 use crate::broker::controller::log_reports::LogComparisons;
 use crate::broker::controller::pending_fences::FenceRequests;
 use crate::cluster::broker_registration;
+use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::liveness::Liveness;
@@ -41,6 +42,8 @@ pub(super) struct Active {
     pub(super) clocks: Clocks,
     /// Registrations that wait until it is known which other replicas are alive.
     pub(super) returning: BTreeMap<BrokerId, broker_registration::RegistrationRequest>,
+    /// The settings of the brokers that ask to be registered, each with its run.
+    pub(super) offered_settings: BTreeMap<BrokerId, (u64, BrokerSettings)>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(super) extends_later: bool,
     /// The time until which new internal topics wait for voters that have not registered, if it has

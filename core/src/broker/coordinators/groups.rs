@@ -102,6 +102,7 @@ pub(crate) fn group_topic_deleted(parts: &mut Parts, step: &mut StepContext, nam
 
 /// Handles sessions, rebalances and offset retention that are due.
 pub(crate) fn wake_groups(parts: &mut Parts, step: &mut StepContext) {
+    parts.coordinators.groups.retain_offsets(parts.metadata.config().groups.offsets_retention_ms);
     if parts.coordinators.groups.next_deadline().is_some_and(|at| at <= step.now.mono) {
         parts
             .coordinators

@@ -12,6 +12,7 @@ use crate::broker::partitions::election_reports;
 use crate::broker::parts::Parts;
 use crate::broker::peers::{forwarding, to_controller};
 use crate::broker::step_context::StepContext;
+use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::Heartbeat;
 use crate::cluster::registered_broker::incarnation;
@@ -57,6 +58,8 @@ pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
         return;
     }
 
+    report_settings(parts, step);
+
     // The static cordon follows the registration and precedes each heartbeat.
     if is_registered {
         report_cordon(parts, step);
@@ -72,6 +75,34 @@ pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
     }
 
     repeat_requests(parts, step);
+}
+
+/// Sends this broker's settings, until the metadata has them.
+fn report_settings(parts: &mut Parts, step: &mut StepContext) {
+    let Parts { metadata, metadata_log, lifecycle, .. } = parts;
+    let level = FeatureLevel::SAFEGUARDS;
+    if lifecycle.settings_recorded == Some(lifecycle.run)
+        || metadata.supports() < level
+        || metadata.config().cluster.is_controller_only
+    {
+        return;
+    }
+
+    let settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
+    let recorded = metadata.image().safeguards().settings.of(metadata.me());
+    let reads = |id| id == metadata.me() || lifecycle.peers.reads(id, level.oldest_protocol());
+
+    if lifecycle.is_registered(metadata)
+        && recorded.is_some_and(|it| settings.clone().after(it) == *it)
+    {
+        lifecycle.settings_recorded = Some(lifecycle.run);
+    } else if metadata_log.known_controller().is_some_and(reads) {
+        to_controller::send(
+            metadata_log,
+            step,
+            ToController::Settings(lifecycle.run, settings.into()),
+        );
+    }
 }
 
 fn report_cordon(parts: &mut Parts, step: &mut StepContext) {

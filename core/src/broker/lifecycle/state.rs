@@ -50,6 +50,8 @@ pub(crate) struct Lifecycle {
     pub(super) leaves_by: Option<Instant>,
     /// The run that was unregistered while it was running.
     pub(super) taken_out: Option<Incarnation>,
+    /// The run whose settings the committed metadata has.
+    pub(super) settings_recorded: Option<Incarnation>,
     /// The last logged reason why this broker could not register.
     pub(super) refused: String,
     /// True if the controller has said that this broker is fenced, while its disk takes no writes.
@@ -98,6 +100,7 @@ impl Lifecycle {
             next_beat: None,
             leaves_by: None,
             taken_out: None,
+            settings_recorded: None,
             refused: String::new(),
             has_withdrawn: false,
             next_hand_over: Instant::default(),

@@ -1,7 +1,7 @@
 //! The effects of committed records on this broker: logs are created and removed, configs and rules
 //! are applied.
 
-use crate::broker::controller::balancer;
+use crate::broker::controller::{balancer, reported_settings};
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::{shard_loading, transactions};
 use crate::broker::lifecycle::phase::Phase;
@@ -175,10 +175,20 @@ fn apply_early(
 fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
     apply_early(&mut parts.metadata, &mut parts.metadata_log, &mut parts.lifecycle, step, record);
     balancer::reports::observe(&parts.metadata, &mut parts.controller, step.now.mono, record);
+    if matches!(
+        record,
+        MetadataRecord::SettingsReported(..) | MetadataRecord::BrokerUnregistered { .. }
+    ) {
+        settings_changed(parts, step);
+    }
     if !parts.logs.is_ready() {
         return start_once_unfenced(parts, step);
     }
 
+    apply_when_ready(parts, step, record);
+}
+
+fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
     match record {
         MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end }
             if is_this_run(&parts.metadata, &parts.lifecycle, *broker, *incarnation) =>
@@ -194,7 +204,8 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         MetadataRecord::VoterRemoved { .. }
         | MetadataRecord::VoterAllowed { .. }
         | MetadataRecord::DirectoryMarked { .. } => {}
-        MetadataRecord::Security(_)
+        MetadataRecord::SettingsReported(..)
+        | MetadataRecord::Security(_)
         | MetadataRecord::LeaseGranted { .. }
         | MetadataRecord::GroupConfigured { .. }
         | MetadataRecord::ClientMetricsConfigured { .. } => {}
@@ -239,6 +250,16 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
             step,
             *broker,
         ),
+    }
+}
+
+/// Applies the defaults for topics, after the settings of a broker have come or gone.
+fn settings_changed(parts: &mut Parts, step: &mut StepContext) {
+    let Parts { metadata, controller, logs, replication, .. } = parts;
+
+    reported_settings::defaults_changed(metadata, controller, logs, step);
+    if logs.is_ready() && metadata.effective_settings().0 != *metadata.config().settings() {
+        configs::reconfigure(metadata, controller, logs, replication, step);
     }
 }
 

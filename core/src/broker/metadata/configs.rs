@@ -14,10 +14,10 @@ use crate::broker::replication::throttled_replicas;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::ConfigOwner;
-use crate::config::Source;
 use crate::config::TopicConfig;
 use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
+use crate::config::{BrokerConfig, Settings, Source};
 use crate::ids::TopicId;
 use crate::peer::message::TopicShape;
 use crate::record::check::{NodeIdentity, Rules, TopicRules};
@@ -29,6 +29,12 @@ impl Metadata {
 
         configs.retain(|name, _| split_store_config(name).is_some());
         configs
+    }
+
+    /// Returns the settings that apply by the committed metadata, and why some are ignored.
+    pub(crate) fn effective_settings(&self) -> (Settings, Vec<String>) {
+        let own = self.dynamic_configs(ConfigOwner::Broker(self.me));
+        self.image().effective_settings(&self.config, &own)
     }
 
     pub(crate) fn default_factor(&self) -> i16 {
@@ -117,13 +123,11 @@ pub(crate) fn reconfigure(
     replication: &mut Replication,
     step: &mut StepContext,
 ) {
-    let cluster = metadata.dynamic_configs(ConfigOwner::Cluster);
-    let own = metadata.dynamic_configs(ConfigOwner::Broker(metadata.me()));
-    let (config, left_out) = metadata.config().altered(&cluster, &own);
+    let (settings, left_out) = metadata.effective_settings();
     let left_out: BTreeSet<String> = left_out.into_iter().collect();
     left_out.difference(&metadata.left_out).for_each(|why| step.warn(why));
     metadata.left_out = left_out;
-    metadata.config = config;
+    metadata.config = BrokerConfig::new(settings);
     activation::reconfigure_active(metadata, controller);
     step.emit(Effect::ListenerStores(metadata.store_configs(metadata.image())));
     metadata.default_topic_config = Arc::new(metadata.config().topic_defaults().clone());

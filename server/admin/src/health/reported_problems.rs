@@ -14,6 +14,7 @@ const PATHS_SHOWN: usize = 3;
 /// Finds the problems in the settings that brokers report.
 pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
+    findings.extend(of_differences(view));
     findings.extend(of_maintenance(view));
     findings.extend(of_decommissions(view));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
@@ -69,6 +70,16 @@ fn of_voter_lists(view: &ClusterView) -> Vec<Finding> {
     }
 
     findings
+}
+
+/// These are notes, since a rolling change waits for a healthy cluster after each broker.
+fn of_differences(view: &ClusterView) -> impl Iterator<Item = Finding> {
+    let all: BTreeSet<&String> = view.reports.values().flat_map(|it| &it.differences).collect();
+
+    all.into_iter().map(|difference| {
+        let text = format!("{difference}. Give all brokers the same setting");
+        note("settings_differ", Vec::new(), text)
+    })
 }
 
 fn of_maintenance(view: &ClusterView) -> impl Iterator<Item = Finding> {

@@ -29,6 +29,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             Body::Flushed(_) => "flushed",
         },
         PeerMessage::ToController(message) => match message {
+            ToController::Settings(..) => "its settings".to_string(),
             ToController::Register(_) => "register",
             ToController::Heartbeat(_) | ToController::Report(..) => "heartbeat",
             ToController::ProducerIds(_) => "producer-ids",

@@ -1,0 +1,105 @@
+//! The broker configs that shape topics, which belong to the whole cluster, and which of two values
+//! keeps more records.
+
+use super::broker_table::broker_def;
+use super::definition::{ConfigDef, ConfigEffect};
+use super::list::words;
+use super::settings::{Settings, scaled};
+use super::topic::TopicOverrides;
+use super::topic_table::TOPIC_CONFIGS;
+
+/// The defaults that no topic config takes its value from.
+const OTHERS: [&str; 5] = [
+    "num.partitions",
+    "default.replication.factor",
+    "auto.create.topics.enable",
+    "delete.topic.enable",
+    "offsets.retention.minutes",
+];
+
+/// The value of a config that keeps more records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Safer {
+    /// The greater number. A negative one has no limit.
+    Greater,
+    /// `false`.
+    Off,
+    /// The words that both lists have.
+    CommonWords,
+}
+
+impl Safer {
+    /// Returns the rule for a config, if the config protects records.
+    pub fn of(name: &str) -> Option<Safer> {
+        match name {
+            "log.retention.ms"
+            | "log.retention.bytes"
+            | "log.cleaner.delete.retention.ms"
+            | "log.cleaner.min.compaction.lag.ms"
+            | "offsets.retention.minutes"
+            | "min.insync.replicas" => Some(Safer::Greater),
+            "unclean.leader.election.enable" | "delete.topic.enable" => Some(Safer::Off),
+            "log.cleanup.policy" => Some(Safer::CommonWords),
+            _ => None,
+        }
+    }
+
+    /// Returns a value that keeps all that either one keeps. If `one` does, that is `one`.
+    pub fn choose(self, one: &str, other: &str) -> String {
+        let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
+        let is_off = |value: &str| value.eq_ignore_ascii_case("false");
+        let is_common = |word: &&str| words(other).any(|it| it == *word);
+
+        match self {
+            Safer::Greater if limit(other) > limit(one) => other.to_owned(),
+            Safer::Off if is_off(other) && !is_off(one) => other.to_owned(),
+            Safer::CommonWords if !words(one).all(|word| is_common(&word)) => {
+                words(one).filter(is_common).collect::<Vec<_>>().join(",")
+            }
+            Safer::Greater | Safer::Off | Safer::CommonWords => one.to_owned(),
+        }
+    }
+}
+
+/// Returns the defaults for topics, each under its most specific name.
+pub fn all() -> impl Iterator<Item = &'static ConfigDef> {
+    let of_topics = TOPIC_CONFIGS.iter().filter(|def| def.effect != ConfigEffect::Ignored);
+    let names = of_topics.filter_map(|def| Some(def.synonyms.first()?.name));
+
+    names.chain(OTHERS).filter_map(broker_def)
+}
+
+/// Returns the value of a config that nobody has set.
+pub fn built_in(name: &str) -> Option<String> {
+    Settings::new().effective(broker_def(name)?)
+}
+
+/// Returns the value that some configs give a default, under any of its names.
+pub fn value_in(configs: &TopicOverrides, def: &ConfigDef) -> Option<String> {
+    let of_synonym =
+        || def.synonyms.iter().find_map(|it| Some(scaled(configs.get(it.name)?.trim(), it.scale)));
+    configs.get(def.name).map(|value| value.trim().to_owned()).or_else(of_synonym)
+}
+
+/// Returns the defaults that the file, the environment or flags set.
+pub fn fixed(settings: &Settings) -> TopicOverrides {
+    let fixed = settings.fixed().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    all().filter_map(|def| Some((def.name.to_owned(), value_in(&fixed, def)?))).collect()
+}
+
+#[test]
+fn safer_value_keeps_what_either_keeps() {
+    for (name, one, other, safer) in [
+        ("log.retention.ms", "-1", "1000", "-1"),
+        ("log.retention.bytes", "900", "1000", "1000"),
+        ("delete.topic.enable", "true", "FALSE", "FALSE"),
+        ("log.cleanup.policy", "compact, delete", "compact", "compact"),
+        ("log.cleanup.policy", "delete", "compact", ""),
+    ] {
+        let rule = Safer::of(name).expect("it protects records");
+
+        assert_eq!([rule.choose(one, other), rule.choose(other, one)], [safer; 2]);
+        assert!(all().any(|def| def.name == name));
+        assert!(Settings::new().set(name, safer).is_ok());
+    }
+}

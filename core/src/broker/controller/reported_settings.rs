@@ -1,0 +1,137 @@
+//! The active controller records the settings of brokers, and refuses a new one that protects less
+//! than the cluster.
+
+use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::{activation, decide};
+use crate::broker::lifecycle::peer_identities::MAX_REMEMBERED;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::broker_registration::RegistrationRequest;
+use crate::cluster::broker_settings::BrokerSettings;
+use crate::cluster::creation_limits::MAX_PARTITIONS;
+use crate::cluster::elect_leaders::{elect_leaderless, settle_eligible};
+use crate::cluster::features::FeatureLevel;
+use crate::cluster::image::MetadataImage;
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
+use crate::ids::BrokerId;
+use crate::replica::messages::Incarnation;
+
+/// Why a broker is not registered.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum JoinRefusal {
+    #[error("The controller has not received the settings of this broker yet.")]
+    NotReported,
+    #[error(
+        "This broker would protect less than the cluster: {}. Start it with the config file of the \
+         other brokers.",
+        .0.join("; ")
+    )]
+    ProtectsLess(Vec<String>),
+}
+
+/// Handles the settings of a broker. Those of a new run wait for its registration.
+pub(super) fn reported(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    from: BrokerId,
+    run: Incarnation,
+    settings: BrokerSettings,
+) {
+    let image = metadata.draft();
+
+    if image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0) {
+        let records = Vec::from_iter(change(image, from, Some(settings)));
+        decide::decide_some(metadata, logs, step, records);
+    } else if let Some(active) = &mut controller.active {
+        if active.offered_settings.len() >= MAX_REMEMBERED {
+            active.offered_settings.clear();
+        }
+        active.offered_settings.insert(from, (run.0, settings));
+    }
+}
+
+/// Checks the settings of a broker that asks to be registered. Returns the record for them, if they
+/// have changed.
+pub(super) fn admit(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    request: &RegistrationRequest,
+) -> Result<Option<MetadataRecord>, JoinRefusal> {
+    let image = metadata.draft();
+    let broker = request.broker;
+    if request.endpoints.is_empty() {
+        return Ok(change(image, broker, None));
+    }
+
+    let offered = controller.active.as_ref().and_then(|it| it.offered_settings.get(&broker));
+    let offered = offered.filter(|(run, _)| *run == request.incarnation).map(|(_, it)| it.clone());
+
+    // The first voters form the cluster together, and a known directory may be in a rolling change.
+    let known = image.brokers().get(&broker);
+    let is_member = image.voters().get(&broker) == Some(&request.directory)
+        || known.is_some_and(|it| it.directory.is_none_or(|own| own == request.directory));
+    if is_member || image.safeguards().settings.is_empty() {
+        return Ok(offered.and_then(|settings| change(image, broker, Some(settings))));
+    }
+
+    let settings = BrokerSettings { inherits: true, ..offered.ok_or(JoinRefusal::NotReported)? };
+    let weaknesses = weaknesses(image, &settings);
+    if !weaknesses.is_empty() {
+        return Err(JoinRefusal::ProtectsLess(weaknesses));
+    }
+    Ok(change(image, broker, Some(settings)))
+}
+
+/// Follows a committed change of the cluster's defaults, such as a lower `min.insync.replicas`.
+pub(crate) fn defaults_changed(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    let Some(active) = controller.active.as_mut().filter(|_| !logs.has_ended()) else { return };
+    let config = activation::common_config(metadata, metadata.draft());
+    if config == active.config {
+        return;
+    }
+
+    active.config = config;
+    let settled = settle_eligible(&controller.view(metadata));
+    decide::decide_some(metadata, logs, step, settled);
+
+    let elected = elect_leaderless(&controller.view(metadata), MAX_PARTITIONS);
+    decide::decide_some(metadata, logs, step, elected);
+}
+
+/// Describes where settings protect less than those of the most similar broker.
+fn weaknesses(image: &MetadataImage, settings: &BrokerSettings) -> Vec<String> {
+    let cluster = &image.safeguards().settings;
+    let dynamic = image.dynamic_configs(ConfigOwner::Cluster);
+    let has_topics = image.topics().next().is_some();
+
+    let compared = cluster.groups().map(|(other, _)| {
+        let theirs = |name: &str| {
+            cluster.value(other, name).filter(|_| has_topics && !dynamic.contains_key(name))
+        };
+        [settings.weaker_than(other), settings.shorter_than(theirs)].concat()
+    });
+    compared.min_by_key(Vec::len).unwrap_or_default()
+}
+
+fn change(
+    image: &MetadataImage,
+    broker: BrokerId,
+    settings: Option<BrokerSettings>,
+) -> Option<MetadataRecord> {
+    let earlier = image.safeguards().settings.of(broker);
+    let settings = match (settings, earlier) {
+        (Some(settings), Some(earlier)) => Some(settings.after(earlier)),
+        (settings, _) => settings,
+    };
+
+    let is_news = image.level() >= FeatureLevel::SAFEGUARDS && settings.as_ref() != earlier;
+    is_news.then(|| MetadataRecord::SettingsReported(broker, settings.map(Box::new)))
+}

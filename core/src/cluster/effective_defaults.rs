@@ -1,0 +1,135 @@
+//! The defaults for topics that apply on a broker: its own, those that it inherits, and those of
+//! other brokers that keep more records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::image::{Configs, MetadataImage};
+use crate::cluster::records::ConfigOwner;
+use crate::config::topic_defaults::{self, Safer};
+use crate::config::{BrokerConfig, ConfigDef, Settings};
+use crate::ids::BrokerId;
+
+/// The most brokers that are named for one value.
+const BROKERS_SHOWN: usize = 10;
+
+/// The values of one setting, each with some of the brokers that have it.
+type Values = BTreeMap<String, BTreeSet<BrokerId>>;
+
+impl MetadataImage {
+    /// Returns the settings that apply on a broker with these static and dynamic configs of its own,
+    /// and the reasons why some dynamic ones are ignored.
+    pub fn effective_settings(
+        &self,
+        config: &BrokerConfig,
+        own: &Configs,
+    ) -> (Settings, Vec<String>) {
+        let mut settings = config.settings().clone();
+        let ignored = settings.set_dynamic(&self.dynamic_configs(ConfigOwner::Cluster), own);
+        if config.is_alone() || self.safeguards.settings.is_empty() {
+            return (settings, ignored);
+        }
+
+        for def in self.defaults_in_use() {
+            let adopted = self.adopted(config, &settings, def);
+            if let Some(value) = adopted.filter(|it| Some(it) != settings.effective(def).as_ref()) {
+                settings.adopt(def, value);
+            }
+        }
+        (settings, ignored)
+    }
+
+    /// Describes each setting in which the brokers differ.
+    pub fn setting_differences(&self) -> Vec<String> {
+        let mut all: BTreeMap<&str, Values> =
+            self.defaults_in_use().map(|def| (def.name, self.values(def))).collect();
+
+        for (settings, brokers) in self.safeguards.settings.groups() {
+            for (name, value) in settings.protections() {
+                all.entry(name)
+                    .or_default()
+                    .entry(value)
+                    .or_default()
+                    .extend(brokers.iter().take(BROKERS_SHOWN));
+            }
+        }
+        all.iter()
+            .filter(|(_, values)| values.len() > 1)
+            .map(|(name, values)| describe(name, values))
+            .collect()
+    }
+
+    /// Returns the defaults that may differ from the built-in ones on some broker.
+    fn defaults_in_use(&self) -> impl Iterator<Item = &'static ConfigDef> {
+        let is_dynamic = |def| {
+            self.broker_configs.values().any(|it| topic_defaults::value_in(it, def).is_some())
+        };
+        topic_defaults::all()
+            .filter(move |def| self.safeguards.settings.is_set(def.name) || is_dynamic(def))
+    }
+
+    /// Returns the value of a default that applies instead of a broker's own, if one may.
+    fn adopted(
+        &self,
+        config: &BrokerConfig,
+        settings: &Settings,
+        def: &ConfigDef,
+    ) -> Option<String> {
+        let cluster = &self.safeguards.settings;
+        let mut names = def.synonyms.iter().map(|it| it.name).chain([def.name]);
+        let is_set = names.any(|name| settings.get(name).is_some());
+
+        let own = match cluster.of(config.node_id) {
+            // As in Kafka, a dedicated controller decides by what it sets itself.
+            _ if is_set && config.cluster.is_controller_only => return None,
+            _ if config.cluster.is_controller_only => cluster.inherited(def.name),
+            Some(reported) if !is_set && reported.inherits => cluster.value(reported, def.name),
+            _ => settings.effective(def),
+        }?;
+
+        let Some(rule) = Safer::of(def.name) else { return Some(own) };
+        Some(self.values(def).keys().fold(own, |safest, other| rule.choose(&safest, other)))
+    }
+
+    /// Returns the values that the brokers have of a default, by Kafka's order of precedence.
+    fn values(&self, def: &ConfigDef) -> Values {
+        let cluster = &self.safeguards.settings;
+        let dynamic = |owner| topic_defaults::value_in(self.broker_configs.get(&owner)?, def);
+        let mut values = Values::new();
+
+        for owner in self.broker_configs.keys() {
+            if let ConfigOwner::Broker(broker) = *owner
+                && cluster.of(broker).is_some()
+                && let Some(value) = dynamic(*owner)
+            {
+                values.entry(value).or_default().insert(broker);
+            }
+        }
+
+        for (settings, brokers) in cluster.groups() {
+            let value = dynamic(ConfigOwner::Cluster).or_else(|| cluster.value(settings, def.name));
+            let others = brokers.iter().filter(|id| dynamic(ConfigOwner::Broker(**id)).is_none());
+
+            if let Some(value) = value {
+                values.entry(value).or_default().extend(others.take(BROKERS_SHOWN));
+            }
+        }
+        values.retain(|_, brokers| !brokers.is_empty());
+        values
+    }
+}
+
+fn describe(name: &str, values: &Values) -> String {
+    let each = values.iter().map(|(value, brokers)| {
+        let ids: Vec<String> = brokers.iter().map(ToString::to_string).collect();
+        format!("{value} on broker {}", ids.join(","))
+    });
+
+    let safest = Safer::of(name)
+        .and_then(|rule| values.keys().cloned().reduce(|one, other| rule.choose(&one, &other)));
+    let result = match safest.as_deref() {
+        Some("") => "none of them applies, so all records are kept".to_owned(),
+        Some(value) => format!("{value} applies on all, since it keeps more records"),
+        None => "each broker applies its own".to_owned(),
+    };
+    format!("{name} is {}; {result}", each.collect::<Vec<_>>().join(" and "))
+}
