@@ -145,6 +145,10 @@ pub(crate) struct ServeArgs {
     /// batch in its last segment
     #[arg(long)]
     pub(crate) rescan: bool,
+    /// Declare that the data directory is a restored snapshot of a volume, which may lack the newest
+    /// records; copied files are noticed without this flag
+    #[arg(long)]
+    pub(crate) restored: bool,
 
     /// Truncate the logs of these partitions at their first damage, and keep the rest in a .damaged
     /// file; only for one start, where no replica is intact. TOPIC-PARTITION:OFFSET also gives up
@@ -162,8 +166,8 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) new_cluster: bool,
 
-    /// Make this broker the only voter of its cluster; only for one start, when a majority of the
-    /// voters is lost for good
+    /// Make this broker the only voter, with the newest metadata of all running nodes, when a majority
+    /// of the voters is lost for good; it acts once, and does nothing beside a working quorum
     #[arg(long)]
     pub(crate) recover_quorum: bool,
 

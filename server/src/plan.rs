@@ -102,6 +102,7 @@ impl Draft {
         listener_names::inherit(&mut settings, &with_overridden.concat(), follows_advertised)?;
 
         let search = complete(&mut settings, &kafkas, in_container)?;
+        let search = search.map(|search| VoterSearch { is_restored: args.restored, ..search });
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
             warnings.push(NO_ZOOKEEPER.to_string());
@@ -230,6 +231,7 @@ fn complete(
                 servers,
                 data_dir,
                 joins_at: None,
+                is_restored: false,
             }))
         }
     }

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use futures::future::{join_all, select_ok};
 use quipu_core::config::value_validation::words;
 use quipu_core::ids::BrokerId;
+use quipu_core::storage::origin;
 use quipu_disk::platform;
-use quipu_disk::real_disk::sync_directory;
+use quipu_disk::real_disk::{RealDisk, sync_directory};
 use quipu_net::peer::DiscoveryError;
 use quipu_net::peer::discovery::Discovery;
 use tokio::time::timeout;
@@ -38,6 +39,8 @@ pub(crate) struct VoterSearch {
     pub(crate) data_dir: PathBuf,
     /// The address of this node for others, if `servers` are members of a cluster to join.
     pub(crate) joins_at: Option<String>,
+    /// Whether the operator says that the directory is a copy.
+    pub(crate) is_restored: bool,
 }
 
 /// A node would join under the id of a broker that is somewhere else.
@@ -103,7 +106,7 @@ impl VoterSearch {
                 }
                 Err(why) => why,
             };
-            if !stored.is_empty() {
+            if !stored.is_empty() && !self.may_lead_to_original(&stored) {
                 return Ok(stored);
             }
 
@@ -117,6 +120,16 @@ impl VoterSearch {
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Returns whether the directory is a copy that is to join other members than it remembers.
+    fn may_lead_to_original(&self, stored: &str) -> bool {
+        let is_remembered =
+            |at: &Endpoint| words(stored).any(|voter| voter.ends_with(&format!("@{at}")));
+        let disk = RealDisk::new(self.data_dir.clone(), 1);
+
+        !self.servers.iter().any(is_remembered)
+            && (self.is_restored || origin::is_copy(&disk) == Ok(true))
     }
 
     async fn ask_voters(&self, discovery: &Discovery, stored: &str) -> String {

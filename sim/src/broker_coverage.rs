@@ -275,6 +275,7 @@ impl UnderWay {
             }
             StoreOp::KeepTail { .. } => noted("log: a diverged tail is kept", "diverged tail"),
             StoreOp::ListKept => "kept records",
+            StoreOp::Remember(..) => "state file",
             StoreOp::ForgetCrash => "crash file",
             StoreOp::Trim { log, start } => {
                 trimmed(scene, *log, *start);

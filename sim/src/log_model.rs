@@ -257,6 +257,7 @@ impl BrokerModel {
             | StoreOp::Vacate { .. }
             | StoreOp::Place(_)
             | StoreOp::ForgetCrash
+            | StoreOp::Remember(..)
             | StoreOp::ListKept
             | StoreOp::Compacted { .. }
             | StoreOp::HighWatermarks { .. }

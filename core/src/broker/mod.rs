@@ -121,7 +121,7 @@ impl Broker {
             Input::Gone { conn } => timers::connection_closed(parts, step, conn),
 
             Input::Greeted { by } => handshakes::handshake_completed(
-                &parts.metadata,
+                &mut parts.metadata,
                 &mut parts.metadata_log,
                 &mut parts.lifecycle,
                 &parts.logs,

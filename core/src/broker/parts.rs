@@ -55,7 +55,7 @@ impl Parts {
             client_metrics: ClientMetrics::default(),
             remote: Remote::default(),
             metadata: Metadata::new(BrokerId(found.identity.node_id), config),
-            metadata_log: MetadataLog::new(found.election),
+            metadata_log: MetadataLog::new(found),
         }
     }
 }

@@ -56,12 +56,18 @@ impl Controller {
         }
     }
 
-    fn rebuild_draft(&mut self) {
-        self.speculative = self.committed.clone();
-        self.is_outline = false;
-
+    /// Returns the image with all records of the log, and with its partitions.
+    pub(crate) fn whole_draft(&self) -> MetadataImage {
+        let mut draft = self.committed.clone();
         let records = self.under_way.iter().flat_map(|decided| &decided.records);
-        records.for_each(|record| self.speculative.apply(record));
+
+        records.for_each(|record| draft.apply(record));
+        draft
+    }
+
+    fn rebuild_draft(&mut self) {
+        self.speculative = self.whole_draft();
+        self.is_outline = false;
         self.fit_draft_to_role();
     }
 

@@ -131,6 +131,7 @@ impl MetadataImage {
             MetadataRecord::Remote(record) => self.remote.apply(record),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
+            MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),
             MetadataRecord::SettingsReported(broker, settings) => {
                 self.safeguards.settings.set(*broker, settings.as_deref())
             }
@@ -236,7 +237,20 @@ impl MetadataImage {
     /// those are single brokers of the first version.
     fn new_partitions(&self, replicas: &[Vec<BrokerId>]) -> Vec<PartitionState> {
         let awake = |broker| self.brokers.get(&broker).is_none_or(Registration::is_active);
-        replicas.iter().map(|r| PartitionState::new(r, awake)).collect()
+        let leader_epoch = self.safeguards.first_leader_epoch;
+        replicas
+            .iter()
+            .map(|r| PartitionState { leader_epoch, ..PartitionState::new(r, awake) })
+            .collect()
+    }
+
+    fn raise_leader_epochs(&mut self, epoch: LeaderEpoch) {
+        self.safeguards.first_leader_epoch = epoch;
+
+        for partition in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.leader_epoch = epoch;
+            partition.partition_epoch += 1;
+        }
     }
 
     fn topic_created(&mut self, topic: Topic) {

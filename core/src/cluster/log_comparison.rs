@@ -61,6 +61,9 @@ pub enum Condition {
     /// The broker has crashed, and the log has lost records that were synced, up to this offset.
     /// Since version 8.
     Damaged(Offset),
+    /// The log is in a copied or restored directory. It may lack any records without a sign, so it
+    /// confirms no other log. Since version 15.
+    Copied,
 }
 
 impl Condition {
@@ -162,6 +165,37 @@ impl<'a> Comparison<'a> {
         }
     }
 
+    /// Compares the logs for the first election after a recovery of the quorum. The metadata may be
+    /// older than the logs, so any replica may have the newest one.
+    pub fn verdict_after_recovery(&self) -> Verdict {
+        let is_copy = |(_, report): &Reported<'_>| report.condition == Condition::Copied;
+        let has_original = self.candidates().any(|it| !is_copy(&it));
+        let Some(best) =
+            self.newest().filter(|_| has_original || self.usable().any(|it| is_copy(&it)))
+        else {
+            return Verdict::Nobody;
+        };
+
+        let end = self.reports[&best].end;
+        let lacks_committed = self.current().any(|(_, report)| report.high > end);
+        let is_absent = |broker: &BrokerId| !self.reports.contains_key(broker);
+        let absent: Vec<BrokerId> = self.state.replicas.iter().copied().filter(is_absent).collect();
+
+        if absent.is_empty() {
+            Verdict::Elect(best)
+        } else if has_original && !lacks_committed {
+            Verdict::Likely(best, absent)
+        } else {
+            Verdict::Doubtful(best, absent)
+        }
+    }
+
+    /// Returns the replica with the last leader epoch, and then the greatest end offset.
+    pub fn newest(&self) -> Option<BrokerId> {
+        let tip = |report: &LogReport| (report.epochs.last().map(|(epoch, _)| *epoch), report.end);
+        first_of_greatest(self.usable(), tip).map(|(broker, _)| broker)
+    }
+
     /// Returns the replica that an unclean election should choose: the one that loses the fewest
     /// records.
     pub fn least_loss(&self) -> Option<BrokerId> {
@@ -233,8 +267,10 @@ impl<'a> Comparison<'a> {
         let end = self.reports[&best].end;
 
         // An offline log cannot be served, but it still shows how far it went.
-        let confirms = |report: &LogReport| {
-            report.condition != Condition::Offline || self.reports[&best].contains(report)
+        let confirms = |report: &LogReport| match report.condition {
+            Condition::Copied => false,
+            Condition::Offline => self.reports[&best].contains(report),
+            _ => true,
         };
         let eligible = || {
             self.current()

@@ -212,6 +212,9 @@ pub enum MetadataRecord {
     Remote(RemoteRecord),
     /// A broker has other settings. A dedicated controller has none.
     SettingsReported(BrokerId, Option<Box<BrokerSettings>>),
+    /// The quorum was recovered. All partitions go on in this leader epoch, which no log has reached,
+    /// and new ones begin with it.
+    LeaderEpochsRaised(LeaderEpoch),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

@@ -114,6 +114,8 @@ pub struct PeerIdentity {
     pub protocol: u16,
     /// The runs in the log directory that the cluster may know.
     pub runs: Vec<u64>,
+    /// The address that its hello names. An answer has none.
+    pub address: Option<String>,
 }
 
 /// The reason why a handshake fails. The message is for operators on both sides, and names the
@@ -371,15 +373,16 @@ impl Welcome {
     /// Returns the identity of the broker that answered a hello of this version.
     pub fn speaker(&self, protocol: u16) -> PeerIdentity {
         let Welcome { cluster, from, directory, incarnation, runs } = self.clone();
-        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
+        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs, address: None }
     }
 }
 
 impl Hello {
     /// Returns the identity of the sender.
     pub fn speaker(&self) -> PeerIdentity {
-        let Hello { protocol, cluster, from, directory, incarnation, runs, .. } = self.clone();
-        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs }
+        let Hello { protocol, cluster, from, directory, incarnation, runs, address, .. } =
+            self.clone();
+        PeerIdentity { id: from, cluster, directory, incarnation, protocol, runs, address }
     }
 
     /// Encodes the hello, with the front before it.

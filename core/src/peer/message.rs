@@ -16,6 +16,7 @@ use crate::cluster::remote::changes::RemoteProposal;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
+use crate::quorum::recovery_messages::RecoveryMessage;
 use crate::record::Batch;
 use crate::record::commit_link::CommitLink;
 use crate::replica::isr::{NotChanged, Proposal};
@@ -154,6 +155,8 @@ pub enum PeerMessage {
         /// What the marker of each partition names.
         links: Vec<(LogId, CommitLink)>,
     },
+    /// A message about the recovery of the quorum. Since version 15.
+    Recovery(RecoveryMessage),
 }
 
 /// The client of a forwarded request. The controller applies its ACLs and quotas.
@@ -356,7 +359,7 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
-            PeerMessage::ToController(ToController::Settings(..)) => 15,
+            PeerMessage::Recovery(_) | PeerMessage::ToController(ToController::Settings(..)) => 15,
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {
@@ -379,9 +382,12 @@ impl PeerMessage {
             )
             | PeerMessage::FromController(FromController::Clock(..)) => 3,
             PeerMessage::ToController(ToController::Logs(_, reports)) => {
-                let has_tail =
-                    reports.iter().any(|report| matches!(report.condition, Condition::Damaged(_)));
-                if has_tail { 8 } else { 4 }
+                let first = |report: &LogReport| match report.condition {
+                    Condition::Copied => 15,
+                    Condition::Damaged(_) => 8,
+                    _ => 4,
+                };
+                reports.iter().map(first).max().unwrap_or(4)
             }
             PeerMessage::ToController(ToController::HandOver(..)) => 5,
             PeerMessage::ToController(ToController::Compacted(..)) => 6,
@@ -437,6 +443,7 @@ impl PeerMessage {
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::LinkedMarkers { .. }
+            | PeerMessage::Recovery(_)
             | PeerMessage::Response { .. } => Vec::new(),
         }
     }
@@ -486,6 +493,7 @@ impl PeerMessage {
             | PeerMessage::ShareState { .. }
             | PeerMessage::Request { .. }
             | PeerMessage::LinkedMarkers { .. }
+            | PeerMessage::Recovery(_)
             | PeerMessage::Response { .. } => Vec::new(),
         }
     }

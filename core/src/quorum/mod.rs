@@ -26,9 +26,10 @@ pub mod messages;
 mod outgoing;
 mod outputs;
 mod persist_election_state;
+pub mod recovery_messages;
 mod role;
 mod snapshot;
-mod snapshot_pieces;
+pub(crate) mod snapshot_pieces;
 mod vote;
 pub mod voter_set;
 
@@ -79,6 +80,8 @@ pub struct Quorum {
     /// Whether a record that may not be committed yet removes this node from the voters, see
     /// [`Quorum::set_leaving`].
     is_leaving: bool,
+    /// Whether this node does not stand for election, see [`Quorum::abstain`].
+    abstains: bool,
     /// Whether this node must not form a quorum because one exists already, see
     /// [`Quorum::know_cluster`].
     knows_cluster: bool,
@@ -102,6 +105,7 @@ impl Quorum {
             attempts: 0,
             snapshot: None,
             is_leaving: false,
+            abstains: false,
             knows_cluster: false,
             log_changes: false,
             distrusted: None,
@@ -239,6 +243,19 @@ impl Quorum {
         self.is_leaving = is_leaving;
     }
 
+    /// Keeps this node from standing for election until it has a leader, or until
+    /// [`Quorum::stand_in`].
+    pub fn abstain(&mut self) {
+        self.abstains = true;
+    }
+
+    /// Moves on to a later epoch, and stands for election at once.
+    pub fn stand_in(&mut self, now: Instant, epoch: LeaderEpoch, out: &mut Vec<Output>) {
+        self.abstains = false;
+        self.adopt(now, epoch, out);
+        self.role = QuorumRole::Unattached { until: now, named: false };
+    }
+
     /// Returns the voters.
     pub fn voters(&self) -> &Voters {
         &self.voters
@@ -294,7 +311,7 @@ impl Quorum {
 
     /// Returns whether this node stands for election if there is no leader.
     fn may_stand(&self) -> bool {
-        self.is_voter() || self.is_leaving
+        (self.is_voter() || self.is_leaving) && !self.abstains
     }
 
     /// Returns whether this node can be elected by its own vote.

@@ -52,6 +52,7 @@ impl Quorum {
     /// Follows the leader of the current epoch.
     pub(super) fn follow(&mut self, now: Instant, leader: BrokerId, out: &mut Vec<Output>) {
         assert_ne!(leader, self.config.me.id, "it follows itself in epoch {}", self.election.epoch);
+        self.abstains = false;
         self.attempts = 0;
         self.elect(ElectionState { leader: Some(leader), ..self.election }, out);
         self.role =

@@ -7,12 +7,12 @@ use crate::replica::divergence::OffsetAndEpoch;
 
 /// The largest snapshot that is accepted from another node, in bytes. It is held in memory until it
 /// is complete.
-pub(super) const LARGEST: u64 = 256 << 20;
+pub(crate) const LARGEST: u64 = 256 << 20;
 
 /// The reason why a follower gives up fetching a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the snapshot of the metadata up to {} (epoch {}) {cause}", .of.end, .of.epoch)]
-pub(super) struct SnapshotFetchError {
+pub(crate) struct SnapshotFetchError {
     of: OffsetAndEpoch,
     cause: PieceError,
 }
@@ -30,26 +30,26 @@ enum PieceError {
 
 /// A snapshot that a follower is fetching.
 #[derive(Debug)]
-pub(super) struct Gathering {
-    pub(super) of: OffsetAndEpoch,
+pub(crate) struct Gathering {
+    pub(crate) of: OffsetAndEpoch,
     /// The bytes so far. Once the snapshot is complete, they are handed over to be stored.
-    pub(super) bytes: Vec<u8>,
-    pub(super) whole: bool,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) whole: bool,
 }
 
 impl Gathering {
     /// Returns whether it is complete and was handed over.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.whole
     }
 
     /// Returns the request for the next piece.
-    pub(super) fn wants(&self, by: Voter) -> SnapshotFetch {
+    pub(crate) fn wants(&self, by: Voter) -> SnapshotFetch {
         SnapshotFetch { by, of: self.of, from: self.bytes.len() as u64 }
     }
 
     /// Adds the next piece. Returns whether the snapshot is complete.
-    pub(super) fn take(&mut self, piece: &Piece) -> Result<bool, SnapshotFetchError> {
+    pub(crate) fn take(&mut self, piece: &Piece) -> Result<bool, SnapshotFetchError> {
         let wrong = |cause| SnapshotFetchError { of: self.of, cause };
         if piece.whole > LARGEST {
             return Err(wrong(PieceError::TooLarge(piece.whole)));

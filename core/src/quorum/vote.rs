@@ -26,7 +26,7 @@ enum Round {
 impl Quorum {
     /// Returns the end of the log. If no record is left after a snapshot, the snapshot gives the
     /// epoch of the last record.
-    pub(super) fn log_end(&self, log: &Log) -> OffsetAndEpoch {
+    pub(crate) fn log_end(&self, log: &Log) -> OffsetAndEpoch {
         let epoch = log.epochs().last().map_or(LeaderEpoch(-1), |last| last.epoch);
         OffsetAndEpoch {
             epoch: epoch.max(self.snapshot.map_or(epoch, |snapshot| snapshot.epoch)),

@@ -69,6 +69,12 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn len(&self, file: &Self::File) -> DiskResult<u64>;
     /// Returns the time of the last write to the file, according to the operating system.
     fn written_at(&self, path: &str) -> DiskResult<Timestamp>;
+    /// Returns a number that a file keeps for its life, and that a copy of it does not have. `None` if
+    /// the file system has no such number.
+    fn file_identity(&self, _path: &str) -> Option<u128> {
+        None
+    }
+
     /// Makes the contents and lengths of these files and the entries of these directories durable,
     /// all at once and in any order.
     fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()>;

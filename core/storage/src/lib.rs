@@ -33,7 +33,7 @@ mod writer;
 
 pub use error::{ReadError, StorageError};
 pub use files::meta_properties::{self as identity, FreshIdentity};
-pub use files::{kept, names};
+pub use files::{kept, names, origin};
 pub use options::StoreOptions;
 pub use reader::Reader;
 pub use writer::store::{self, Store};

@@ -178,6 +178,8 @@ pub enum StoreOp {
     ForgetCrash,
     /// Looks at the records that are set aside, since an operator may have removed some.
     ListKept,
+    /// Replaces a small file, or removes it.
+    Remember(StateFile, Option<Bytes>),
     /// Writes the index files and leader epoch files of these logs, and releases memory and disk
     /// space that a log needs only while it is being written. Recovery works without these files.
     Tidy {
@@ -192,6 +194,15 @@ pub enum StoreOp {
         /// any file's contents.
         clean: bool,
     },
+}
+
+/// A small file with state of the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StateFile {
+    /// How far the scrubber has come.
+    ScrubPosition,
+    /// It exists if `--recover-quorum` has had its turn, until a start without that flag.
+    UsedRecoveryFlag,
 }
 
 impl StoreOp {
@@ -220,6 +231,7 @@ impl StoreOp {
             | StoreOp::Place(_)
             | StoreOp::ForgetCrash
             | StoreOp::ListKept
+            | StoreOp::Remember(..)
             | StoreOp::Tidy { .. }
             | StoreOp::Checkpoint { .. } => None,
         }
@@ -311,6 +323,10 @@ pub struct Recovered {
     pub lost_tail: bool,
     /// The crash before this run or an earlier one, until [`StoreOp::ForgetCrash`].
     pub crash: Option<Crash>,
+    /// Whether a directory was copied or restored. That counts as a crash too, and lasts as long.
+    pub is_copy: bool,
+    /// The small files with state of the machine.
+    pub state_files: BTreeMap<StateFile, Bytes>,
     /// The file that keeps the append journal, if this start has found it damaged.
     pub damaged_journal: Option<String>,
     /// The logs that have lost synced records in that crash, each with the end that it had. Some

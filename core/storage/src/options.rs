@@ -37,6 +37,8 @@ pub struct StoreOptions {
     /// Whether to start without a usable recovery point. Every log is then read completely (see
     /// `Store::open`).
     pub rescan: bool,
+    /// Whether the operator says that the directory is a copy (`--restored`).
+    pub restored: bool,
     /// The partitions, as `--salvage` names them, whose logs are read completely and truncated at
     /// their first damage.
     pub salvage: Vec<String>,
@@ -58,6 +60,7 @@ impl Default for StoreOptions {
             journal_from_segments: 3,
             early_bytes: 4 << 20,
             rescan: false,
+            restored: false,
             salvage: Vec::new(),
             replaced_dirs: Vec::new(),
         }

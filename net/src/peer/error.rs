@@ -91,6 +91,12 @@ pub(super) enum AdmitError {
     /// Its handshake is invalid, or not meant for this broker, for this reason.
     #[error("{0}")]
     Handshake(HandshakeError),
+    /// Another process with its id is connected, and answers at another address.
+    #[error(
+        "broker {from} runs at {address}: a copy of its directory, or another broker with its \
+         node.id, cannot join while it does"
+    )]
+    RunsElsewhere { from: BrokerId, address: String },
     /// It has no known address, and too many such brokers are connected.
     #[error(
         "broker {me} does not know broker {from}, and already accepts {limit} other unknown brokers"

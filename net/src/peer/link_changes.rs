@@ -125,12 +125,18 @@ pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnec
     let expected: BTreeSet<BrokerId> = table.links.keys().copied().collect();
     handshake::validate_hello(hello, &table.me, &expected).map_err(AdmitError::Handshake)?;
     handshake::recent_enough(hello, table.oldest_protocol).map_err(AdmitError::Handshake)?;
+    check_only_process(&table, hello)?;
     admit_guest(shared, &mut table, hello)?;
 
     let from = hello.from;
     let end = Arc::new(Notify::new());
     let incarnation = hello.incarnation;
-    let mut entry = InboundEntry { end: Arc::clone(&end), incarnation, replaced: None };
+    let mut entry = InboundEntry {
+        end: Arc::clone(&end),
+        incarnation,
+        replaced: None,
+        address: hello.address.clone(),
+    };
     let mut is_doubled = false;
     if let Some(older) = table.inbound.remove(&(from, hello.channel)) {
         older.end.notify_one();
@@ -154,6 +160,26 @@ pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnec
         end,
         is_doubled,
     })
+}
+
+/// Keeps a second process with a broker's id from displacing the one that runs.
+fn check_only_process(table: &PeerTable, hello: &Hello) -> Result<(), AdmitError> {
+    let from = hello.from;
+    let is_other = |entry: &InboundEntry| {
+        entry.incarnation != hello.incarnation && entry.address != hello.address
+    };
+    let has_other = table.inbound.get(&(from, Channel::Control)).is_some_and(is_other);
+
+    match table.links.get(&from) {
+        Some(link)
+            if has_other
+                && hello.address.as_ref() != Some(&link.address)
+                && link.channel(Channel::Control).status().is_up =>
+        {
+            Err(AdmitError::RunsElsewhere { from, address: link.address.clone() })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Opens a link to a broker without a known address, at the address in its handshake. The link

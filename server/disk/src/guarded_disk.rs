@@ -91,6 +91,10 @@ impl<D: Disk> Disk for GuardedDisk<D> {
         self.disk.len(file)
     }
 
+    fn file_identity(&self, path: &str) -> Option<u128> {
+        self.disk.file_identity(path)
+    }
+
     fn written_at(&self, path: &str) -> DiskResult<Timestamp> {
         self.disk.written_at(path)
     }

@@ -5,6 +5,17 @@
 
 pub use system::{lower_thread_priority, max_open_files, socket_address, sync_all, sync_data};
 
+/// Returns a number that a file keeps for its life, and that a copy of it does not have: the time of
+/// its birth. Inodes are used again, and change with each mount on some file systems. Only macOS,
+/// which can copy that time, needs them too.
+pub fn file_identity(file: &std::fs::Metadata) -> Option<u128> {
+    use std::os::unix::fs::MetadataExt;
+
+    let born = file.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?.as_nanos();
+    let inode = if cfg!(target_os = "macos") { file.ino() } else { 0 };
+    (born > 0).then_some(u128::from(inode) << 64 | born)
+}
+
 #[cfg(target_os = "linux")]
 mod system {
     use std::ffi::OsStr;

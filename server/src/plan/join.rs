@@ -41,6 +41,7 @@ pub(super) fn search(config: &BrokerConfig, data_dir: PathBuf) -> Result<VoterSe
         listen: listener.listen,
         servers,
         data_dir,
+        is_restored: false,
         joins_at: Some(advertised.unwrap_or_else(|| listener.advertised.to_string())),
     })
 }

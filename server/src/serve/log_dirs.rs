@@ -71,6 +71,7 @@ impl HeldDirs {
             lanes: plan.config.disks.lanes.unwrap_or_else(|| lane_count::choose(&paths)),
             max_open_files: descriptors.files,
             rescan: args.rescan,
+            restored: args.restored,
             salvage: args.salvage.clone(),
             replaced_dirs: args.replaced_log_dir.clone(),
             ..StoreOptions::default()

@@ -79,6 +79,7 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::Vacate { log } => format!("disk: vacate {}", name(broker, *log)),
         StoreOp::Place(_) => "disk: store the placements".to_string(),
         StoreOp::ListKept => "disk: list what is set aside".to_string(),
+        StoreOp::Remember(file, _) => format!("disk: remember {file:?}"),
         StoreOp::ForgetCrash => "disk: forget the last crash".to_string(),
         StoreOp::Tidy { logs } => {
             let logs: Vec<String> = logs.iter().map(|log| name(broker, *log)).collect();

@@ -122,7 +122,15 @@ impl Process {
 
         Process {
             addresses,
-            greeting: PeerIdentity { id, cluster, directory, incarnation, protocol, runs },
+            greeting: PeerIdentity {
+                id,
+                cluster,
+                directory,
+                incarnation,
+                protocol,
+                runs,
+                address: None,
+            },
             broker,
             reader: readers,
             cleaner: cleaners,

@@ -20,6 +20,8 @@ pub struct ClusterConfig {
     pub mark_ms: i64,
     /// `quipu.voter.crash.wait.ms`.
     pub crash_wait: Duration,
+    /// `quipu.quorum.recovery.wait.ms`.
+    pub recovery_wait: Duration,
     /// `quipu.replica.crash.wait.ms`.
     pub replica_crash_wait_ms: i64,
     /// `broker.session.timeout.ms`.
@@ -71,6 +73,7 @@ impl ClusterConfig {
             heartbeat_ms: s.number("broker.heartbeat.interval.ms"),
             mark_ms: s.number("quipu.directory.mark.interval.ms"),
             replica_crash_wait_ms: s.number("quipu.replica.crash.wait.ms"),
+            recovery_wait: ms("quipu.quorum.recovery.wait.ms"),
             crash_wait: ms("quipu.voter.crash.wait.ms"),
             session_ms: s.number("broker.session.timeout.ms"),
             rack: s.get("broker.rack").filter(|rack| !rack.is_empty()).map(str::to_string),

@@ -84,7 +84,8 @@ pub(crate) fn elect_with_least_loss(
     controller: &ActiveController,
     log: LogId,
 ) -> Option<Vec<MetadataRecord>> {
-    let leader = comparison(metadata, controller, log)?.least_loss()?;
+    let logs = comparison(metadata, controller, log)?;
+    let leader = if follows_recovery(metadata, &logs) { logs.newest() } else { logs.least_loss() }?;
 
     Some(elect_chosen(&controller.view(metadata), log, leader, Choice::Forced))
 }
@@ -163,6 +164,12 @@ fn comparison<'a>(
     Some(Comparison { state, reports, unclean_epoch: image.unclean_election(log) })
 }
 
+/// Returns whether a partition has had no leader since the quorum was recovered.
+fn follows_recovery(metadata: &Metadata, logs: &Comparison<'_>) -> bool {
+    let first = metadata.draft().safeguards().first_leader_epoch();
+    first > LeaderEpoch(0) && logs.state.leader_epoch == first
+}
+
 /// Decides whether a partition gets a leader now. Absent replicas get at least one session to
 /// return. After that, only a doubtful log still waits for them.
 fn choose_leader(
@@ -172,8 +179,11 @@ fn choose_leader(
     log: LogId,
 ) -> Outcome {
     let may_have = |broker, checkpoint| may_have_records_since(metadata, broker, checkpoint);
-    let verdict = comparison(metadata, controller, log)
-        .map_or(Verdict::Nobody, |logs| logs.verdict(may_have));
+    let verdict = match comparison(metadata, controller, log) {
+        Some(logs) if follows_recovery(metadata, &logs) => logs.verdict_after_recovery(),
+        Some(logs) => logs.verdict(may_have),
+        None => Verdict::Nobody,
+    };
 
     let (best, absent, is_enough) = match verdict {
         Verdict::Elect(leader) => return Outcome::Elect(leader, Vec::new()),
@@ -248,10 +258,10 @@ fn partition_name(metadata: &Metadata, log: LogId) -> String {
 /// Explains why partitions stay without a leader, and what to do.
 fn why_leaderless(partitions: &[String], absent: &[BrokerId]) -> String {
     format!(
-        "no leader is elected for {}: the replicas that are back have crashed, and may have lost \
-         acknowledged records that are still on {}. Start the missing brokers. If they are gone \
-         for good, `quipu cluster elect --unclean -t TOPIC` elects the replica with the most \
-         records",
+        "no leader is elected for {}: the replicas that are back have crashed or are copies, and \
+         may have lost acknowledged records that are still on {}. Start the missing brokers. If \
+         they are gone for good, `quipu cluster elect --unclean -t TOPIC` elects the replica with \
+         the most records",
         first_few(partitions),
         any_of(absent)
     )

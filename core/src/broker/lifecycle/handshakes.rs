@@ -147,7 +147,7 @@ pub(crate) fn runs_on_older_copy(
 
 /// Handles another broker's handshake, or its answer to this broker's handshake.
 pub(crate) fn handshake_completed(
-    metadata: &Metadata,
+    metadata: &mut Metadata,
     metadata_log: &mut MetadataLog,
     lifecycle: &mut Lifecycle,
     logs: &Logs,
@@ -160,6 +160,9 @@ pub(crate) fn handshake_completed(
     }
 
     let broker = by.id;
+    if let Some(address) = &by.address {
+        metadata.note_hello(broker, address.clone());
+    }
     lifecycle.peers.newest.insert(broker, by);
     if matches!(logs.phase, Phase::Starting { .. } | Phase::Ready) {
         validate_handshake(metadata, metadata_log, lifecycle, step, broker);

@@ -7,7 +7,7 @@ use crate::broker::lifecycle::{cordon, disk_reports, handshakes, incarnations};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::{new_cluster, vote_checks};
+use crate::broker::metadata_log::{new_cluster, recovery_survey, vote_checks};
 use crate::broker::partitions::election_reports;
 use crate::broker::parts::Parts;
 use crate::broker::peers::{forwarding, to_controller};
@@ -25,6 +25,8 @@ const REPORTS: u16 = 3;
 
 /// Sends the next heartbeat, or the request to be registered, and schedules the one after it.
 pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
+    recovery_survey::advance(parts, step);
+
     let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
     let now = step.now;
 

@@ -20,6 +20,11 @@ impl PeerIdentities {
         self.newest.get(&broker).is_some_and(|peer| peer.protocol >= protocol)
     }
 
+    /// Returns the brokers that have shaken hands, and support this version of the protocol.
+    pub(crate) fn reading(&self, protocol: u16) -> impl Iterator<Item = BrokerId> {
+        self.newest.values().filter(move |peer| peer.protocol >= protocol).map(|peer| peer.id)
+    }
+
     /// Returns whether all brokers that have shaken hands support this version of the protocol.
     pub(crate) fn all_read(&self, protocol: u16) -> bool {
         self.newest.values().all(|peer| peer.protocol >= protocol)

@@ -77,6 +77,10 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
 
     parts.remote.begin(&parts.metadata, step.now.mono);
 
+    settle_all_partitions(parts, step);
+}
+
+fn settle_all_partitions(parts: &mut Parts, step: &mut StepContext) {
     let all = parts.metadata.image().partitions();
     let all: Vec<LogId> =
         all.map(|(topic, partition, _)| LogId { topic: topic.id, partition }).collect();
@@ -210,6 +214,7 @@ fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &Metadata
         | MetadataRecord::GroupConfigured { .. }
         | MetadataRecord::ClientMetricsConfigured { .. } => {}
         MetadataRecord::CompactionWatermarkRaised { .. } | MetadataRecord::Balancer(_) => {}
+        MetadataRecord::LeaderEpochsRaised(_) => settle_all_partitions(parts, step),
         MetadataRecord::Remote(record) => {
             parts.remote.applied(&parts.metadata, step.now.mono, record)
         }

@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::broker::interface::Effect;
-use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata::state::{Metadata, peer_address};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::state::DelayedRequests;
 use crate::caller::Client;
+use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
-use crate::cluster::registered_broker::Endpoint;
-use crate::ids::BrokerId;
+use crate::cluster::registered_broker::{Endpoint, Registration};
+use crate::ids::{BrokerId, Offset};
 use crate::time::Instant;
 
 /// A broker as clients see it: its id, host, port and rack.
@@ -85,19 +86,50 @@ impl Metadata {
     }
 
     /// Returns where a broker is reached. `quipu.voters` takes precedence over the registration,
-    /// unless the vote was removed or the list is only what a member has said. A voter's registration
-    /// counts before it is committed, since a commit may need that voter.
+    /// unless the vote was removed, the list is only what a member has said, or a voter that was added
+    /// since has called from there. A broker without an address here is answered at the one in its hello.
     pub(crate) fn peer_address_of(&self, id: BrokerId) -> Option<String> {
-        let image =
-            if self.draft().voters().contains_key(&id) { self.draft() } else { self.image() };
-        let peer = image.brokers().get(&id).and_then(|registration| registration.peer.as_ref());
-        let registered = peer.map(|peer| format!("{}:{}", peer.host, peer.port));
+        let image = self.image_with_address_of(id);
+        let is_current = |it: &&Registration| self.moved_at.is_none_or(|moved| it.at >= moved);
+        let registered = image.brokers().get(&id).filter(is_current).and_then(address_in);
         let listed = self.config.voters.get(&id).filter(|_| !image.is_removed_voter(id)).cloned();
+        let has_left_list =
+            image.is_added_voter(id) && self.hello_addresses.get(&id) == registered.as_ref();
 
-        match self.config.cluster.has_joined || image.is_added_voter(id) {
+        match self.config.cluster.has_joined || has_left_list {
             true => registered.or(listed),
             false => listed.or(registered),
         }
+    }
+
+    /// Notes whether this broker has another address than before, once its log is replayed to `end`.
+    pub(crate) fn check_own_address(&mut self, end: Offset) {
+        let registered = self.draft().brokers().get(&self.me).and_then(|it| it.peer.as_ref());
+
+        self.moved_at = registered.filter(|it| **it != peer_address(&self.config)).map(|_| end);
+        self.addresses_stale = true;
+
+        for (id, address) in self.hello_addresses.clone() {
+            self.note_hello(id, address);
+        }
+    }
+
+    /// Notes the address in a broker's hello. If that broker has stayed where it was, the cluster has
+    /// not moved.
+    pub(crate) fn note_hello(&mut self, id: BrokerId, address: String) {
+        let registered = self.draft().brokers().get(&id);
+        let since =
+            registered.filter(|it| address_in(it).as_ref() == Some(&address)).map(|it| it.at);
+        let has_stayed =
+            self.moved_at.take_if(|moved| since.is_some_and(|at| at < *moved)).is_some();
+
+        self.addresses_stale |= has_stayed || self.draft().is_added_voter(id);
+        self.hello_addresses.insert(id, address);
+    }
+
+    /// A voter's registration counts before it is committed, since a commit may need that voter.
+    fn image_with_address_of(&self, id: BrokerId) -> &MetadataImage {
+        if self.draft().voters().contains_key(&id) { self.draft() } else { self.image() }
     }
 
     /// Returns the addresses of these brokers, as the client reaches them.
@@ -132,6 +164,10 @@ impl Metadata {
 
         endpoints.iter().find(|e| Some(e.listener.as_str()) == name).or(endpoints.first())
     }
+}
+
+fn address_in(registration: &Registration) -> Option<String> {
+    registration.peer.as_ref().map(|peer| format!("{}:{}", peer.host, peer.port))
 }
 
 /// Returns the controller id for clients. It may be any broker, since any broker accepts

@@ -61,6 +61,11 @@ pub(crate) struct Metadata {
     pub(super) voter_addresses: BTreeMap<BrokerId, String>,
     /// The leader of the quorum with its address, while this broker has not read its registration.
     pub(super) leader_address: Option<(BrokerId, String)>,
+    /// The end of the metadata log at the start, if this broker was registered at another address. Its
+    /// whole cluster may have moved then, and older registrations may lead to the original.
+    pub(super) moved_at: Option<Offset>,
+    /// The address in the newest hello of each broker.
+    pub(super) hello_addresses: BTreeMap<BrokerId, String>,
     /// True if the rules for connections must be published again at the end of the step.
     pub(super) rules_stale: bool,
     /// True if the addresses of the other brokers may have changed since they were last published.
@@ -97,6 +102,8 @@ impl Metadata {
             peer_addresses,
             voter_addresses: config.voters.clone(),
             leader_address: None,
+            moved_at: None,
+            hello_addresses: BTreeMap::new(),
             rules_stale: false,
             addresses_stale: false,
             voters_stale: false,
@@ -161,6 +168,11 @@ impl Metadata {
     /// Returns the metadata with all records of the log, committed or not.
     pub(crate) fn draft(&self) -> &MetadataImage {
         self.images.draft()
+    }
+
+    /// Returns a snapshot of the metadata with all records of the log.
+    pub(crate) fn encode_draft(&self) -> Vec<u8> {
+        self.images.whole_draft().encode()
     }
 
     /// Returns the offset after the last record that is applied, and that record's epoch.
@@ -256,11 +268,6 @@ impl Metadata {
     /// Returns true once after records were appended that name other voters.
     pub(crate) fn take_voters_changed(&mut self) -> bool {
         std::mem::take(&mut self.voters_stale)
-    }
-
-    /// Notes that the addresses of other brokers may have changed.
-    pub(crate) fn addresses_changed(&mut self) {
-        self.addresses_stale = true;
     }
 
     /// Begins the first lease on the ACLs, unless it has begun.

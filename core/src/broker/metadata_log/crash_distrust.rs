@@ -31,6 +31,14 @@ pub(crate) fn distrust_after_crash(
         return quorum.distrust_log(None, BTreeSet::new());
     }
 
+    if logs.reports.is_copy() && metadata.has_other_voters() {
+        step.warn(
+            "this data directory is a copy, and may lack the newest records. Until it has been \
+             compared with the other brokers, it is no witness in an election",
+        );
+        return quorum.distrust_log(None, BTreeSet::new());
+    }
+
     // Most crashes lose nothing that was synced, so they must not stop a majority for good.
     let patience = metadata.config().cluster.crash_wait;
 

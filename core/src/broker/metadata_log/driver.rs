@@ -12,7 +12,7 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::{batches, current_voters, fetches, snapshots};
+use crate::broker::metadata_log::{batches, current_voters, fetches, recovery_decision, snapshots};
 use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::Completion;
@@ -85,8 +85,14 @@ pub(crate) fn snapshot_stored(parts: &mut Parts, step: &mut StepContext, done: b
         }
 
         parts.metadata_log.snapshots.taken = Some((kept, image)).filter(|_| done);
-        drive_quorum(parts, step, |quorum, now, log, out| {
-            quorum.snapshot_kept(now, of, done, log, out)
+        let recovers = done && recovery_decision::awaits_snapshot(&parts.metadata_log, of);
+        let epoch = recovers.then(|| recovery_decision::decide(&mut parts.metadata_log)).flatten();
+        drive_quorum(parts, step, |quorum, now, log, out| match epoch {
+            Some(epoch) => {
+                out.push(Output::BeginAt(of));
+                quorum.stand_in(now, epoch, out);
+            }
+            None => quorum.snapshot_kept(now, of, done, log, out),
         });
         // The quorum has not taken the snapshot if a leader with more metadata came first.
         parts.metadata_log.snapshots.taken = None;
@@ -122,12 +128,10 @@ fn lead_metadata(
 
     let cluster_id = lifecycle.identity().cluster_id.clone();
     let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
-    let formed =
-        formed.or_else(|| current_voters::recover_quorum(metadata, metadata_log, lifecycle, step));
-    let opening =
-        formed.into_iter().chain([MetadataRecord::LeaderElected { leader: metadata.me(), epoch }]);
-
-    decide(metadata, logs, step, opening.collect());
+    let mut opening = Vec::from_iter(formed);
+    opening.extend(recovery_decision::records(metadata, metadata_log, lifecycle, step));
+    opening.push(MetadataRecord::LeaderElected { leader: metadata.me(), epoch });
+    decide(metadata, logs, step, opening);
     activation::become_active(metadata, controller, lifecycle, logs, step);
 
     leader_updates::propose_again(logs);
@@ -182,6 +186,7 @@ fn carry_out_quorum(parts: &mut Parts, step: &mut StepContext, output: Output) {
         Output::Take(batches) => take_metadata(parts, step, &batches),
         Output::Cut(to) => truncate_metadata(parts, step, to),
         Output::Commit(high) => {
+            recovery_decision::quorum_works(&mut parts.metadata_log, &mut parts.logs, step);
             let metadata =
                 parts.logs.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it");
             metadata.heard.0 = high.max(metadata.heard.0);

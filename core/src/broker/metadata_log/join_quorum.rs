@@ -8,7 +8,9 @@ use crate::broker::metadata_log::current_voters::voters;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::errors::{LostElectionState, StartRefusal};
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::metadata_log::{crash_distrust, current_voters, new_cluster, start_options};
+use crate::broker::metadata_log::{
+    crash_distrust, current_voters, new_cluster, recovery_decision, start_options,
+};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
@@ -21,10 +23,6 @@ use crate::quorum::{Config, ElectionState, Quorum, QuorumTimeouts, Voter};
 /// connect to it at least once a second.
 const LEADS_AFTER: Duration = Duration::from_millis(1_500);
 
-/// The epochs that `--recover-quorum` skips. The others may have gone on without this broker, and
-/// would take its records for their own if it led in one of their epochs.
-const SKIPPED_EPOCHS: i32 = 10_000;
-
 /// Joins the quorum, once the metadata on this broker's disk is replayed.
 pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     if let Err(refusal) = check_start(parts, step) {
@@ -32,7 +30,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     }
 
     // A snapshot may contain addresses of brokers.
-    parts.metadata.addresses_changed();
+    parts.metadata.check_own_address(parts.metadata_log.end_at_start);
 
     let election = match election_found(&parts.metadata, &mut parts.metadata_log, &parts.logs, step)
     {
@@ -69,6 +67,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     }
 
     crash_distrust::distrust_after_crash(metadata, metadata_log, logs, step, &mut quorum);
+    recovery_decision::begin(metadata, metadata_log, logs, step, &mut quorum);
     new_cluster::begin(metadata, metadata_log, &mut quorum, step.now.mono);
 
     metadata_log.quorum = Some(quorum);
@@ -102,7 +101,7 @@ fn has_no_others(metadata: &Metadata, metadata_log: &MetadataLog, voters: &Voter
     let is_only_one =
         has_formed && metadata.draft().brokers().keys().all(|id| *id == metadata.me());
 
-    is_only_one || metadata_log.options.new_cluster || metadata_log.options.recover_quorum
+    is_only_one || metadata_log.options.new_cluster
 }
 
 /// Returns the election state from disk, with at least the newest epoch of the metadata log.
@@ -134,8 +133,7 @@ fn election_found(
         Err(why) => return Err(why),
     };
 
-    let skipped = if metadata_log.options.recover_quorum { SKIPPED_EPOCHS } else { 0 };
-    let epoch = LeaderEpoch(election.epoch.max(newest).0.saturating_add(skipped));
+    let epoch = election.epoch.max(newest);
 
     let is_behind = election.epoch < epoch;
     Ok(if is_behind { ElectionState { epoch, voted: None, leader: None } } else { election })

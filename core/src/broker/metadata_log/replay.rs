@@ -19,7 +19,7 @@ use crate::broker::metadata_log::errors::UnusableLog;
 use crate::broker::metadata_log::errors::{BatchError, RestoreError};
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::stored_snapshots::Snapshots;
-use crate::broker::metadata_log::{batches, join_quorum};
+use crate::broker::metadata_log::{batches, join_quorum, recovery_decision};
 use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
@@ -141,6 +141,7 @@ pub(crate) fn begin(parts: &mut Parts, step: &mut StepContext) {
         && parts.metadata.has_other_voters();
     let is_empty = logs.is_empty() || is_replaced;
     parts.logs.phase = Phase::Replaying { logs };
+    recovery_decision::check_flag(&mut parts.metadata_log, &mut parts.logs, step);
 
     let found = match metadata {
         Some(found) => found,

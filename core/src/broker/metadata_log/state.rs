@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use crate::broker::metadata_log::lost_votes::LostVotes;
-use crate::broker::metadata_log::stored_snapshots::Snapshots;
+use crate::broker::metadata_log::recovery_state::Recovery;
+use crate::broker::metadata_log::stored_snapshots::{Kept, Snapshots};
 use crate::broker::startup_checks::StartOptions;
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::Quorum;
-use crate::storage::ops::BothSlotsDamaged;
+use crate::storage::ops::{BothSlotsDamaged, Recovered, StateFile};
 
 /// The replication of the metadata log: the quorum, and the snapshots.
 pub(crate) struct MetadataLog {
@@ -21,8 +22,11 @@ pub(crate) struct MetadataLog {
     pub(super) options: StartOptions,
     /// The log end offset when this run began, or the offset to which the log was truncated since.
     pub(super) end_at_start: Offset,
-    /// True once this start has made the broker the only voter (`--recover-quorum`).
-    pub(super) has_recovered_quorum: bool,
+    pub(super) recovery: Recovery,
+    /// True if `--recover-quorum` had its turn in an earlier start, and every start since had the flag.
+    pub(super) has_used_recovery_flag: bool,
+    /// The snapshot of the whole log that a recovering node is fetching.
+    pub(super) offered: Option<Kept>,
     pub(super) lost_votes: LostVotes,
     /// The heartbeats that may still come early, since this broker forms a new cluster.
     pub(super) early_beats: u8,
@@ -30,14 +34,17 @@ pub(crate) struct MetadataLog {
 
 impl MetadataLog {
     /// Returns the state before the log is replayed, with the election state from disk.
-    pub(crate) fn new(election_kept: Result<Option<Bytes>, BothSlotsDamaged>) -> MetadataLog {
+    pub(crate) fn new(found: Recovered) -> MetadataLog {
         MetadataLog {
             quorum: None,
             snapshots: Snapshots::default(),
-            election_kept,
+            election_kept: found.election,
             options: StartOptions::default(),
             end_at_start: Offset(0),
-            has_recovered_quorum: false,
+            recovery: Recovery::Unneeded,
+            has_used_recovery_flag: found.state_files.contains_key(&StateFile::UsedRecoveryFlag)
+                && !found.is_copy,
+            offered: None,
             lost_votes: LostVotes::default(),
             early_beats: 0,
         }

@@ -3,8 +3,8 @@
 //!
 //! A vote belongs to a data directory. A voter on an empty directory, or on an older copy of its
 //! own, gets its vote back only from a leader. Backups that were taken one broker after the other
-//! are such copies: each knows later runs of the brokers before it. No broker can tell that from
-//! voters whose newer directories still exist, so an operator decides.
+//! are such copies: each knows later runs of the brokers before it. If all voters are copies,
+//! they recover by themselves. Otherwise newer directories may still exist, so an operator decides.
 
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
@@ -70,8 +70,8 @@ fn why_vote_is_withheld(
     let remedy = match quorum.has_wait_limit() {
         true => "restart the running brokers with a lower quipu.voter.crash.wait.ms".to_string(),
         false => format!(
-            "stop the running brokers, and start broker {} once with --recover-quorum: it has the \
-             longest metadata log. Changes that it lacks are undone, deletions too",
+            "start broker {} once with --recover-quorum, while the others run: it has the longest \
+             metadata log. Changes that no running node has are undone, deletions too",
             quorum.longest_log(&logs.partitions.get(&LogId::METADATA)?.log)
         ),
     };
@@ -79,8 +79,8 @@ fn why_vote_is_withheld(
     (!awaited.is_empty()).then(|| {
         format!(
             "the metadata quorum cannot elect a leader: broker {} may have lost committed \
-             metadata in a crash, so it does not vote before it has seen the logs of these \
-             voters: {}. Start them. If they are gone for good, {remedy}",
+             metadata in a crash or a restore, so it does not vote before it has seen the logs of \
+             these voters: {}. Start them. If they are gone for good, {remedy}",
             metadata.me(),
             awaited.join(", ")
         )
@@ -137,9 +137,8 @@ fn way_out(
     format!(
         "the metadata quorum cannot elect a leader: these voters run on empty data directories or \
          on older copies, which have no vote: {}. Start those brokers on their newest \
-         directories. If these are lost, as after restoring backups: stop all brokers, start \
-         {newest} once with --recover-quorum, run `quipu cluster elect --unclean --all`, and \
-         start the others (\"Backups\" in docs/operating.md)",
+         directories. If these are lost: start {newest} once with --recover-quorum, while the \
+         others run (\"Backups\" in docs/operating.md)",
         lost.join(", ")
     )
 }

@@ -11,6 +11,8 @@ use crate::storage::ops::Crash;
 pub(crate) struct LogReports {
     /// The crash before this run, until no election depends on it any more.
     pub(super) crash: Option<Crash>,
+    /// Whether this run has begun on a copy of a directory.
+    is_copy: bool,
     /// The directories that it has spared: only others had failed, or were away at an orderly stop.
     intact_dirs: Vec<LogDirId>,
     /// The logs that were recovered after that crash, and that may still be elected without being
@@ -22,7 +24,23 @@ pub(crate) struct LogReports {
 
 impl LogReports {
     pub(crate) fn new(crash: Option<Crash>, intact_dirs: Vec<LogDirId>) -> LogReports {
-        LogReports { crash, intact_dirs, unverified: BTreeMap::new(), leaderless: BTreeSet::new() }
+        LogReports {
+            is_copy: false,
+            crash,
+            intact_dirs,
+            unverified: BTreeMap::new(),
+            leaderless: BTreeSet::new(),
+        }
+    }
+
+    /// Sets whether this run begins on a copy of a directory.
+    pub(crate) fn on_copy(self, is_copy: bool) -> LogReports {
+        LogReports { is_copy, ..self }
+    }
+
+    /// Returns whether the logs are copies that have not been compared.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy && self.has_crashed()
     }
 
     /// Returns whether the broker has crashed since its logs were last verified.
@@ -54,6 +72,7 @@ impl LogReports {
         let Some(crash) = &self.crash else { return };
 
         let condition = match synced_to {
+            _ if self.is_copy => Condition::Copied,
             Some(end) => Condition::Damaged(end),
             None if is_truncated => Condition::Truncated,
             None if dir.is_some_and(|dir| self.intact_dirs.contains(&dir)) => return,

@@ -30,7 +30,8 @@ impl Logs {
 
         // A replica gets back into the ISR by an election or by catching up. Either shows that its
         // log is complete.
-        if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) {
+        let awaits_comparison = self.reports.is_copy() && state.leader.is_none();
+        if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) && !awaits_comparison {
             self.reports.unverified.remove(&log);
             if self.marks.remove(&log).is_some() {
                 self.tasks.mark_moved();
@@ -99,6 +100,9 @@ impl Logs {
         let condition = match self.reports.unverified.get(&log) {
             _ if partition.offline.is_some() => Condition::Offline,
             Some(Condition::Damaged(_)) if !tells_tails => Condition::Truncated,
+            Some(Condition::Copied) if !metadata.has_feature(FeatureLevel::SAFEGUARDS) => {
+                Condition::Truncated
+            }
             Some(condition) => *condition,
             None => Condition::Intact,
         };

@@ -96,7 +96,7 @@ impl Lanes {
     /// Returns the lane of an operation that concerns no log.
     fn of_broker_op(&self, op: &StoreOp) -> LaneId {
         match op {
-            StoreOp::HighWatermarks { .. } => FIRST_LANE,
+            StoreOp::HighWatermarks { .. } | StoreOp::Remember(..) => FIRST_LANE,
             StoreOp::Election { .. } | StoreOp::Directory { .. } | StoreOp::Place(_) => {
                 self.layout.metadata()
             }

@@ -94,7 +94,7 @@ impl Logs {
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
-            reports: LogReports::new(found.crash, intact_dirs),
+            reports: LogReports::new(found.crash, intact_dirs).on_copy(found.is_copy),
             truncations: Truncations::new(
                 found.damaged_journal.take(),
                 std::mem::take(&mut found.lost_ends),

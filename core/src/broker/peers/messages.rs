@@ -5,6 +5,7 @@ use crate::broker::coordinators::share_state;
 use crate::broker::lifecycle::state::Sender;
 use crate::broker::lifecycle::{controller_responses, handshakes};
 use crate::broker::metadata_log::driver::drive_quorum;
+use crate::broker::metadata_log::recovery_survey;
 use crate::broker::partitions::disk_timing;
 use crate::broker::parts::Parts;
 use crate::broker::peers::pending_requests::ReceivedRequest;
@@ -28,6 +29,7 @@ pub(crate) fn dispatch(
 ) {
     match message {
         PeerMessage::Quorum(message) => receive_quorum(parts, step, from, message),
+        PeerMessage::Recovery(message) => recovery_survey::receive(parts, step, from, message),
         PeerMessage::LeaderAddress { leader, address } => {
             parts.metadata.note_leader_address(leader, address)
         }
@@ -140,7 +142,10 @@ pub(crate) fn receive(
     from: BrokerId,
     message: PeerMessage,
 ) {
-    if !parts.logs.has_ended() && !parts.lifecycle.is_older_copy(&parts.metadata, from) {
+    let counts = matches!(message, PeerMessage::Recovery(_))
+        || !parts.lifecycle.is_older_copy(&parts.metadata, from);
+
+    if !parts.logs.has_ended() && counts {
         parts.lifecycle.mark_present(from);
         dispatch(parts, step, from, message);
         let leads = parts.metadata_log.quorum().is_some_and(|quorum| quorum.leader() == Some(from));

@@ -115,7 +115,15 @@ pub(super) fn greet(trio: &mut Trio, brokers: std::ops::Range<usize>) {
     let all: Vec<Me> = trio.rigs[brokers.clone()].iter().map(|rig| rig.broker.me()).collect();
     for rig in &mut trio.rigs[brokers] {
         for Me { cluster, id, directory, incarnation, runs, .. } in all.iter().cloned() {
-            let by = PeerIdentity { id, cluster, directory, incarnation, protocol: SPEAKS, runs };
+            let by = PeerIdentity {
+                id,
+                cluster,
+                directory,
+                incarnation,
+                protocol: SPEAKS,
+                runs,
+                address: None,
+            };
             rig.step(Input::Greeted { by });
         }
     }

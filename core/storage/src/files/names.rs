@@ -20,6 +20,8 @@ pub(crate) const SYNCED_ENDS: &str = "synced-ends";
 pub(crate) const UNREADABLE: &str = "unreadable-records";
 /// What elections must know about the last crash.
 pub(crate) const CRASH: &str = "last-crash";
+/// The file by which a directory notices that it is a copy.
+pub(crate) const ORIGIN: &str = "origin";
 /// The start offsets of a log's leader epochs, in Kafka's text format.
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The marker file of a log whose offsets may have gaps, because compaction has removed batches

@@ -66,7 +66,7 @@ pub(super) fn merge<D: Disk>(
     }
 
     all.logs.sort_by_key(|found| found.log);
-    if has_older_copy(all, &dirs) {
+    if all.is_copy || has_older_copy(all, &dirs) {
         all.crash.get_or_insert_default().checkpoint = None;
     } else if !has_first_crashed {
         dirs.intact = intact;
@@ -131,6 +131,7 @@ fn keep_placed(found: &mut Recovered, dir: LogDirId, dirs: &mut FoundLogDirs) {
 /// Adds what was found in a further directory.
 fn add(all: &mut Recovered, found: Recovered, known: &KnownDir) {
     all.clean &= found.clean;
+    all.is_copy |= found.is_copy;
     all.lost_tail |= found.lost_tail;
     all.logs.extend(found.logs);
     all.lost_ends.extend(found.lost_ends);

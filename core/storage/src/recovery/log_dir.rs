@@ -12,10 +12,12 @@ use crate::files::checksummed_file::{self, remove_dir_if_there};
 use crate::files::election::{self, Kept};
 use crate::files::meta_properties::{self, FreshIdentity};
 use crate::files::recovery_point::{self, Ending, LogPoint, RecoveryPoint};
-use crate::files::{crash_file, high_watermark_file, kept, names, unreadable_records};
+use crate::files::{
+    crash_file, high_watermark_file, kept, names, origin, state_files, unreadable_records,
+};
 use crate::lanes::METADATA_DIR;
 use crate::locks::{read, write};
-use crate::ops::{Identity, Recovered};
+use crate::ops::{Crash, Identity, Recovered};
 use crate::options::StoreOptions;
 use crate::recovery::log_files::FoundLog;
 use crate::recovery::outdated_dir::OutdatedDir;
@@ -84,6 +86,7 @@ fn recover<D: Disk>(
     now: Timestamp,
 ) -> Result<(Store<D>, Recovered), StorageError> {
     let (mut point, rescan) = load_point(&disk, &options)?;
+    let is_copy = check_origin(&disk, &options)?;
 
     // Elections must compare a salvaged log with the other replicas, as after a crash.
     let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point)?;
@@ -107,13 +110,12 @@ fn recover<D: Disk>(
     let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
     let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
 
-    let journals = root.journals.iter().map(|journal| names::damaged_journal(*journal));
-    root.kept.extend(journals.filter(|_| damaged_journal.is_some()));
     *write(&shared.kept) = std::mem::take(&mut root.kept);
 
     let mut store = Store::new(shared, options);
     store.point = SharedPoint::new(removals, store.options.lanes);
     store.lost_tail = lost_tail;
+    store.is_copy = is_copy;
     store.unsaved_crash = unsaved_crash;
     store.first_cleaned = first_cleaned(&point);
     let (election, run) = open_election(&mut store)?;
@@ -135,7 +137,6 @@ fn recover<D: Disk>(
     }
     clear(&store.shared.disk, root, &leftovers)?;
 
-    let marks = high_watermark_file::load(&store.shared.disk)?;
     let unreadable = unreadable_records::check(&store.shared)?;
     store.space = store.shared.disk.space()?;
 
@@ -144,19 +145,35 @@ fn recover<D: Disk>(
         run,
         clean,
         lost_tail,
-        crash,
+        crash: if is_copy { Some(of_copy(crash)) } else { crash },
+        is_copy,
+        state_files: state_files::load(&store.shared.disk)?,
         damaged_journal,
         lost_ends,
         unreadable: unreadable.into_iter().map(|(log, error)| (log, error.to_string())).collect(),
         set_aside: [(METADATA_DIR, store.shared.list_kept()?)].into(),
         logs,
         election,
-        marks,
+        marks: high_watermark_file::load(&store.shared.disk)?,
         space: store.space,
         log_dirs: None,
     };
 
     Ok((store, recovered))
+}
+
+/// Returns whether the directory is a copy, and stores that.
+fn check_origin<D: Disk>(disk: &D, options: &StoreOptions) -> DiskResult<bool> {
+    match (origin::is_copy(disk)?, options.restored) {
+        (true, _) => Ok(true),
+        (false, true) => origin::declare_copy(disk).map(|()| true),
+        (false, false) => origin::declare_original(disk).map(|()| false),
+    }
+}
+
+/// Returns the crash that a copy stands for: it may lack anything after any recovery point.
+fn of_copy(crash: Option<Crash>) -> Crash {
+    Crash { checkpoint: None, ..crash.unwrap_or_default() }
 }
 
 /// Opens the election file. Returns the election state, and the number of the run that begins.
@@ -174,7 +191,9 @@ fn list_root<D: Disk>(disk: &D) -> Result<Root, StorageError> {
     let mut root = Root::default();
     for (name, bytes) in disk.list("")? {
         if bytes.is_some() {
-            root.journals.extend(names::parse_journal_file(&name));
+            let journal = names::parse_journal_file(&name);
+            root.journals.extend(journal);
+            root.kept.extend(journal.map(names::damaged_journal));
             root.kept.extend(kept::is_tail(&name).then_some(name));
             continue;
         }

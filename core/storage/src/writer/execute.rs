@@ -11,7 +11,9 @@ use quipu_protocol::ids::{LogId, WriteSequence};
 use crate::compaction::replace;
 use crate::disk::{Disk, DiskResult};
 use crate::error::{LogDirFailure, StoreError};
-use crate::files::{crash_file, election, high_watermark_file, meta_properties, synced_ends};
+use crate::files::{
+    crash_file, election, high_watermark_file, meta_properties, origin, state_files, synced_ends,
+};
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
 use crate::placement::PlacementChanges;
@@ -259,6 +261,9 @@ impl<D: Disk> Store<D> {
             }
             StoreOp::Place(changes) => self.place(changes),
             StoreOp::ForgetCrash => self.forget_crash(),
+            StoreOp::Remember(file, contents) => {
+                Ok(state_files::save(&self.shared.disk, file, contents.as_deref())?)
+            }
             StoreOp::ListKept => {
                 self.round.lists_kept = true;
                 Ok(())
@@ -274,6 +279,9 @@ impl<D: Disk> Store<D> {
 
     fn forget_crash(&mut self) -> Result<(), StoreError> {
         self.unsaved_crash = None;
+        if mem::take(&mut self.is_copy) {
+            origin::declare_original(&self.shared.disk)?;
+        }
         Ok(crash_file::forget(&self.shared.disk)?)
     }
 

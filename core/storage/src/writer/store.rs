@@ -55,6 +55,8 @@ pub struct Store<D: Disk> {
     /// Whether an earlier run may have lost records that it had reported as stored, and no orderly
     /// shutdown has followed.
     pub(crate) lost_tail: bool,
+    /// Whether the directory is a copy that has not been compared. Only its first lane knows that.
+    pub(crate) is_copy: bool,
     /// The crash before this run, while the disk has no room for `last-crash`.
     pub(crate) unsaved_crash: Option<Crash>,
     /// The last generation of a segment. The lane uses even numbers, and the cleaner odd ones.
@@ -98,6 +100,7 @@ impl<D: Disk> Store<D> {
             deletions: PendingDeletions::default(),
             replacements: Replacements::default(),
             lost_tail: false,
+            is_copy: false,
             unsaved_crash: None,
             last_generation: 0,
             first_cleaned: 1,

@@ -125,6 +125,10 @@ impl Disk for RealDisk {
         file.0.file.metadata().map(|m| m.len()).map_err(|e| file.failed("look at", e))
     }
 
+    fn file_identity(&self, path: &str) -> Option<u128> {
+        platform::file_identity(&fs::metadata(self.at(path)).ok()?)
+    }
+
     fn written_at(&self, path: &str) -> DiskResult<Timestamp> {
         let path = self.at(path);
         let modified = fs::metadata(&path).and_then(|found| found.modified());

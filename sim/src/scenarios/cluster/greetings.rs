@@ -23,7 +23,7 @@ impl Node {
         let Me { id, directory, incarnation, runs, .. } = self.broker()?.me();
         let cluster = self.process.as_ref()?.cluster.clone();
         let protocol = self.supports.oldest_protocol();
-        Some(PeerIdentity { id, cluster, directory, incarnation, protocol, runs })
+        Some(PeerIdentity { id, cluster, directory, incarnation, protocol, runs, address: None })
     }
 }
 

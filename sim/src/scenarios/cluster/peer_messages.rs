@@ -28,8 +28,9 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             Body::Answer(QuorumAnswer::Heard) => "heard",
             Body::Flushed(_) => "flushed",
         },
+        PeerMessage::Recovery(_) => "recovery",
         PeerMessage::ToController(message) => match message {
-            ToController::Settings(..) => "its settings".to_string(),
+            ToController::Settings(..) => "settings",
             ToController::Register(_) => "register",
             ToController::Heartbeat(_) | ToController::Report(..) => "heartbeat",
             ToController::ProducerIds(_) => "producer-ids",
@@ -87,6 +88,7 @@ fn diverges(answer: &ReplicaAnswer<Carried>) -> bool {
 pub(super) fn message(message: &PeerMessage) -> String {
     let name = kind(message);
     match message {
+        PeerMessage::Recovery(message) => format!("{message:?}"),
         PeerMessage::Quorum(message) => {
             format!("{name} in epoch {}{}", message.epoch, quorum(&message.body))
         }

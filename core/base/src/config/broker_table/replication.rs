@@ -49,6 +49,10 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
         "How long replicas that have crashed wait for absent ones before one leads; at least one \
          session.",
     ),
+    def("quipu.quorum.recovery.wait.ms", Int, "15000")
+        .at_least(1_000)
+        .at_start()
+        .doc("How long --recover-quorum looks for a working quorum, and for newer metadata."),
     def("quipu.voter.crash.wait.ms", Int, "5000").at_least(0).at_start().doc(
         "How long a voter that has crashed waits for absent voters before it helps to elect a \
          controller.",

@@ -1,0 +1,150 @@
+//! The beginning and the end of a recovery of the quorum, and the records that it decides.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::recovery_state::{Recovery, Survey};
+use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::features::FeatureLevel;
+use crate::cluster::heartbeats::fence_together;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::view::ControllerView;
+use crate::ids::LeaderEpoch;
+use crate::quorum::Quorum;
+use crate::replica::divergence::OffsetAndEpoch;
+use crate::storage::ops::{StateFile, StoreOp};
+
+/// The epochs that a recovery skips beyond the newest known one, of the quorum and of partitions.
+/// Absent nodes may have gone further, and would take new records for their own in the same epoch.
+const SKIPPED_EPOCHS: i32 = 10_000;
+/// A leader epoch beyond this one is damage, which no checksum covers.
+const MAX_LEADER_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX / 2);
+
+/// Lets `--recover-quorum` count only once, however many starts have it.
+pub(super) fn check_flag(metadata_log: &mut MetadataLog, logs: &mut Logs, step: &mut StepContext) {
+    if !metadata_log.has_used_recovery_flag {
+        return;
+    }
+
+    if std::mem::take(&mut metadata_log.options.recover_quorum) {
+        step.warn(
+            "--recover-quorum is ignored, because the last start had it too: remove the flag. To \
+             recover the quorum again, start once without it, and then with it",
+        );
+    } else {
+        logs.lanes.store(step, StoreOp::Remember(StateFile::UsedRecoveryFlag, None));
+    }
+}
+
+/// Begins to look at the other nodes, if this one is told to recover or runs on a copy.
+pub(super) fn begin(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &Logs,
+    step: &mut StepContext,
+    quorum: &mut Quorum,
+) {
+    let wait = metadata.config().cluster.recovery_wait;
+
+    if metadata_log.options.recover_quorum {
+        step.warn(format!(
+            "--recover-quorum: for {} s, this broker looks for a working quorum and for newer \
+             metadata. Start all other nodes that are left now",
+            wait.as_secs()
+        ));
+        let has_observers = metadata.draft().brokers().keys().any(|id| *id != metadata.me());
+        if quorum.voters().ids() == [metadata.me()] && has_observers {
+            quorum.abstain();
+        }
+    } else if !logs.reports.is_copy() || !metadata.has_other_voters() {
+        return;
+    }
+
+    metadata_log.recovery = Recovery::Surveying(Survey {
+        until: step.now.mono + wait,
+        nodes: BTreeMap::new(),
+        fetching: None,
+        obstacle: None,
+    });
+}
+
+/// Returns whether a stored snapshot is the metadata that a recovery waits for.
+pub(super) fn awaits_snapshot(metadata_log: &MetadataLog, of: OffsetAndEpoch) -> bool {
+    let Recovery::Surveying(survey) = &metadata_log.recovery else { return false };
+
+    survey.fetching.as_ref().is_some_and(|it| it.of == of)
+        && metadata_log.quorum().is_some_and(|quorum| !quorum.has_leader())
+}
+
+/// Makes this node the only voter. Returns the epoch in which it is to stand for election.
+pub(super) fn decide(metadata_log: &mut MetadataLog) -> Option<LeaderEpoch> {
+    let Recovery::Surveying(survey) = &metadata_log.recovery else { return None };
+    let nodes = || survey.nodes.values().map(|(_, node)| node);
+
+    let epoch = nodes().map(|node| node.epoch).fold(metadata_log.quorum()?.epoch(), Ord::max);
+    let of_logs =
+        nodes().map(|node| node.newest_leader_epoch).filter(|it| *it < MAX_LEADER_EPOCH).max();
+    metadata_log.recovery = Recovery::Decided(of_logs.unwrap_or_default());
+    Some(beyond(epoch))
+}
+
+/// Returns the first records of a recovered quorum, if this node has just been elected for that.
+/// No partition has a leader after them, so that each one's logs are compared.
+pub(super) fn records(
+    metadata: &mut Metadata,
+    metadata_log: &mut MetadataLog,
+    lifecycle: &Lifecycle,
+    step: &mut StepContext,
+) -> Vec<MetadataRecord> {
+    let Recovery::Decided(of_logs) = metadata_log.recovery else { return Vec::new() };
+    metadata_log.recovery = Recovery::Recorded;
+    metadata.complete_draft();
+
+    let image = metadata.draft();
+    let cluster_id = image.cluster_id().unwrap_or(&lifecycle.identity().cluster_id).to_owned();
+    step.warn(format!(
+        "the quorum is recovered: this broker is now the only voter of the cluster {cluster_id}, \
+         with the newest metadata of all running nodes. The other brokers in --voters get their \
+         votes back once they have caught up"
+    ));
+
+    let voters = [(metadata.me(), lifecycle.identity().directory_id)].into();
+    let mut records = vec![MetadataRecord::QuorumFormed { cluster_id, voters }];
+
+    if image.level() >= FeatureLevel::SAFEGUARDS {
+        let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();
+        let epochs = image.partitions().map(|(.., state)| state.leader_epoch);
+        let newest = epochs.fold(of_logs.max(image.safeguards().first_leader_epoch()), Ord::max);
+
+        records.extend(fence_together(&ControllerView { image, config: metadata.config() }, &runs));
+        records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest)));
+    }
+    records
+}
+
+/// Ends a recovery, or the wait for one, because a leader has committed records.
+pub(super) fn quorum_works(
+    metadata_log: &mut MetadataLog,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) {
+    metadata_log.offered = None;
+    let stage = std::mem::take(&mut metadata_log.recovery);
+    if !std::mem::take(&mut metadata_log.options.recover_quorum) {
+        return;
+    }
+
+    if !matches!(stage, Recovery::Recorded) {
+        step.warn("--recover-quorum has no effect, because the quorum works: remove the flag");
+    }
+    logs.lanes.store(step, StoreOp::Remember(StateFile::UsedRecoveryFlag, Some(Bytes::new())));
+}
+
+fn beyond(epoch: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(epoch.0.saturating_add(SKIPPED_EPOCHS))
+}
