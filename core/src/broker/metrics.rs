@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use crate::broker::Broker;
+use crate::broker::partitions::scrubber;
 use crate::broker::view::QuorumView;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::remote::remote_log::RemoteLog;
@@ -15,6 +16,7 @@ use crate::share::coordinator::{SharePartitionId, ShareProgress};
 
 pub use crate::broker::client_metrics::pushes::ClientPush;
 pub use crate::broker::counters::{Produced, ReplicaChanges};
+pub use crate::broker::partitions::scrub_state::ScrubProgress;
 pub use crate::broker::remote::state::RemoteCounts;
 
 /// The figures of the broker as a whole.
@@ -51,6 +53,8 @@ pub struct Summary {
     pub failing_logs: usize,
     /// The size of the records that are set aside.
     pub set_aside_bytes: u64,
+    /// How far the replicas were read to find damage.
+    pub scrub: ScrubProgress,
     /// The dead letters that this broker has written for share groups.
     pub dead_letters: u64,
     /// Its tries to write some that have failed.
@@ -198,6 +202,7 @@ impl Broker {
             disk: (fullest.free, fullest.total),
             offline_dirs: self.parts.logs.dirs.offline_reports(),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
+            scrub: scrubber::progress(&self.parts.logs),
             set_aside_bytes: self.parts.logs.kept_bytes(),
             failing_logs: self.parts.logs.failing.lasting().len(),
             remote: self.parts.remote.is_in_use().then_some(self.parts.remote.counts),

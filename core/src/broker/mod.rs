@@ -145,7 +145,7 @@ impl Broker {
                 read_completions::looked(parts, step, lookup, result)
             }
             Input::RemoteDone { job, result } => {
-                parts.remote.job_ended(&parts.metadata, step, job, result)
+                parts.remote.job_ended(&parts.metadata, &mut parts.logs, step, job, result)
             }
             Input::Downloaded { object, position, result } => {
                 parts.remote.downloaded(&parts.metadata, step, &object, position, result)

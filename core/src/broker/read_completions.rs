@@ -1,9 +1,9 @@
 //! The results of reads from disk, each passed to the part that has asked for it.
 
 use crate::broker::metadata_log::{fetches, replay};
-use crate::broker::partitions::disk_timing;
 use crate::broker::partitions::log_loads::{Load, LoadPurpose};
 use crate::broker::partitions::move_copy;
+use crate::broker::partitions::{disk_timing, scrubber};
 use crate::broker::parts::Parts;
 use crate::broker::remote::time_search;
 use crate::broker::replication::old_records;
@@ -80,6 +80,7 @@ pub(crate) fn loaded(
             from,
             result,
         ),
+        LoadPurpose::Scrub(from) => scrubber::piece_read(parts, step, log, from, result),
         LoadPurpose::Move(number) => {
             move_copy::piece_read(&mut parts.lifecycle, &mut parts.logs, step, number, result)
         }

@@ -6,7 +6,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::offline_dirs;
+use crate::broker::partitions::{offline_dirs, scrubber};
 use crate::broker::remote::state::Remote;
 use crate::cluster::balancer::state::Exclusion;
 use crate::config::{ConfigEntry, Kind, Source};
@@ -79,6 +79,9 @@ const UNCLAIMED_DOC: &str =
 const DIFFERENCES: &str = "quipu.setting.differences";
 const DIFFERENCES_DOC: &str = "Settings that differ between brokers, one a line. Not a setting.";
 
+const SCRUB_BEHIND: &str = "quipu.scrub.behind";
+const SCRUB_BEHIND_DOC: &str = "Whether a pass takes longer than its interval. Not a setting.";
+
 const SET_ASIDE: &str = "quipu.records.set.aside";
 const SET_ASIDE_DOC: &str = "Other records that are set aside, one path a line. Not a setting.";
 
@@ -133,6 +136,10 @@ pub(crate) fn named_entries(
     if is_named(DIFFERENCES) {
         let lines = metadata.image().setting_differences().join("\n");
         entries.push(entry(DIFFERENCES, Kind::String, lines, DIFFERENCES_DOC));
+    }
+    if is_named(SCRUB_BEHIND) {
+        let is_behind = scrubber::is_too_slow(metadata, logs).to_string();
+        entries.push(entry(SCRUB_BEHIND, Kind::Boolean, is_behind, SCRUB_BEHIND_DOC));
     }
     if is_named(EXPECTED) {
         let ids = list(metadata.expected_voters().into_iter().flatten());

@@ -17,9 +17,9 @@ use crate::broker::partitions::disk_stall::DiskStall;
 use crate::broker::partitions::log_loads::Loads;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
-use crate::broker::partitions::truncate_retry;
 use crate::broker::partitions::write_completions;
 use crate::broker::partitions::{disk_errors, disk_timing};
+use crate::broker::partitions::{scrubber, truncate_retry};
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::peers::pending_requests::BrokerRequests;
@@ -208,6 +208,7 @@ impl Part for Logs {
             self.moves.next(),
             self.lanes.placements.next(),
             self.failing.next(),
+            self.scrubber.next(),
         ])
     }
 
@@ -217,6 +218,7 @@ impl Part for Logs {
         parts.logs.measure_space(step);
         parts.logs.failing.forget_old(step.now.mono);
         parts.logs.resume_compaction(step);
+        scrubber::wake(parts, step);
     }
 
     fn connection_closed(_: &mut Parts, _: ConnId) {}

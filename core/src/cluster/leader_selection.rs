@@ -36,6 +36,9 @@ pub struct ChangeContext<'a> {
     /// Whether a replica outside the ISR leads only after a comparison of the logs
     /// ([`Election::Chosen`]).
     pub compares_logs: bool,
+    /// Whether a replication factor is lowered only once the replicas that stay have read their logs.
+    /// A replica that is added has checked every record that it has copied.
+    pub checks_staying: bool,
 }
 
 /// A replica that has lost records that it had acknowledged.
@@ -95,7 +98,10 @@ pub fn change(
     mut target: Target,
     context: &ChangeContext<'_>,
 ) -> Option<PartitionChange> {
-    target.complete();
+    let may_complete = !context.checks_staying || !target.adding.is_empty();
+    if may_complete {
+        target.complete();
+    }
     let mut next = PartitionState {
         isr: ordered(&target.replicas, |b| target.isr.contains(&b)),
         adding: ordered(&target.replicas, |b| target.adding.contains(&b)),
@@ -106,7 +112,9 @@ pub fn change(
 
     keep_eligible(state, &mut next, context);
     elect(state, &mut next, context);
-    complete_after_election(&mut next);
+    if may_complete {
+        complete_after_election(&mut next);
+    }
 
     if commits(&next, context) {
         // From now on the high watermark moves without the replicas that are out of sync. Kafka's

@@ -147,6 +147,11 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
+    /// Returns whether a reassignment only removes replicas.
+    pub fn is_lowering_factor(&self) -> bool {
+        self.adding.is_empty() && !self.removing.is_empty()
+    }
+
     /// Returns the replicas without those that a reassignment adds. A cancelled reassignment
     /// returns to these.
     pub fn original_replicas(&self) -> Vec<BrokerId> {

@@ -5,6 +5,12 @@ use crate::cluster::leader_selection::Target;
 use crate::ids::BrokerId;
 
 impl Target {
+    /// Returns the target with its reassignment completed, if it can be.
+    pub(crate) fn completed(mut self) -> Target {
+        self.complete();
+        self
+    }
+
     /// Completes a reassignment once all replicas that stay are in sync (Kafka:
     /// `maybeCompleteReassignment`). One of them is not enough, since that may be fewer than
     /// min.insync.replicas (KAFKA-15665).

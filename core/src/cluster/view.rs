@@ -59,6 +59,7 @@ impl<'a> ControllerView<'a> {
             min_isr,
             election: election.unwrap_or(online),
             lost: movement.lost,
+            checks_staying: self.image.level() >= FeatureLevel::SAFEGUARDS,
             compares_logs: self.image.level() >= FeatureLevel::COMPARED_LOGS,
         };
 

@@ -258,6 +258,8 @@ pub enum ToController {
     ManifestAhead(Offset),
     /// The broker's settings. They precede its request to be registered. Since version 15.
     Settings(Incarnation, Box<BrokerSettings>),
+    /// The broker has read these logs without damage, each in this partition epoch. Since version 15.
+    Intact(Incarnation, Vec<(LogId, i32)>),
 }
 
 /// The sizes of some logs that a broker leads.
@@ -359,7 +361,10 @@ impl PeerMessage {
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
-            PeerMessage::Recovery(_) | PeerMessage::ToController(ToController::Settings(..)) => 15,
+            PeerMessage::Recovery(_)
+            | PeerMessage::ToController(ToController::Settings(..) | ToController::Intact(..)) => {
+                15
+            }
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {

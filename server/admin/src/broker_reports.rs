@@ -37,8 +37,10 @@ const AHEAD: &str = "quipu.logs.ahead";
 const UNCLAIMED: &str = "quipu.unclaimed.logs";
 const SET_ASIDE: &str = "quipu.records.set.aside";
 const DIFFERENCES: &str = "quipu.setting.differences";
+const SCRUB_BEHIND: &str = "quipu.scrub.behind";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 21] = [
+const REPORTED_CONFIGS: [&str; 22] = [
+    SCRUB_BEHIND,
     DIFFERENCES,
     UNCLAIMED,
     SET_ASIDE,
@@ -84,6 +86,8 @@ pub struct BrokerReport {
     pub disk: Option<(i64, i64)>,
     /// Whether its disk has needed longer than `quipu.disk.timeout.ms`.
     pub is_stalled: bool,
+    /// Whether it cannot read all its logs within `quipu.scrub.interval.ms`.
+    pub is_scrub_behind: bool,
     /// Descriptions of its log directories that are offline.
     pub offline_dirs: Vec<String>,
     /// What keeps its remote storage from working.
@@ -153,6 +157,7 @@ impl BrokerReport {
                 .get(DISK_FREE)
                 .and_then(number)
                 .zip(values.get(DISK_RESERVE).and_then(number)),
+            is_scrub_behind: words(SCRUB_BEHIND) == "true",
             is_stalled: words(STALLED) == "true",
             remote_problems: lines(REMOTE_PROBLEMS),
             offline_dirs: lines(OFFLINE_DIRS),

@@ -39,6 +39,13 @@ pub(super) fn write(
 fn stored_records(page: &mut Page, summary: &Summary) {
     page.gauge("quipu_set_aside_bytes", "Records that wait for an operator's decision.")
         .one(summary.set_aside_bytes);
+
+    let scrub = summary.scrub;
+    page.counter("quipu_scrub_bytes_total", "Bytes read to find damage.").one(scrub.bytes);
+    page.gauge("quipu_scrub_remaining_bytes", "Bytes that this pass has yet to read.")
+        .one(scrub.bytes_left);
+    page.gauge("quipu_scrub_completed_timestamp_seconds", "When all replicas were last read.")
+        .one(scrub.completed.map_or(0, |at| at.0 / 1_000));
 }
 
 fn replica_manager(page: &mut Page, summary: &Summary, partitions: &[PartitionMetrics]) {

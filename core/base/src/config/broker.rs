@@ -96,6 +96,10 @@ pub struct BrokerConfig {
     pub disk_timeout: Duration,
     /// The configs of the log directories.
     pub disks: DiskConfig,
+    /// `quipu.scrub.interval.ms`; 0 for never.
+    pub scrub_interval_ms: i64,
+    /// `quipu.scrub.bytes.per.second`.
+    pub scrub_bytes_per_second: u64,
 }
 
 /// The timeouts of the metadata quorum, in milliseconds.
@@ -219,6 +223,8 @@ impl BrokerConfig {
             disk_reserve_bytes: s.number("quipu.disk.reserve.bytes"),
             disk_timeout: Duration::from_millis(s.number("quipu.disk.timeout.ms")),
             disks: DiskConfig::new(s),
+            scrub_interval_ms: s.number("quipu.scrub.interval.ms"),
+            scrub_bytes_per_second: s.number("quipu.scrub.bytes.per.second"),
             settings: Arc::new(settings),
         }
     }

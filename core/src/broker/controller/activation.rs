@@ -58,6 +58,7 @@ pub(crate) fn become_active(
         extends_later: false,
         awaits_voters_until: Some(step.now.mono.after_ms(session)),
         comparisons: LogComparisons::default(),
+        intact: BTreeMap::new(),
         fence_requests: FenceRequests::default(),
         relieved: Relieved::new(),
         compactions: CompactionReports::default(),

@@ -3,8 +3,8 @@
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::failing_leaders::hand_over;
 use crate::broker::controller::{
-    balancer, compaction_watermarks, heartbeats, isr_changes, log_comparisons, registrations,
-    remote_logs, reported_settings, topic_creation,
+    balancer, compaction_watermarks, heartbeats, isr_changes, log_comparisons, lowered_factors,
+    registrations, remote_logs, reported_settings, topic_creation,
 };
 use crate::broker::coordinators;
 use crate::broker::metadata::state::Metadata;
@@ -30,7 +30,7 @@ pub(crate) fn handle(
         return;
     }
 
-    let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
+    let Parts { metadata, controller, lifecycle, logs, .. } = parts;
     match message {
         ToController::Register(request) => {
             registrations::register(metadata, controller, lifecycle, logs, step, from, &request)
@@ -38,18 +38,12 @@ pub(crate) fn handle(
         ToController::Settings(run, settings) => {
             reported_settings::reported(metadata, controller, logs, step, from, run, *settings)
         }
+        ToController::Intact(run, intact) => {
+            lowered_factors::intact_reported(metadata, controller, logs, step, from, run, intact)
+        }
         ToController::Heartbeat(beat) => heartbeats::heartbeat(parts, step, from, beat),
         ToController::Report(beat, report) => heartbeats::reported(parts, step, from, beat, report),
-        ToController::ProducerIds(run) => {
-            let lowest = coordinators::producer_ids::lowest_producer_id(metadata_log, step);
-            let decided = controller.deciding(metadata, logs, step.now.mono, |view, _, _| {
-                producer_ids::grant_from(view, from, run.0, lowest)
-            });
-
-            if let Some(Ok(record)) = decided {
-                decide(metadata, logs, step, vec![record]);
-            }
-        }
+        ToController::ProducerIds(run) => grant_producer_ids(parts, step, from, run),
         ToController::Isr(run, proposals) => {
             isr_changes::decide_isr(metadata, controller, logs, step, from, run, proposals)
         }
@@ -88,6 +82,18 @@ pub(crate) fn handle(
         ToController::Damaged(run, damaged) => {
             isr_changes::replace_damaged(metadata, controller, logs, step, from, run, damaged)
         }
+    }
+}
+
+fn grant_producer_ids(parts: &mut Parts, step: &mut StepContext, from: BrokerId, run: Incarnation) {
+    let Parts { metadata, metadata_log, controller, logs, .. } = parts;
+    let lowest = coordinators::producer_ids::lowest_producer_id(metadata_log, step);
+    let decided = controller.deciding(metadata, logs, step.now.mono, |view, _, _| {
+        producer_ids::grant_from(view, from, run.0, lowest)
+    });
+
+    if let Some(Ok(record)) = decided {
+        decide(metadata, logs, step, vec![record]);
     }
 }
 

@@ -18,6 +18,7 @@ pub(super) mod isr_changes;
 pub(super) mod leader_balance;
 pub(super) mod log_comparisons;
 pub(super) mod log_reports;
+pub(crate) mod lowered_factors;
 pub(super) mod messages;
 pub(super) mod mutation_quota;
 pub(super) mod pending_fences;

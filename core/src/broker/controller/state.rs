@@ -11,7 +11,7 @@ use crate::cluster::clock_check::Clocks;
 use crate::cluster::compaction_watermarks::CompactionReports;
 use crate::cluster::liveness::Liveness;
 use crate::config::BrokerConfig;
-use crate::ids::{BrokerId, TopicId};
+use crate::ids::{BrokerId, LogId, TopicId};
 use crate::peer::message::Report;
 use crate::security::quota_throttle_time::Throttles;
 use crate::time::Instant;
@@ -51,6 +51,8 @@ pub(super) struct Active {
     pub(super) awaits_voters_until: Option<Instant>,
     /// The reports about partitions without a leader.
     pub(super) comparisons: LogComparisons,
+    /// The replicas that have read their logs before a factor is lowered, each with the partition epoch.
+    pub(super) intact: BTreeMap<LogId, BTreeMap<BrokerId, i32>>,
     pub(super) fence_requests: FenceRequests,
     pub(super) relieved: Relieved,
     /// How far the replicas have compacted their logs.
@@ -73,6 +75,7 @@ impl ActiveController {
     pub(crate) fn forget_topic(&mut self, topic: TopicId) {
         if let Some(active) = &mut self.active {
             active.compactions.forget(topic);
+            active.intact.retain(|log, _| log.topic != topic);
             active.balancer.forget_topic(topic);
         }
     }

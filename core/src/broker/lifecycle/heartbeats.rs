@@ -8,7 +8,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::metadata_log::{new_cluster, recovery_survey, vote_checks};
-use crate::broker::partitions::election_reports;
+use crate::broker::partitions::{election_reports, staying_replicas};
 use crate::broker::parts::Parts;
 use crate::broker::peers::{forwarding, to_controller};
 use crate::broker::step_context::StepContext;
@@ -118,6 +118,7 @@ fn repeat_requests(parts: &mut Parts, step: &mut StepContext) {
 
     disk_reports::ask_to_be_replaced(metadata, metadata_log, lifecycle, logs, step);
     election_reports::report_logs(metadata, metadata_log, lifecycle, logs, step);
+    staying_replicas::report_intact(metadata, metadata_log, lifecycle, logs, step);
     disk_reports::ask_for_hand_over(metadata, metadata_log, lifecycle, logs, step);
     disk_reports::report_no_room(metadata, metadata_log, lifecycle, logs, step);
 

@@ -7,9 +7,9 @@ use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata::active_brokers;
-use crate::broker::partitions::log_placement;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::partitions::roles::NO_ROLE;
+use crate::broker::partitions::{log_placement, scrubber};
 use crate::broker::partitions::{roles, stray_logs};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
@@ -40,6 +40,7 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     log_placement::partitions_opened(&mut parts.logs, step);
     parts.metadata_log.quorum_mut().into_iter().for_each(Quorum::trust_log);
     periodic_tasks::start_timers(&parts.metadata, &mut parts.logs, step);
+    scrubber::start(&parts.metadata, &mut parts.logs, step.now.mono);
     step.note(Note::Ready);
     for dir in parts.logs.dirs.online().map(|(dir, _)| dir).collect::<Vec<_>>() {
         parts.logs.watch_space(&parts.metadata, step, dir);

@@ -46,6 +46,13 @@ impl Logs {
         damaged.map(|(log, partition)| format!("{}-{}", partition.topic, log.partition))
     }
 
+    /// Returns whether a log is in use, and has no known damage that another replica could repair.
+    pub(crate) fn seems_intact(&self, log: LogId) -> bool {
+        let is_in_use = |it: &Replica| it.offline.is_none() && it.copy.is_none();
+        self.partitions.get(&log).is_some_and(is_in_use)
+            && !self.damaged.heard_in.contains_key(&log)
+    }
+
     /// Reports a log that the start has found offline, or the only replica's damage that an earlier
     /// run has met.
     pub(crate) fn report_damage_at_start(

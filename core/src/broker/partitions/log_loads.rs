@@ -41,6 +41,8 @@ pub(crate) enum LoadPurpose {
     OldRecords(LogId, Offset),
     /// To copy the log to another directory, in the move with this number.
     Move(u64),
+    /// To find damage, from this offset on.
+    Scrub(Offset),
 }
 
 impl Loads {
@@ -70,6 +72,11 @@ impl Loads {
     /// Ends a read, and returns it. Returns `None` if it was cancelled.
     pub(crate) fn take(&mut self, load: LoadId) -> Option<Load> {
         self.under_way.remove(&load)
+    }
+
+    /// Returns whether a read of the scrubber is under way.
+    pub(crate) fn is_scrubbing(&self) -> bool {
+        self.under_way.values().any(|load| matches!(load.purpose, LoadPurpose::Scrub(_)))
     }
 
     /// Returns when the oldest read that is under way began.

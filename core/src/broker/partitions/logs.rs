@@ -15,6 +15,7 @@ use crate::broker::partitions::move_state::Moves;
 use crate::broker::partitions::pending_truncations::TruncateRetries;
 use crate::broker::partitions::replica_map::ReplicaMap;
 use crate::broker::partitions::replica_type::Replica;
+use crate::broker::partitions::scrub_state::Scrubber;
 use crate::broker::partitions::task_schedule::PeriodicTasks;
 use crate::broker::partitions::truncation_reports::Truncations;
 use crate::caller::ReplyTo;
@@ -25,7 +26,7 @@ use crate::log::tail::TailSpace;
 use crate::replica::overload::FollowerLags;
 use crate::replica::refused_batches::Gaps;
 use crate::storage::lanes::LaneLayout;
-use crate::storage::ops::{KeptRecords, Recovered};
+use crate::storage::ops::{KeptRecords, Recovered, StateFile};
 use crate::wire::Response;
 
 /// The partitions on this broker, and their disk.
@@ -41,6 +42,7 @@ pub(crate) struct Logs {
     pub(crate) marks: BTreeMap<LogId, Offset>,
     pub(crate) tasks: PeriodicTasks,
     pub(crate) damaged: DamagedLogs,
+    pub(crate) scrubber: Scrubber,
     pub(crate) reports: LogReports,
     pub(crate) truncations: Truncations,
     /// The records that are set aside, in each directory.
@@ -94,6 +96,7 @@ impl Logs {
             marks: found.marks.clone(),
             tasks: PeriodicTasks::default(),
             damaged: DamagedLogs::new(std::mem::take(&mut found.unreadable)),
+            scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),
             reports: LogReports::new(found.crash, intact_dirs).on_copy(found.is_copy),
             truncations: Truncations::new(
                 found.damaged_journal.take(),

@@ -13,6 +13,9 @@ pub(crate) mod deletions;
 pub(super) mod disk_errors;
 pub(crate) mod kept_records;
 pub(crate) mod log_removal;
+pub(crate) mod scrub_state;
+pub(crate) mod scrubber;
+pub(crate) mod staying_replicas;
 
 pub(super) mod disk_speed;
 pub(super) mod disk_stall;

@@ -148,6 +148,7 @@ pub(crate) fn take_role(
     let Parts { metadata, lifecycle, logs, replication, .. } = parts;
 
     logs.note_for_elections(metadata, lifecycle, step, log, state);
+    logs.check_if_staying(metadata, step.now.mono, log, state);
 
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
     if partition.epoch >= state.leader_epoch {
@@ -308,6 +309,7 @@ fn close_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) -
     let Parts { metadata, logs, loads, replication, coordinators, shares, .. } = parts;
 
     logs.damaged.forget(log);
+    logs.scrubber.forget(log);
     logs.reports.forget(log);
     logs.truncations.forget(log);
     logs.marks.remove(&log);

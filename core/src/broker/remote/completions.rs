@@ -1,6 +1,7 @@
 //! The results of work in the remote storage.
 
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
 use crate::broker::remote::problems::Work;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
@@ -14,6 +15,7 @@ impl Remote {
     pub(crate) fn job_ended(
         &mut self,
         metadata: &Metadata,
+        logs: &mut Logs,
         step: &mut StepContext,
         job: LoadId,
         result: RemoteResult<RemoteOutcome>,
@@ -26,6 +28,11 @@ impl Remote {
                 self.upload_ended(metadata, step, &upload, began, Ok(uploaded))
             }
             (Job::Upload(upload, began), Err(error)) => {
+                // If the cause is damage, the scrubber finds it too, and has it repaired.
+                if matches!(error, RemoteError::Local(_)) {
+                    logs.scrubber.check(step.now.mono, upload.log, upload.id.base..upload.below);
+                }
+
                 self.upload_ended(metadata, step, &upload, began, Err(error))
             }
             (Job::Survey(log, epoch), Ok(RemoteOutcome::Surveyed(finding))) => {

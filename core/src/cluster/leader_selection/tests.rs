@@ -26,6 +26,7 @@ fn rules(awake: &[i32], min_isr: usize) -> Rules {
 fn after(state: &PartitionState, target: Target, rules: &Rules) -> PartitionState {
     let awake = |b: BrokerId| rules.awake.contains(&b.0);
     let context = ChangeContext {
+        checks_staying: false,
         acceptable: &awake,
         min_isr: MinIsr::new(rules.min_isr),
         election: rules.election,
@@ -189,6 +190,7 @@ fn removed_replica_raises_leader_epoch() {
 fn unchanged_state_gives_no_change() {
     let awake = |_: BrokerId| true;
     let context = ChangeContext {
+        checks_staying: false,
         acceptable: &awake,
         compares_logs: false,
         min_isr: MinIsr::new(1),

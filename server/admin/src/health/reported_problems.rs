@@ -20,6 +20,7 @@ pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_disk(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_stall(*id, settings)));
+    findings.extend(view.reports.iter().filter_map(|(id, settings)| of_scrub(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_offline_dirs(*id, settings)));
     findings.extend(view.reports.iter().flat_map(|(id, settings)| of_remote(*id, settings)));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_failures(*id, settings)));
@@ -151,6 +152,14 @@ fn of_stall(id: i32, settings: &BrokerReport) -> Option<Finding> {
          have replicas. Check the volume"
     );
     settings.is_stalled.then(|| bad("disk_stalled", vec![id], text))
+}
+
+fn of_scrub(id: i32, settings: &BrokerReport) -> Option<Finding> {
+    let text = format!(
+        "broker {id} cannot read all its replicas within quipu.scrub.interval.ms, so damage is \
+         found later. Raise quipu.scrub.bytes.per.second"
+    );
+    settings.is_scrub_behind.then(|| note("scrub_behind", vec![id], text))
 }
 
 /// Returns a finding for each log directory of a broker that is offline.

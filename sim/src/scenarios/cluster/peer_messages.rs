@@ -30,6 +30,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
         },
         PeerMessage::Recovery(_) => "recovery",
         PeerMessage::ToController(message) => match message {
+            ToController::Intact(..) => "intact",
             ToController::Settings(..) => "settings",
             ToController::Register(_) => "register",
             ToController::Heartbeat(_) | ToController::Report(..) => "heartbeat",

@@ -77,6 +77,13 @@ pub(super) const TOPICS: &[ConfigDef] = &[
     def("log.retention.check.interval.ms", Long, "300000")
         .at_least(1)
         .doc("How often to look for segments whose time is over."),
+    def("quipu.scrub.interval.ms", Long, "604800000")
+        .at_least(0)
+        .at_start()
+        .doc("How often every replica is read to find damage; 0 is never."),
+    def("quipu.scrub.bytes.per.second", Long, "8388608")
+        .at_least(1)
+        .doc("The most bytes that are read for that in a second."),
     def("log.flush.offset.checkpoint.interval.ms", Int, "60000")
         .at_least(1)
         .doc("How often the recovery point is moved forward."),

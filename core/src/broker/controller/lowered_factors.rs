@@ -1,0 +1,54 @@
+//! The active controller completes the lowering of a replication factor, once all replicas that stay
+//! have read their logs.
+
+use std::collections::BTreeMap;
+
+use crate::broker::controller::decide;
+use crate::broker::controller::state::ActiveController;
+use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::logs::Logs;
+use crate::broker::step_context::StepContext;
+use crate::cluster::leader_selection::Target;
+use crate::cluster::view::{ControllerView, Movement};
+use crate::ids::{BrokerId, LogId};
+use crate::replica::messages::Incarnation;
+
+/// Handles a broker's report of intact logs, each with the partition epoch that it knows.
+pub(super) fn intact_reported(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    from: BrokerId,
+    run: Incarnation,
+    reported: Vec<(LogId, i32)>,
+) {
+    let is_member = decide::is_unfenced_run(metadata, from, run.0);
+    let Some(active) = controller.active.as_mut().filter(|_| is_member) else { return };
+    let view = ControllerView { image: metadata.draft(), config: &active.config };
+    let mut records = Vec::new();
+
+    // Each partition only once: all decisions use the same state.
+    for (log, epoch) in BTreeMap::from_iter(reported) {
+        let state = view
+            .image
+            .partition(log)
+            .filter(|it| it.is_lowering_factor() && it.partition_epoch == epoch);
+        let Some((topic, state)) = view.image.topic_by_id(log.topic).zip(state) else { continue };
+
+        let intact = active.intact.entry(log).or_default();
+        intact.insert(from, epoch);
+
+        if state.target_replicas().iter().all(|id| intact.get(id) == Some(&epoch)) {
+            let target = Target::of(state).completed();
+            records.extend(view.change(
+                (topic, log.partition, state),
+                target,
+                None,
+                Movement::default(),
+            ));
+            active.intact.remove(&log);
+        }
+    }
+    decide::decide_some(metadata, logs, step, records);
+}

@@ -1,0 +1,80 @@
+//! How far the scrubber has come, and which logs it must read first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{LogId, Offset};
+use crate::time::{Instant, Timestamp};
+
+/// The state of the scrubber.
+#[derive(Debug, Default)]
+pub(crate) struct Scrubber {
+    pub(super) position: ScrubPosition,
+    /// When it goes on.
+    pub(super) next: Option<Instant>,
+    /// The earliest time for the next read of the pass.
+    pub(super) paused_until: Instant,
+    /// When the position is stored next.
+    pub(super) store_at: Instant,
+    /// The offsets that are read at once, since something waits for that.
+    pub(super) urgent: BTreeMap<LogId, Range<Offset>>,
+    /// The logs that stay while their replication factor is lowered. Those that are not urgent any
+    /// more have been read.
+    pub(super) staying: BTreeSet<LogId>,
+    /// The reads that have failed in a row, without a sign of damage.
+    pub(super) failures: u32,
+    /// The bytes that this run has read.
+    pub(super) bytes: u64,
+}
+
+/// The place in a pass over all logs. The file `scrub-position` has it as postcard.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct ScrubPosition {
+    /// When the newest pass began.
+    pub(super) began: Option<Timestamp>,
+    /// When a pass was last completed.
+    pub(super) completed: Option<Timestamp>,
+    /// The log that is being read, with the offsets that are left. `None` between two passes.
+    pub(super) at: Option<(LogId, Range<Offset>)>,
+}
+
+/// The progress of the scrubber.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ScrubProgress {
+    /// The bytes that this run has read.
+    pub bytes: u64,
+    /// About the bytes that the current pass has yet to read.
+    pub bytes_left: u64,
+    /// When a pass was last completed.
+    pub completed: Option<Timestamp>,
+}
+
+impl Scrubber {
+    /// Continues at the stored position, if there is one.
+    pub(crate) fn new(stored: Option<&Bytes>) -> Scrubber {
+        let position = stored.and_then(|bytes| postcard::from_bytes(bytes).ok());
+        Scrubber { position: position.unwrap_or_default(), ..Scrubber::default() }
+    }
+
+    /// Returns when it must be woken.
+    pub(crate) fn next(&self) -> Option<Instant> {
+        self.next
+    }
+
+    /// Has some offsets of a log read at once.
+    pub(crate) fn check(&mut self, now: Instant, log: LogId, offsets: Range<Offset>) {
+        let wanted = self.urgent.entry(log).or_insert(offsets.clone());
+
+        *wanted = wanted.start.min(offsets.start)..wanted.end.max(offsets.end);
+        self.next = Some(now);
+    }
+
+    /// Forgets a removed log.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.urgent.remove(&log);
+        self.staying.remove(&log);
+    }
+}
