@@ -260,6 +260,16 @@ impl Transactions {
         out
     }
 
+    /// Returns the transactional ids under which some producers have partitions in a transaction.
+    pub(crate) fn running_ids(&self, producers: &BTreeSet<i64>) -> impl Iterator<Item = &str> {
+        let all =
+            self.shards.led().into_iter().flat_map(|shard| &self.shards.state(shard).transactions);
+        let running = all
+            .filter(|(_, it)| producers.contains(&it.producer.id.0) && !it.partitions.is_empty());
+
+        running.map(|(id, _)| &**id)
+    }
+
     /// Returns the shard of an id, if the id is valid and this broker leads the shard.
     fn check(&self, transactional_id: &str) -> Result<i32, ErrorCode> {
         if transactional_id.is_empty() {

@@ -428,6 +428,8 @@ pub struct RecoveredLog {
     pub damage: Option<String>,
     /// The bytes that this start or an earlier one has truncated at `end`.
     pub truncated: Option<TruncatedTail>,
+    /// Whether `--salvage` has truncated the log at `end`, in this start or an earlier one.
+    pub is_salvaged: bool,
     /// The end of the metadata log when this log was created here. Unknown for logs created before
     /// feature level 2.
     pub known_at: Option<(Offset, LeaderEpoch)>,

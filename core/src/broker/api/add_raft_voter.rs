@@ -61,6 +61,13 @@ fn add_voter(
         return Err((ErrorCode::DUPLICATE_VOTER, why));
     }
 
+    // Below that level, a broker refuses to start with a list that lacks a voter.
+    if image.level() < FeatureLevel::BALANCER && !metadata.config().voters.contains_key(&broker) {
+        let why =
+            format!("Broker {broker} is not in --voters. Finish the upgrade of all brokers first.");
+        return Err((ErrorCode::UNSUPPORTED_VERSION, why));
+    }
+
     voter_upkeep::check_voters_may_change(metadata, metadata_log)?;
     if !voter_upkeep::has_all_metadata(metadata, metadata_log, broker, now) {
         let why = format!(

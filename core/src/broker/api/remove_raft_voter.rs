@@ -3,6 +3,8 @@
 //! `quipu.voters` gives a removed voter no vote until it is added again, so its id may stay in the
 //! lists.
 
+use std::collections::BTreeMap;
+
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{decide, feature_level, voter_upkeep};
 use crate::broker::metadata::state::Metadata;
@@ -14,6 +16,8 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::registered_broker::DirectoryId;
 use crate::ids::BrokerId;
+use crate::quorum::Quorum;
+use crate::time::Instant;
 use crate::wire::ErrorCode;
 use crate::wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
@@ -29,7 +33,14 @@ pub(crate) fn handle(
     let broker = BrokerId(request.voter_id);
     let checked = voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref());
     let decided = checked.and_then(|()| {
-        remove_voter(metadata, metadata_log, controller, broker, request.voter_directory_id)
+        remove_voter(
+            metadata,
+            metadata_log,
+            controller,
+            broker,
+            request.voter_directory_id,
+            context.step.now.mono,
+        )
     });
     let (records, error_code, error_message) = voter_upkeep::split_result(decided);
     let response = RemoveRaftVoterResponse { error_code, error_message, ..Default::default() };
@@ -43,6 +54,7 @@ fn remove_voter(
     controller: &ActiveController,
     broker: BrokerId,
     directory: DirectoryId,
+    now: Instant,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = metadata.draft();
     let mut voters = image.voters().clone();
@@ -73,5 +85,33 @@ fn remove_voter(
     }
 
     voter_upkeep::check_voters_may_change(metadata, metadata_log)?;
+    check_majority(metadata, metadata_log, &controller.late_brokers(now), &voters)?;
     Ok(vec![MetadataRecord::VoterRemoved { broker }, voter_upkeep::voters_are(metadata, voters)])
+}
+
+/// Checks that a majority of the voters that would be left runs, and fetches from this leader.
+fn check_majority(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    late: &[BrokerId],
+    voters: &BTreeMap<BrokerId, DirectoryId>,
+) -> Result<(), ApiError> {
+    let runs = |id: BrokerId, directory: DirectoryId| {
+        let mut heard = metadata_log.quorum().into_iter().flat_map(Quorum::progress);
+        let fetches = heard.any(|(node, it)| node == id && it.directory == directory);
+
+        id == metadata.me() || fetches && metadata.draft().is_active(id) && !late.contains(&id)
+    };
+    let silent = voters.iter().filter(|(id, directory)| !runs(**id, **directory));
+    let silent: Vec<String> = silent.map(|(id, _)| id.to_string()).collect();
+    if 2 * silent.len() < voters.len() {
+        return Ok(());
+    }
+
+    let why = format!(
+        "The metadata quorum would lose its majority, because these voters do not run: {}. Start \
+         them, or remove their votes first.",
+        silent.join(", ")
+    );
+    Err((ErrorCode::INVALID_REQUEST, why))
 }

@@ -13,6 +13,7 @@ pub(crate) mod deletions;
 pub(super) mod disk_errors;
 pub(crate) mod kept_records;
 pub(crate) mod log_removal;
+mod salvaged_transactions;
 pub(crate) mod scrub_state;
 pub(crate) mod scrubber;
 pub(crate) mod staying_replicas;

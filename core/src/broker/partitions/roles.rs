@@ -280,6 +280,7 @@ fn lead_partition(parts: &mut Parts, step: &mut StepContext, log: LogId, state: 
     partition.role = Role::Leads(Leading::new(step.now.mono, &given, &partition.log));
     logs.truncations.leads(log, partition.log.end());
     let is_shard = StateTopic::named(&partition.topic).is_some();
+    logs.abort_salvaged_transactions(metadata, step, log);
     logs.touched.insert(log);
     logs.changed_for_followers.push(log);
 

@@ -35,6 +35,8 @@ pub(crate) struct Truncations {
     metadata: Option<TruncatedTail>,
     /// The synced ends that logs did not reach at the start.
     lost_ends: BTreeMap<LogId, SyncedEnd>,
+    /// The offsets at which `--salvage` has truncated logs that have not led since.
+    pub(super) salvaged: BTreeMap<LogId, Offset>,
 }
 
 /// Records that a log may have lost.
@@ -57,6 +59,7 @@ impl Truncations {
             ahead: BTreeMap::new(),
             journal: damaged_journal,
             metadata: None,
+            salvaged: BTreeMap::new(),
             lost_ends,
         }
     }
@@ -70,6 +73,8 @@ impl Truncations {
         log: &RecoveredLog,
         high: Offset,
     ) -> bool {
+        self.salvaged.extend(log.is_salvaged.then_some((log.log, log.end)));
+
         let name = format!("{topic}-{}", log.log.partition);
         let had =
             self.known_end(log.log, high).filter(|(end, _)| *end > log.end && log.damage.is_none());
@@ -233,6 +238,7 @@ impl Truncations {
         self.lost.remove(&log);
         self.diverged.remove(&log);
         self.ahead.remove(&log);
+        self.salvaged.remove(&log);
     }
 
     /// Returns the descriptions of the losses that no other replica has made up for. `logs` are
@@ -263,6 +269,9 @@ pub(crate) fn offsets_were(from: Offset, to: Offset) -> String {
 fn open_transactions(topic: &str, log: &RecoveredLog) -> String {
     if log.producers.transactions().open().next().is_none() {
         return String::new();
+    }
+    if log.is_salvaged {
+        return ". The transactions that were open there are aborted".to_owned();
     }
 
     format!(

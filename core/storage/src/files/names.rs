@@ -137,10 +137,13 @@ pub(crate) enum FileKind {
     Producers,
     /// A segment below the log start offset that is being removed.
     DeletedLog,
+    /// An empty file: `--salvage` has truncated the log to the offset in the name.
+    Salvaged,
 }
 
 impl FileKind {
-    const ALL: [FileKind; 6] = [
+    const ALL: [FileKind; 7] = [
+        FileKind::Salvaged,
         FileKind::Log,
         FileKind::Index,
         FileKind::TimeIndex,
@@ -152,6 +155,7 @@ impl FileKind {
     fn suffix(self) -> &'static str {
         match self {
             FileKind::Log => ".log",
+            FileKind::Salvaged => ".salvaged",
             FileKind::Index => ".index",
             FileKind::TimeIndex => ".timeindex",
             FileKind::Aborted => ".txnindex",

@@ -15,7 +15,7 @@ use crate::error::StorageError;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::LogPoint;
 use crate::files::{epoch_file, gap_bound, truncated_tails};
-use crate::ops::RecoveredLog;
+use crate::ops::{RecoveredLog, TailKind};
 use crate::recovery::compaction::{SegmentFiles, finish_compaction};
 use crate::recovery::error::RecoveryError;
 use crate::recovery::log_files::{
@@ -160,6 +160,7 @@ fn recover_files<D: Disk>(
     if scanned.truncated.is_some() {
         store.shared.note_kept(dir);
     }
+    let is_salvaged = mark_salvaged(store, found, dir, files, &scanned, leftovers)?;
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
     let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
     let log = recovered_log(found.log, start, scanned);
@@ -169,10 +170,32 @@ fn recover_files<D: Disk>(
         producers: producers.table,
         snapshot,
         compacted_to: compacted_to(point, log.end),
+        is_salvaged,
         truncated,
         known_at: files.known_at,
         ..log
     })
+}
+
+/// Returns whether a log ends where `--salvage` has truncated it. A file says so until the log grows.
+fn mark_salvaged<D: Disk>(
+    store: &mut Store<D>,
+    found: &FoundLog,
+    dir: &str,
+    files: &LogFiles,
+    scanned: &ScannedLog,
+    leftovers: &mut Vec<String>,
+) -> DiskResult<bool> {
+    let path = |at: &Offset| names::file(dir, *at, FileKind::Salvaged);
+    leftovers.extend(files.salvaged.iter().filter(|at| **at != scanned.end).map(path));
+
+    let is_damaged = scanned.truncated.as_ref().is_some_and(|it| it.kind == TailKind::Damaged);
+    let is_new = found.salvage.as_ref().is_some_and(|it| is_damaged || scanned.end < it.end.end);
+    if is_new {
+        store.shared.disk.create(&path(&scanned.end))?;
+        store.round.dirs.insert(dir.to_owned());
+    }
+    Ok(is_new || files.salvaged.contains(&scanned.end))
 }
 
 /// Recovers a log whose restart was not finished. Its files are either old or empty.
@@ -270,6 +293,7 @@ fn recovered_log(log: LogId, start: Offset, scanned: ScannedLog) -> RecoveredLog
         snapshot: None,
         damage: None,
         truncated: None,
+        is_salvaged: false,
         known_at: None,
     }
 }

@@ -65,6 +65,8 @@ pub(crate) struct LogFiles {
     pub(crate) tails: Vec<TruncatedTail>,
     /// Whether it has files that only an operator may remove.
     pub(crate) has_kept: bool,
+    /// The offsets at which `--salvage` has truncated the log.
+    pub(crate) salvaged: Vec<Offset>,
     /// Whether the directory holds only what other programs have made. Its name may look like a
     /// log's by chance.
     pub(crate) are_all_foreign: bool,
@@ -98,6 +100,7 @@ pub(crate) fn list_files<D: Disk>(
             }
             (Some(Named::File(at, FileKind::Producers)), _) => files.producers.push(at),
             (Some(Named::File(base, FileKind::Aborted)), _) => files.aborted.push(base),
+            (Some(Named::File(at, FileKind::Salvaged)), _) => files.salvaged.push(at),
             (Some(Named::Epochs), bytes) => files.epochs = bytes,
             (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
