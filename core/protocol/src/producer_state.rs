@@ -73,8 +73,8 @@ pub struct Newest {
 pub enum Admission {
     /// The batch has the next sequence: append it.
     Next,
-    /// The producer is unknown and the batch is not its first. Append it (KIP-360), unless an
-    /// earlier batch of the producer was refused.
+    /// The producer is unknown and the batch is not its first. Append it (KIP-360) only if the
+    /// partition can have forgotten the producer, and has refused no earlier batch of it.
     Midway,
     /// The batch is already in the log: answer with its offsets.
     Duplicate(PastBatch),
@@ -276,6 +276,11 @@ impl ProducerTable {
         producers.retain(|id, p| p.touched >= before || transactions.open_of(*id).is_some());
         transactions.expire(before);
         had - self.producers.len()
+    }
+
+    /// Returns the greatest id among the producers whose last append was before this time.
+    pub fn last_idle(&self, before: Timestamp) -> Option<ProducerId> {
+        self.producers.iter().rev().find(|(_, it)| it.touched < before).map(|(id, _)| *id)
     }
 
     /// Returns the number of producers.

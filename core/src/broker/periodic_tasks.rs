@@ -82,9 +82,12 @@ fn period_ms(metadata: &Metadata, task: PeriodicTask) -> i64 {
 
 fn expire_producers(metadata: &Metadata, logs: &mut Logs, now: Timestamp, log: LogId) {
     let before = Timestamp(now.0.saturating_sub(metadata.config().producer_expiration_ms));
-    if let Some(partition) = logs.partitions.get_mut(&log)
-        && partition.log.expire_producers(before) > 0
-    {
+    let Some(partition) = logs.partitions.get_mut(&log) else { return };
+
+    if let Some(id) = partition.log.producers().last_idle(before) {
+        logs.forgotten.raise(log, id.0.saturating_add(1));
+    }
+    if partition.log.expire_producers(before) > 0 {
         logs.tasks.checkpoints.producers_expired(log);
     }
 }

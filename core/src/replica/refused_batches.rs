@@ -16,8 +16,8 @@ use crate::producer_state::distance;
 use crate::record::BatchHeader;
 use crate::time::Instant;
 
-/// How long a refused batch is remembered. Clients retry sooner than that (`retry.backoff.max.ms`,
-/// one second).
+/// How long a refused batch is remembered, unless it is its producer's first. Clients retry sooner
+/// than that (`retry.backoff.max.ms`, one second).
 const PATIENCE_MS: i64 = 5_000;
 /// The most refused batches that are remembered, over all partitions: about 6 MiB. Beyond that,
 /// each new one displaces the oldest, and batches that follow a displaced one get the same answer
@@ -33,6 +33,9 @@ pub struct Gaps {
     /// The refusals in the order of these times. It may still contain batches that were refused
     /// again or appended since.
     by_time: VecDeque<(Instant, Numbered)>,
+    /// The sequences whose very first batch was refused, the oldest first. No time ends such a
+    /// refusal: a partition that can have forgotten the producer would take any later batch.
+    unbegun: VecDeque<(Instant, Sequence)>,
 }
 
 /// The batches that a producer sends to one partition in one epoch.
@@ -136,8 +139,19 @@ impl Gaps {
     fn forget_oldest(&mut self) {
         let Some((until, batch)) = self.by_time.pop_front() else { return };
         // The batch may have been refused again since, with a later time.
-        if self.refused.get(&batch) == Some(&until) {
-            self.refused.remove(&batch);
+        if self.refused.get(&batch) != Some(&until) {
+            return;
+        }
+
+        match batch {
+            (sequence, 0) => self.unbegun.push_back((until, sequence)),
+            _ => drop(self.refused.remove(&batch)),
+        }
+        if self.unbegun.len() > MAX_REFUSED
+            && let Some((until, sequence)) = self.unbegun.pop_front()
+            && self.refused.get(&(sequence, 0)) == Some(&until)
+        {
+            self.refused.remove(&(sequence, 0));
         }
     }
 }

@@ -17,6 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::{Env, Workload, produce_by_hand};
 use crate::history::{Fate, Sent};
 
+/// What it adds to its id. Only a producer that the cluster can have forgotten may begin midway.
+const FOREIGN_IDS: i64 = 1 << 60;
+
 /// The default for older plans, which lack this field.
 fn one() -> usize {
     1
@@ -178,8 +181,9 @@ impl WraparoundProducer {
             Err(why) => Err(format!("no answer: {why}")),
         };
         match identity {
-            Ok(identity) => {
-                (self.identity, self.next) = (Some(identity), i32::MAX - self.plan.left)
+            Ok((id, epoch)) => {
+                self.identity = Some((ProducerId(id.0 + FOREIGN_IDS), epoch));
+                self.next = i32::MAX - self.plan.left;
             }
             Err(why) => env.say(|| why),
         }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::coordinators::shard_loading;
 use crate::broker::coordinators::state_topic::StateTopic;
+use crate::broker::coordinators::{producer_ids, shard_loading};
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata::active_brokers;
@@ -34,6 +34,10 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     StateTopic::ALL
         .into_iter()
         .for_each(|topic| shard_loading::count_shards(metadata, coordinators, topic));
+    // Ids that lost metadata has allocated are below the lowest one of this time.
+    let lowest = producer_ids::lowest_producer_id(&parts.metadata_log, step);
+    parts.logs.forgotten.missed_history(parts.metadata.image().next_producer_id().max(lowest));
+
     log_placement::open_dirs(&parts.metadata, &mut parts.logs, step);
     parts.remote.begin(&parts.metadata, step.now.mono);
     open_partitions(parts, step, logs);

@@ -51,6 +51,8 @@ pub(crate) fn apply_snapshot(parts: &mut Parts, step: &mut StepContext, before: 
     }
 
     let image = parts.metadata.image();
+    parts.logs.forgotten.missed_history(image.next_producer_id());
+
     let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
     let mut gone: Vec<(bool, TopicId)> =
         gone.map(|topic| (StateTopic::named(&topic.name).is_none(), topic.id)).collect();

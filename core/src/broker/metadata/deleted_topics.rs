@@ -19,6 +19,9 @@ pub(super) fn remove_topic(
         roles::remove_log(parts, step, log, proof.clone(), "the topic has been deleted");
     }
 
+    if let Some(name) = &name {
+        parts.logs.forgotten.topic_deleted(name, parts.metadata.image().next_producer_id());
+    }
     parts.logs.counters.produced.remove(&id);
     parts.controller.forget_topic(id);
     if parts.metadata.topic_configs.remove(&id).is_some() {

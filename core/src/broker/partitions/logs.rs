@@ -8,6 +8,7 @@ use crate::broker::partitions::compaction_state::Compactions;
 use crate::broker::partitions::disk_stall::DiskStall;
 use crate::broker::partitions::election_report_state::LogReports;
 use crate::broker::partitions::failing_logs::FailingLogs;
+use crate::broker::partitions::forgotten_producers::ForgottenProducers;
 use crate::broker::partitions::known_damage::DamagedLogs;
 use crate::broker::partitions::lanes::Lanes;
 use crate::broker::partitions::log_dirs::{LogDir, LogDirs};
@@ -35,6 +36,7 @@ pub(crate) struct Logs {
     pub(crate) partitions: ReplicaMap<Replica>,
     /// The batches that this broker has refused with a retriable error.
     pub(crate) gaps: Gaps,
+    pub(crate) forgotten: ForgottenProducers,
     pub(crate) tails: TailSpace,
     pub(crate) lanes: Lanes,
     /// The high watermarks that an earlier run stored: of logs that are not open yet, and of those
@@ -91,6 +93,7 @@ impl Logs {
             phase: Phase::Found { logs: std::mem::take(&mut found.logs) },
             partitions: ReplicaMap::new(),
             gaps: Gaps::default(),
+            forgotten: ForgottenProducers::default(),
             tails: TailSpace::new(usize::try_from(config.hot_tail_bytes).unwrap_or(usize::MAX)),
             lanes,
             marks: found.marks.clone(),

@@ -11,6 +11,7 @@ pub(super) mod compaction_state;
 pub(super) mod damaged_logs;
 pub(crate) mod deletions;
 pub(super) mod disk_errors;
+pub(crate) mod forgotten_producers;
 pub(crate) mod kept_records;
 pub(crate) mod log_removal;
 mod salvaged_transactions;

@@ -132,6 +132,7 @@ pub(crate) fn append_records(
 /// Returns the position of a batch that an idempotent producer has sent before, or an error if
 /// the batch does not follow the producer's last one.
 fn known_already(
+    metadata: &Metadata,
     logs: &mut Logs,
     now: Instant,
     log: LogId,
@@ -145,7 +146,14 @@ fn known_already(
     let first = batch.base_sequence;
     let who = || format!("producer {} (epoch {})", batch.producer_id, batch.producer_epoch);
 
-    match partition.log.producers().check(batch) {
+    let is_forgotten =
+        || logs.forgotten.includes(metadata.image(), &partition.topic, log, batch.producer_id);
+    let admission = match partition.log.producers().check(batch) {
+        Admission::Midway if !is_forgotten() => Admission::OutOfOrder { expected: 0 },
+        other => other,
+    };
+
+    match admission {
         Admission::Next => Ok(None),
         Admission::Midway => match logs.gaps.before(now, sequence, first) {
             Some(missing) => Err(behind_refused(&who(), first, missing)),
@@ -316,7 +324,7 @@ fn validate_and_append(
         return Err((ErrorCode::INVALID_TXN_STATE, why.into()));
     }
 
-    if let Some(placed) = known_already(logs, step.now.mono, log, batch.header())? {
+    if let Some(placed) = known_already(metadata, logs, step.now.mono, log, batch.header())? {
         return Ok((log, placed));
     }
 

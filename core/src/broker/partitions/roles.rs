@@ -279,6 +279,7 @@ fn lead_partition(parts: &mut Parts, step: &mut StepContext, log: LogId, state: 
 
     partition.role = Role::Leads(Leading::new(step.now.mono, &given, &partition.log));
     logs.truncations.leads(log, partition.log.end());
+    logs.forgotten.leads(metadata.image(), &partition.log);
     let is_shard = StateTopic::named(&partition.topic).is_some();
     logs.abort_salvaged_transactions(metadata, step, log);
     logs.touched.insert(log);
@@ -311,6 +312,7 @@ fn close_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) -
 
     logs.damaged.forget(log);
     logs.scrubber.forget(log);
+    logs.forgotten.forget(log);
     logs.reports.forget(log);
     logs.truncations.forget(log);
     logs.marks.remove(&log);

@@ -1,0 +1,73 @@
+//! Which producers a partition can have forgotten. Any other that it does not know must begin with
+//! sequence 0: a later batch would tell the producer that the earlier ones are stored.
+//!
+//! Producer ids only grow, so a bound is enough for each way of forgetting.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::image::MetadataImage;
+use crate::ids::{LeaderEpoch, LogId, Offset, ProducerId};
+use crate::log::Log;
+
+/// The most names of deleted topics that are remembered. Beyond that, all topics get the bound.
+const MAX_NAMES: usize = 1_000;
+
+/// For each partition, an id below which it can have forgotten producers.
+#[derive(Debug, Default)]
+pub(crate) struct ForgottenProducers {
+    everywhere: i64,
+    by_topic_name: BTreeMap<String, i64>,
+    by_log: BTreeMap<LogId, i64>,
+}
+
+impl ForgottenProducers {
+    /// Notes a time of which this broker knows nothing: before its start, or before a snapshot.
+    pub(crate) fn missed_history(&mut self, next_id: i64) {
+        self.everywhere = self.everywhere.max(next_id);
+    }
+
+    /// Notes that producers may continue their sequences in a new topic of this name.
+    pub(crate) fn topic_deleted(&mut self, name: &str, next_id: i64) {
+        if self.by_topic_name.len() == MAX_NAMES {
+            self.by_topic_name.clear();
+            self.missed_history(next_id);
+        }
+        self.by_topic_name.insert(name.to_owned(), next_id);
+    }
+
+    /// Notes that a log may lack the state of producers below an id.
+    pub(crate) fn raise(&mut self, log: LogId, below: i64) {
+        let bound = self.by_log.entry(log).or_default();
+        *bound = below.max(*bound);
+    }
+
+    /// Notes that this broker leads a log. It may have copied that without its oldest batches.
+    pub(crate) fn leads(&mut self, image: &MetadataImage, log: &Log) {
+        let lacks_batches = log.start() > Offset(0)
+            || log.compacted_below() > Offset(0)
+            || image.complete_since(log.id()) > LeaderEpoch(0);
+        if lacks_batches {
+            self.raise(log.id(), image.next_producer_id());
+        }
+    }
+
+    /// Forgets a removed log.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.by_log.remove(&log);
+    }
+
+    /// Returns whether a partition can have forgotten a producer. An id that the metadata has not
+    /// allocated may be from before a restore.
+    pub(crate) fn includes(
+        &self,
+        image: &MetadataImage,
+        topic: &str,
+        log: LogId,
+        id: ProducerId,
+    ) -> bool {
+        let bounds = self.by_topic_name.get(topic).into_iter().chain(self.by_log.get(&log));
+        let first_known = bounds.copied().fold(self.everywhere, i64::max);
+
+        !(first_known..image.next_producer_id()).contains(&id.0)
+    }
+}
