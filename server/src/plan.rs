@@ -9,6 +9,7 @@ mod kraft;
 mod listener_names;
 pub(crate) mod listeners;
 mod log_dirs;
+mod lone_broker;
 mod peers;
 mod protection;
 
@@ -105,6 +106,7 @@ impl Draft {
         let search = search.map(|search| VoterSearch { is_restored: args.restored, ..search });
         let is_alone = search.is_none() && BrokerConfig::new(settings.clone()).is_alone();
         if is_alone && layers.iter().flatten().any(|given| given.name == "zookeeper.connect") {
+            lone_broker::check_zookeeper(&settings)?;
             warnings.push(NO_ZOOKEEPER.to_string());
         }
 
@@ -238,6 +240,13 @@ fn complete(
 }
 
 impl Plan {
+    /// Returns the voters of a node that has only the role of a broker. Its directory stores them, which
+    /// tells it from one that has run alone with the same settings.
+    pub(crate) fn voters_of_broker(&self) -> Option<String> {
+        let settings = self.config.settings();
+        settings.get("quipu.voters").filter(|_| !kraft::may_vote(settings)).map(str::to_owned)
+    }
+
     fn of(mut settings: Settings) -> Result<Plan, Vec<PlanError>> {
         peers::add_ports(&mut settings);
         let config = BrokerConfig::new(settings);

@@ -175,11 +175,10 @@ fn start(
         );
     }
 
-    let (dirs, found) = held.open(plan, args, descriptors)?;
-
-    if let Some(voters) = found_voters {
+    if let Some(voters) = found_voters.or_else(|| plan.voters_of_broker()) {
         voter_search::store(data_dir.path(), &voters);
     }
+    let (dirs, found) = held.open(plan, args, descriptors)?;
 
     runtime.block_on(async {
         plan.protection.stores.await_metadata();

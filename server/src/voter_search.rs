@@ -186,6 +186,11 @@ async fn ask(
     if is_known { timeout(CONFIRMATION, answer).await.ok()? } else { answer.await }
 }
 
+/// Returns whether a data directory has stored voters.
+pub(crate) fn is_stored(data_dir: &Path) -> bool {
+    data_dir.join(FILE).exists()
+}
+
 /// Stores the result of a search. A failure, as on a full disk, only makes the next start search
 /// again.
 pub(crate) fn store(data_dir: &Path, voters: &str) {

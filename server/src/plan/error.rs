@@ -17,6 +17,14 @@ pub(crate) enum PlanError {
     #[error("--recover-quorum is for a broker of a cluster: give it --voters too")]
     RecoverQuorumAlone,
     #[error(
+        "this broker has zookeeper.connect, and seems to be one of several: {sign}. ZooKeeper is \
+         not used, so each would be a cluster of its own. Give all of them the same \
+         controller.quorum.voters (KAFKA_CONTROLLER_QUORUM_VOTERS), such as \
+         1@kafka1:9192,2@kafka2:9192,3@kafka3:9192. For a single broker, set \
+         offsets.topic.replication.factor=1"
+    )]
+    ZooKeeperCluster { sign: String },
+    #[error(
         "ALLOW_PLAINTEXT_LISTENER forbids the listener {listener}: secure it, or set the variable \
          to yes"
     )]

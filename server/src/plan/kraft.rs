@@ -6,6 +6,7 @@ use quipu_core::config::{BrokerConfig, Settings};
 
 use super::error::{PlanError, set};
 use super::listeners::{self, Listener};
+use super::lone_broker;
 use crate::endpoint::Endpoint;
 
 pub(super) const VOTERS: &str = "controller.quorum.voters";
@@ -29,7 +30,7 @@ pub(super) enum Quorum {
 ///
 /// A single voter mostly means a single broker, which starts faster and opens no port for others.
 /// In a file it always does if the voter is this node or on this machine, as in Kafka's sample
-/// files.
+/// files. A node with only the role of a broker joins that voter.
 pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum, PlanError> {
     let list = |name| words(config.settings().get(name).unwrap_or_default()).collect::<Vec<_>>();
     let voters = list(VOTERS);
@@ -41,6 +42,9 @@ pub(super) fn quorum(config: &BrokerConfig, by_variable: bool) -> Result<Quorum,
     let is_single = match (&voters[..], &servers[..]) {
         ([], []) => true,
         _ if config.cluster.is_controller_only => false,
+        _ if !may_vote(config.settings()) && !lone_broker::has_run_alone(config.settings()) => {
+            false
+        }
         ([only], _) => {
             let (id, address) = only.split_once('@').unwrap_or((only, ""));
             let is_own = id == config.node_id.to_string();
@@ -84,7 +88,7 @@ fn is_own_port(settings: &Settings, address: &str) -> bool {
     own.is_some_and(|own| address.ends_with(&format!(":{}", own.listen.port)))
 }
 
-fn may_vote(settings: &Settings) -> bool {
+pub(super) fn may_vote(settings: &Settings) -> bool {
     !words(settings.get("process.roles").unwrap_or_default()).eq(["broker"])
 }
 
