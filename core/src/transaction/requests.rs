@@ -262,8 +262,7 @@ impl Transactions {
 
     /// Returns the transactional ids under which some producers have partitions in a transaction.
     pub(crate) fn running_ids(&self, producers: &BTreeSet<i64>) -> impl Iterator<Item = &str> {
-        let all =
-            self.shards.led().into_iter().flat_map(|shard| &self.shards.state(shard).transactions);
+        let all = self.shards.led().flat_map(|shard| &self.shards.state(shard).transactions);
         let running = all
             .filter(|(_, it)| producers.contains(&it.producer.id.0) && !it.partitions.is_empty());
 

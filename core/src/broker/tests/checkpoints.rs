@@ -73,6 +73,7 @@ fn checkpoints_continue_while_there_is_space_to_free() {
             failed: Vec::new(),
             kept: true,
             more,
+            set_aside: None,
             lacks_placements: false,
             replaced: Vec::new(),
             free_bytes: 1 << 40,

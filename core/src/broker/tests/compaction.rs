@@ -98,6 +98,7 @@ fn new_segment_is_in_its_place_before_the_next_step() {
         failed: Vec::new(),
         kept: true,
         more: false,
+        set_aside: None,
         lacks_placements: false,
         replaced,
         free_bytes,

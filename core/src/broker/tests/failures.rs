@@ -76,6 +76,7 @@ fn deletion_waits_until_it_can_be_stored() {
             failed: Vec::new(),
             kept,
             more: false,
+            set_aside: None,
             lacks_placements: false,
             replaced: Vec::new(),
             free_bytes,

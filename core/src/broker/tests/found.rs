@@ -44,6 +44,7 @@ pub(super) fn recovered(log: LogId, batches: &[Batch]) -> RecoveredLog {
         compacted_to: Offset(0),
         damage: None,
         truncated: None,
+        is_salvaged: false,
         known_at: None,
     }
 }

@@ -180,6 +180,9 @@ impl Rig {
             identity.node_id = id.parse().unwrap();
         }
         let found = Recovered {
+            is_copy: false,
+            set_aside: Default::default(),
+            state_files: Default::default(),
             log_dirs: None,
             identity,
             run: 0,
@@ -322,6 +325,7 @@ impl Rig {
                 failed,
                 kept: true,
                 more: false,
+                set_aside: None,
                 lacks_placements: false,
                 replaced,
                 free_bytes,
@@ -341,6 +345,7 @@ impl Rig {
             failed,
             kept: true,
             more: false,
+            set_aside: None,
             lacks_placements: false,
             replaced: Vec::new(),
             free_bytes: 1 << 40,

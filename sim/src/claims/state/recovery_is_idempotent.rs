@@ -148,6 +148,7 @@ mod tests {
             compacted_to: Offset(0),
             damage: None,
             truncated: None,
+            is_salvaged: false,
             known_at: None,
         });
         let mut shorter = found.clone();
