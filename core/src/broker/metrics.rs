@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::broker::Broker;
-use crate::broker::partitions::scrubber;
+use crate::broker::partitions::{kept_records, scrubber};
 use crate::broker::view::QuorumView;
 use crate::cluster::partition::PartitionState;
 use crate::cluster::remote::remote_log::RemoteLog;
@@ -203,7 +203,7 @@ impl Broker {
             offline_dirs: self.parts.logs.dirs.offline_reports(),
             is_disk_stalled: self.parts.logs.stall.is_stalled(),
             scrub: scrubber::progress(&self.parts.logs),
-            set_aside_bytes: self.parts.logs.kept_bytes(),
+            set_aside_bytes: kept_records::kept_bytes(&self.parts.logs),
             failing_logs: self.parts.logs.failing.lasting().len(),
             remote: self.parts.remote.is_in_use().then_some(self.parts.remote.counts),
             remote_problems: self.parts.remote.problems.all(),

@@ -38,7 +38,7 @@ pub(crate) fn start_timers(metadata: &Metadata, logs: &mut Logs, step: &mut Step
     for task in all.iter().chain(shared) {
         logs.tasks.again(step.now.mono.after_ms(period_ms(metadata, *task)), *task);
     }
-    logs.watch_kept(step.now.mono);
+    kept_records::watch_kept(logs, step.now.mono);
 }
 
 /// Begins a checkpoint early if much was appended. While a checkpoint that has many logs to
@@ -109,7 +109,7 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
             return false;
         }
         PeriodicTask::KeptRecords => {
-            logs.list_kept(step);
+            kept_records::list_kept(logs, step);
             return false;
         }
         PeriodicTask::Followers

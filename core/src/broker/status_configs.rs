@@ -6,7 +6,7 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::{offline_dirs, scrubber};
+use crate::broker::partitions::{kept_records, offline_dirs, scrubber};
 use crate::broker::remote::state::Remote;
 use crate::cluster::balancer::state::Exclusion;
 use crate::config::{ConfigEntry, Kind, Source};
@@ -126,11 +126,11 @@ pub(crate) fn named_entries(
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
     }
     if is_named(UNCLAIMED) {
-        let paths = logs.unclaimed_logs(metadata.image()).join("\n");
+        let paths = kept_records::unclaimed_logs(logs, metadata.image()).join("\n");
         entries.push(entry(UNCLAIMED, Kind::String, paths, UNCLAIMED_DOC));
     }
     if is_named(SET_ASIDE) {
-        let paths = logs.other_kept(metadata.image()).join("\n");
+        let paths = kept_records::other_kept(logs, metadata.image()).join("\n");
         entries.push(entry(SET_ASIDE, Kind::String, paths, SET_ASIDE_DOC));
     }
     if is_named(DIFFERENCES) {

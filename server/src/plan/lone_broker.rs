@@ -29,9 +29,10 @@ pub(super) fn check_zookeeper(settings: &Settings) -> Result<(), PlanError> {
 
     // Several images lower the factor in a file of their own, so its absence alone says nothing.
     let id = BrokerConfig::new(settings.clone()).node_id.0;
+    let is_advertised = settings.get("advertised.listeners").is_some();
     let sign = match REPLICA_COUNTS.into_iter().find(|name| count(name) > Some(1)) {
         Some(name) => format!("{name} is above 1"),
-        None if FIRST_IDS.contains(&id) => return Ok(()),
+        None if FIRST_IDS.contains(&id) || !is_advertised => return Ok(()),
         None => format!("its id is {id}"),
     };
     Err(PlanError::ZooKeeperCluster { sign })

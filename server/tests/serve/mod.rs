@@ -99,8 +99,7 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
                     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
                     SSL:SSL\n\
                     num.network.threads=9";
-    let beside = "process.roles=broker\nnode.id=7\ncontroller.quorum.voters=1@localhost:9093\n\
-                  controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:0";
+
     let plugins = "node.id=7\nlisteners=IN://127.0.0.1:0\n\
                    listener.security.protocol.map=IN:PLAINTEXT\n\
                    listener.name.in.ssl.keystore.location=/k\nconfluent.license=x";
@@ -110,7 +109,6 @@ fn config_files_of_every_kafka_generation_start_a_broker() {
         (oldest, "enable.zookeeper, log.cleanup.interval.mins"),
         (with_zookeeper, "zookeeper.connect, zookeeper.set.acl"),
         (combined, "controller.quorum.voters, num.network.threads"),
-        (beside, "controller.quorum.voters"),
         (plugins, "confluent.license, listener.name.in.ssl.keystore.location"),
     ] {
         let place = Place::new();

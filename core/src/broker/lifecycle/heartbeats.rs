@@ -92,7 +92,9 @@ fn report_settings(parts: &mut Parts, step: &mut StepContext) {
 
     let settings = BrokerSettings::new(metadata.config(), metadata.endpoints());
     let recorded = metadata.image().safeguards().settings.of(metadata.me());
-    let reads = |id| id == metadata.me() || lifecycle.peers.reads(id, level.oldest_protocol());
+    let all_read = metadata.image().level() >= level;
+    let reads =
+        |id| all_read || id == metadata.me() || lifecycle.peers.reads(id, level.oldest_protocol());
 
     if lifecycle.is_registered(metadata)
         && recorded.is_some_and(|it| settings.clone().after(it) == *it)

@@ -13,57 +13,54 @@ pub(crate) const CHECK_MS: i64 = 3_000;
 /// The most paths of one kind that are named.
 const SHOWN: usize = 20;
 
-impl Logs {
-    /// Takes a directory's list of what it has set aside.
-    pub(crate) fn kept_listed(&mut self, now: Instant, dir: LogDirId, kept: &[KeptRecords]) {
-        self.set_aside.insert(dir, kept.to_vec());
-        self.watch_kept(now);
-    }
+/// Takes a directory's list of what it has set aside.
+pub(crate) fn kept_listed(logs: &mut Logs, now: Instant, dir: LogDirId, kept: &[KeptRecords]) {
+    logs.set_aside.insert(dir, kept.to_vec());
+    watch_kept(logs, now);
+}
 
-    /// Schedules the next look, if anything is set aside.
-    pub(crate) fn watch_kept(&mut self, now: Instant) {
-        self.tasks.timers.retain(|(_, task)| *task != PeriodicTask::KeptRecords);
-        if self.set_aside.values().any(|kept| !kept.is_empty()) {
-            self.tasks.again(now.after_ms(CHECK_MS), PeriodicTask::KeptRecords);
+/// Schedules the next look, if anything is set aside.
+pub(crate) fn watch_kept(logs: &mut Logs, now: Instant) {
+    logs.tasks.timers.retain(|(_, task)| *task != PeriodicTask::KeptRecords);
+    if logs.set_aside.values().any(|kept| !kept.is_empty()) {
+        logs.tasks.again(now.after_ms(CHECK_MS), PeriodicTask::KeptRecords);
+    }
+}
+
+/// Asks the directories for their lists.
+pub(crate) fn list_kept(logs: &mut Logs, step: &mut StepContext) {
+    for (dir, _) in logs.set_aside.iter().filter(|(_, kept)| !kept.is_empty()) {
+        if logs.dirs.get(*dir).is_online() && !logs.stall.is_stalled() {
+            logs.lanes.store_in(step, logs.lanes.layout.first_of(*dir), StoreOp::ListKept);
         }
     }
+}
 
-    /// Asks the directories for their lists.
-    pub(crate) fn list_kept(&mut self, step: &mut StepContext) {
-        for (dir, _) in self.set_aside.iter().filter(|(_, kept)| !kept.is_empty()) {
-            if self.dirs.get(*dir).is_online() && !self.stall.is_stalled() {
-                self.lanes.store_in(step, self.lanes.layout.first_of(*dir), StoreOp::ListKept);
-            }
-        }
-    }
+/// Returns the size of all that is set aside.
+pub(crate) fn kept_bytes(logs: &Logs) -> u64 {
+    logs.set_aside.values().flatten().map(|kept| kept.bytes).sum()
+}
 
-    /// Returns the size of all that is set aside.
-    pub(crate) fn kept_bytes(&self) -> u64 {
-        self.set_aside.values().flatten().map(|kept| kept.bytes).sum()
-    }
+/// Returns the paths of the logs that were set aside because nothing proves that the cluster
+/// has their records.
+pub(crate) fn unclaimed_logs(logs: &Logs, image: &MetadataImage) -> Vec<String> {
+    kept_paths(logs, |kept| is_unclaimed(logs, image, kept))
+}
 
-    /// Returns the paths of the logs that were set aside because nothing proves that the cluster
-    /// has their records.
-    pub(crate) fn unclaimed_logs(&self, image: &MetadataImage) -> Vec<String> {
-        self.kept_paths(|kept| self.is_unclaimed(image, kept))
-    }
+/// Returns the paths of all other records that are set aside. Ordinary crashes leave some.
+pub(crate) fn other_kept(logs: &Logs, image: &MetadataImage) -> Vec<String> {
+    kept_paths(logs, |kept| !is_unclaimed(logs, image, kept))
+}
 
-    /// Returns the paths of all other records that are set aside. Ordinary crashes leave some.
-    pub(crate) fn other_kept(&self, image: &MetadataImage) -> Vec<String> {
-        self.kept_paths(|kept| !self.is_unclaimed(image, kept))
-    }
+fn is_unclaimed(logs: &Logs, image: &MetadataImage, kept: &KeptRecords) -> bool {
+    let is_claimed =
+        |log: LogId| logs.partitions.contains_key(&log) || image.safeguards().is_deleted(log.topic);
+    kept.is_whole_log && !kept.log.is_some_and(is_claimed)
+}
 
-    fn is_unclaimed(&self, image: &MetadataImage, kept: &KeptRecords) -> bool {
-        let is_claimed = |log: LogId| {
-            self.partitions.contains_key(&log) || image.safeguards().is_deleted(log.topic)
-        };
-        kept.is_whole_log && !kept.log.is_some_and(is_claimed)
-    }
+fn kept_paths(logs: &Logs, is_wanted: impl Fn(&KeptRecords) -> bool) -> Vec<String> {
+    let all = logs.set_aside.iter().flat_map(|(dir, all)| all.iter().map(|kept| (*dir, kept)));
+    let wanted = all.filter(|(_, kept)| is_wanted(kept)).take(SHOWN);
 
-    fn kept_paths(&self, is_wanted: impl Fn(&KeptRecords) -> bool) -> Vec<String> {
-        let all = self.set_aside.iter().flat_map(|(dir, all)| all.iter().map(|kept| (*dir, kept)));
-        let wanted = all.filter(|(_, kept)| is_wanted(kept)).take(SHOWN);
-
-        wanted.map(|(dir, kept)| format!("{}/{}", self.dirs.get(dir).path, kept.path)).collect()
-    }
+    wanted.map(|(dir, kept)| format!("{}/{}", logs.dirs.get(dir).path, kept.path)).collect()
 }

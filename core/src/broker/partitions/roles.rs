@@ -7,10 +7,10 @@ use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::deletions::Deletion;
-use crate::broker::partitions::log_placement;
 use crate::broker::partitions::log_removal::{self, Contents, Proof};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
+use crate::broker::partitions::{log_placement, salvaged_transactions, staying_replicas};
 use crate::broker::parts::Parts;
 use crate::broker::remote::lost_history;
 use crate::broker::replication;
@@ -148,7 +148,7 @@ pub(crate) fn take_role(
     let Parts { metadata, lifecycle, logs, replication, .. } = parts;
 
     logs.note_for_elections(metadata, lifecycle, step, log, state);
-    logs.check_if_staying(metadata, step.now.mono, log, state);
+    staying_replicas::check_if_staying(logs, metadata, step.now.mono, log, state);
 
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
     if partition.epoch >= state.leader_epoch {
@@ -281,7 +281,7 @@ fn lead_partition(parts: &mut Parts, step: &mut StepContext, log: LogId, state: 
     logs.truncations.leads(log, partition.log.end());
     logs.forgotten.leads(metadata.image(), &partition.log);
     let is_shard = StateTopic::named(&partition.topic).is_some();
-    logs.abort_salvaged_transactions(metadata, step, log);
+    salvaged_transactions::abort(logs, metadata, step, log);
     logs.touched.insert(log);
     logs.changed_for_followers.push(log);
 

@@ -13,24 +13,22 @@ use crate::ids::LogId;
 use crate::peer::message::ToController;
 use crate::time::Instant;
 
-impl Logs {
-    /// Has a log read if its partition has begun to wait for that.
-    pub(crate) fn check_if_staying(
-        &mut self,
-        metadata: &Metadata,
-        now: Instant,
-        log: LogId,
-        state: &PartitionState,
-    ) {
-        let me = metadata.me();
+/// Has a log read if its partition has begun to wait for that.
+pub(crate) fn check_if_staying(
+    logs: &mut Logs,
+    metadata: &Metadata,
+    now: Instant,
+    log: LogId,
+    state: &PartitionState,
+) {
+    let me = metadata.me();
 
-        if !state.is_lowering_factor() || !state.isr.contains(&me) || state.removing.contains(&me) {
-            self.scrubber.staying.remove(&log);
-        } else if let Some(replica) = self.partitions.get(&log)
-            && self.scrubber.staying.insert(log)
-        {
-            self.scrubber.check(now, log, replica.log.start()..replica.log.end());
-        }
+    if !state.is_lowering_factor() || !state.isr.contains(&me) || state.removing.contains(&me) {
+        logs.scrubber.staying.remove(&log);
+    } else if let Some(replica) = logs.partitions.get(&log)
+        && logs.scrubber.staying.insert(log)
+    {
+        logs.scrubber.check(now, log, replica.log.start()..replica.log.end());
     }
 }
 

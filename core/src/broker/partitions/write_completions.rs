@@ -11,7 +11,8 @@ use crate::broker::metadata_log::driver::{drive_quorum, snapshot_stored};
 use crate::broker::partitions::failing_logs::Access;
 use crate::broker::partitions::lane::{Append, Completion};
 use crate::broker::partitions::{
-    disk_errors, disk_timing, log_start, move_copy, moves, offline_dirs, outdated_logs,
+    disk_errors, disk_timing, kept_records, log_start, move_copy, moves, offline_dirs,
+    outdated_logs,
 };
 use crate::broker::parts::Parts;
 use crate::broker::replication::follower_log;
@@ -54,7 +55,7 @@ pub(crate) fn stored(
     measured.total = stored.total_bytes;
     logs.watch_space(metadata, step, dir);
     if let Some(kept) = &stored.set_aside {
-        logs.kept_listed(step.now.mono, dir, kept);
+        kept_records::kept_listed(logs, step.now.mono, dir, kept);
     }
 
     while let Some(append) = parts.logs.lanes.get(lane).next_append(stored.done) {
