@@ -25,8 +25,9 @@ def test_a_recovered_quorum_finds_the_objects_that_it_has_forgotten(tmp_path, cl
     cluster.fill("newer", range(300))
     until(lambda: cluster.local_start("t") > 790 and cluster.local_start("newer") > 190)
 
+    # The others stay down until the recovery is over, or it would take their newer metadata.
     cluster.kill()
-    cluster.start(3, more=["--recover-quorum"])
+    cluster.start(3, more=["--recover-quorum", "--set=quipu.quorum.recovery.wait.ms=1000"])
     cluster.start(1, 2)
 
     assert cluster.numbers("t") == list(range(900))

@@ -12,7 +12,7 @@ use super::damaged_tail::{
 };
 use super::{THREE, has, three, write, writes_nothing};
 
-const METADATA: &str = "__cluster_metadata";
+pub(crate) const METADATA: &str = "__cluster_metadata";
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 const SYNCED_ENDS: &str = "synced-ends";
 
@@ -215,7 +215,8 @@ fn killed_with_two_short_logs(config: &str) -> (ManualCluster, String) {
 
 pub(crate) fn health_says(cluster: &ManualCluster, ids: &[i32], text: &str) {
     until(&format!("health says: {text}"), PATIENCE, || {
-        let told = cluster.quipu(ids, &["cluster", "health"]);
+        // Without a quorum, the command takes its whole timeout.
+        let told = cluster.quipu(ids, &["cluster", "health", "--timeout", "5"]);
         told.code != 0 && in_one_line(&told.text).contains(text)
     });
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
 
+use super::forgetful_disks::health_says;
 use super::{has, write};
 
 const IN_BACKUP: &str = "orders";
@@ -61,10 +62,12 @@ fn restore(end: End) {
         write(&bootstrap, IN_BACKUP, 10 + life..11 + life);
         if view.led_by(1, NEWER).is_empty() {
             is_set_aside(&home, &named);
+            health_says(&cluster, &[1], "unhealthy: 1 problem;");
+            health_says(&cluster, &[1], "has set aside logs that may be the only copy");
         } else {
             has(&bootstrap, NEWER, 1000..1010);
+            cluster.healthy(&[1]);
         }
-        cluster.healthy(&[1]);
         cluster.stop(1);
     }
 }
@@ -90,9 +93,10 @@ fn create(cluster: &ManualCluster, topic: &str) {
 }
 
 /// Returns the files below a directory that contain these bytes.
-fn files_with(directory: &Path, bytes: &[u8]) -> Vec<PathBuf> {
+pub(crate) fn files_with(directory: &Path, bytes: &[u8]) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(directory).expect("a directory can be read") {
+    // A running broker may remove a directory at any time.
+    for entry in fs::read_dir(directory).into_iter().flatten() {
         let path = entry.expect("an entry can be read").path();
         if path.is_dir() {
             found.extend(files_with(&path, bytes));

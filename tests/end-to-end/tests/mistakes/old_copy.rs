@@ -47,6 +47,8 @@ fn come_back_with_copy(configs: &[&str]) {
 
     fs::remove_dir_all(cluster.home(1)).expect("a data directory can be removed");
     fs::rename(&copy, cluster.home(1)).expect("a copy can be moved");
+    // Without this file, only the marks that the other brokers know reveal the copy.
+    fs::remove_file(cluster.home(1).join("origin")).expect("the file can be removed");
     [1, 3].iter().for_each(|id| cluster.start(*id, &flags));
     writes_nothing(&cluster.bootstrap(&[1, 3]), TOPIC);
     let started = Instant::now();
