@@ -51,6 +51,16 @@ pub struct Told {
     pub text: String,
 }
 
+impl Told {
+    /// Runs a command to its end.
+    pub fn of(command: &mut Command) -> Told {
+        let output = command.output().expect("the command line starts");
+        let text = [output.stdout, output.stderr].concat();
+        let code = output.status.code().unwrap_or(-1);
+        Told { code, text: String::from_utf8_lossy(&text).into_owned() }
+    }
+}
+
 impl ManualCluster {
     /// Reserves addresses for `count` brokers. Each broker starts with these `name=value` configs.
     pub fn new(count: usize, configs: &[&str]) -> ManualCluster {
@@ -83,13 +93,21 @@ impl ManualCluster {
         self.members[place(id)].peers.to_string()
     }
 
+    /// Gives a stopped broker new addresses, as a move to another machine does.
+    pub fn change_addresses(&mut self, id: i32) {
+        let addresses = addresses::free(2);
+        let member = &mut self.members[place(id)];
+        (member.clients, member.peers) = (addresses[0], addresses[1]);
+    }
+
     /// Returns the default data directory of a broker.
     pub fn home(&self, id: i32) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
 
     /// Starts a broker with these flags and does not wait for it. Adds `--data-dir` if they
-    /// name no directory, and `--peer-listen` with `--voters` or `--join`.
+    /// name no directory, `--listen` if they have neither that nor `--config`, and `--peer-listen`
+    /// with `--voters` or `--join`.
     pub fn start(&mut self, id: i32, flags: &[&str]) {
         self.start_in(id, flags, &[]);
     }
@@ -101,7 +119,10 @@ impl ManualCluster {
         let clients = member.clients;
         let lives = member.lives + 1;
         let mut words = vec!["serve".to_string(), "--log-format".into(), "text".into()];
-        words.extend(["--node-id".into(), id.to_string(), "--listen".into(), clients.to_string()]);
+        words.extend(["--node-id".into(), id.to_string()]);
+        if !flags.contains(&"--listen") && !flags.contains(&"--config") {
+            words.extend(["--listen".into(), clients.to_string()]);
+        }
         if !flags.iter().any(|flag| *flag == "--data-dir" || flag.starts_with("log.dirs=")) {
             words.extend(["--data-dir".into(), self.home(id).to_string_lossy().into_owned()]);
         }
@@ -222,12 +243,7 @@ impl ManualCluster {
 
     /// Runs `quipu` with these arguments, and these brokers as `--bootstrap`.
     pub fn quipu(&self, ids: &[i32], words: &[&str]) -> Told {
-        let mut command = quipu();
-        command.args(words).args(["--bootstrap", &self.bootstrap(ids)]);
-        let output = command.output().expect("the command line starts");
-        let text = [output.stdout, output.stderr].concat();
-        let code = output.status.code().unwrap_or(-1);
-        Told { code, text: String::from_utf8_lossy(&text).into_owned() }
+        Told::of(quipu().args(words).args(["--bootstrap", &self.bootstrap(ids)]))
     }
 
     /// Waits until `quipu cluster health` reports no problem.

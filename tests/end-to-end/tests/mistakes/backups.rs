@@ -1,17 +1,19 @@
 //! The backups of all brokers are restored, by the steps in "Backups" of docs/operating.md.
 
 use std::fs;
+use std::time::Duration;
 
-use quipu_end_to_end::kafka::{Admin, until};
-use quipu_end_to_end::manual_cluster::{ManualCluster, PATIENCE, copy_over};
+use quipu_end_to_end::kafka::Admin;
+use quipu_end_to_end::manual_cluster::{ManualCluster, copy_over};
 
-use super::{THREE, has, three, write};
+use super::forgetful_disks::health_says;
+use super::{SHORT_RECOVERY, THREE, create, done, has, log_says, three, write};
 
 const TOPIC: &str = "orders";
 
 /// Starts a cluster whose topic prefers the broker with the oldest backup as its leader.
 fn start_cluster() -> (ManualCluster, String) {
-    let (mut cluster, voters) = three(&[]);
+    let (mut cluster, voters) = three(&[SHORT_RECOVERY]);
     let admin = Admin::new(&cluster.bootstrap(&THREE));
     admin.create_placed(TOPIC, &[&THREE], &[]).expect("a new topic is created");
     cluster.in_sync(&THREE);
@@ -22,13 +24,15 @@ fn back_up(cluster: &ManualCluster, id: i32) {
     copy_over(&cluster.home(id), &cluster.home(id).with_extension("backup"));
 }
 
+fn kill_and_replace(cluster: &mut ManualCluster, id: i32) {
+    cluster.process(id).kill();
+    fs::remove_dir_all(cluster.home(id)).expect("a data directory can be removed");
+    copy_over(&cluster.home(id).with_extension("backup"), &cluster.home(id));
+}
+
 /// Kills all brokers, replaces their directories with the backups, and starts them.
 fn restore(cluster: &mut ManualCluster, voters: &str) {
-    for id in THREE {
-        cluster.process(id).kill();
-        fs::remove_dir_all(cluster.home(id)).expect("a data directory can be removed");
-        copy_over(&cluster.home(id).with_extension("backup"), &cluster.home(id));
-    }
+    THREE.iter().for_each(|id| kill_and_replace(cluster, *id));
     THREE.iter().for_each(|id| cluster.start(*id, &["--voters", voters]));
 }
 
@@ -52,7 +56,42 @@ fn backups_of_a_stopped_cluster_start_as_they_are() {
 }
 
 #[test]
-fn rolling_backups_name_a_way_out_that_keeps_the_newest_records() {
+fn rolling_backups_go_on_with_the_newest_records() {
+    let (mut cluster, voters) = with_rolling_backups();
+
+    restore(&mut cluster, &voters);
+
+    assert_older_backups_catch_up(&mut cluster);
+}
+
+#[test]
+fn undeclared_rolling_snapshots_name_a_way_out_that_keeps_the_newest_records() {
+    let (mut cluster, voters) = with_rolling_backups();
+    for id in THREE {
+        // Without this file, a copy counts as an original, as a snapshot of a volume does.
+        let origin = cluster.home(id).with_extension("backup").join("origin");
+        fs::remove_file(origin).expect("the file can be removed");
+    }
+
+    restore(&mut cluster, &voters);
+    let way_out = "start broker 3 once with --recover-quorum, while the others run";
+    THREE.iter().for_each(|id| log_says(&mut cluster, *id, way_out));
+    let health = cluster.quipu(&THREE, &["cluster", "health", "--timeout", "1"]);
+    assert!(health.code == 3 && health.text.contains(way_out), "{health:?}");
+
+    cluster.stop(3);
+    cluster.start(3, &["--voters", &voters, "--recover-quorum"]);
+    cluster.elected_by(&THREE, &THREE);
+
+    // The newest snapshot was taken while its broker was out of sync.
+    health_says(&cluster, &THREE, "elect --unclean");
+    done(&cluster, &THREE, &["cluster", "elect", "--unclean", "--all"]);
+
+    assert_older_backups_catch_up(&mut cluster);
+}
+
+/// Returns a cluster and its voters. The backups of its brokers have 10, 20 and 30 records.
+fn with_rolling_backups() -> (ManualCluster, String) {
     let (mut cluster, voters) = start_cluster();
     let bootstrap = cluster.bootstrap(&THREE);
     let flags = ["--voters", voters.as_str()];
@@ -64,23 +103,10 @@ fn rolling_backups_name_a_way_out_that_keeps_the_newest_records() {
         cluster.start(id, &flags);
         cluster.in_sync(&THREE);
     }
+    (cluster, voters)
+}
 
-    restore(&mut cluster, &voters);
-    let way_out =
-        "start broker 3 once with --recover-quorum, run `quipu cluster elect --unclean --all`";
-    until("every log names the way out", PATIENCE, || {
-        THREE.iter().all(|id| cluster.log(*id).contains(way_out))
-    });
-    let health = cluster.quipu(&THREE, &["cluster", "health", "--timeout", "1"]);
-    assert!(health.code == 3 && health.text.contains(way_out), "{health:?}");
-
-    THREE.iter().for_each(|id| cluster.stop(*id));
-    cluster.start(3, &["--voters", &voters, "--recover-quorum"]);
-    cluster.agree("broker 3 answers alone", &[3], |view| view.brokers == [3]);
-    let elected = cluster.quipu(&[3], &["cluster", "elect", "--unclean", "--all"]);
-    assert_eq!(elected.code, 0, "{elected:?}");
-    [1, 2].iter().for_each(|id| cluster.start(*id, &flags));
-
+fn assert_older_backups_catch_up(cluster: &mut ManualCluster) {
     cluster.elected_by(&THREE, &THREE);
     cluster.in_sync(&THREE);
     cluster.healthy(&THREE);
@@ -89,4 +115,66 @@ fn rolling_backups_name_a_way_out_that_keeps_the_newest_records() {
     cluster.stop(3);
     write(&cluster.bootstrap(&[1, 2]), TOPIC, 30..40);
     has(&cluster.bootstrap(&[1, 2]), TOPIC, 0..40);
+}
+
+#[test]
+fn maintenance_keeps_replicas_in_place_during_a_rolling_backup() {
+    let all = [1, 2, 3, 4];
+    let mut cluster = ManualCluster::new(4, &[SHORT_RECOVERY]);
+    let (voters, bootstrap) = (cluster.voters(&THREE), cluster.bootstrap(&all));
+    let healing = [
+        "--voters",
+        &voters,
+        "--set=quipu.balancer.heal.after.ms=1000",
+        "--set=quipu.balancer.interval.ms=500",
+    ];
+    all.iter().for_each(|id| cluster.start(*id, &healing));
+    cluster.in_sync(&all);
+    cluster.elected_by(&THREE, &THREE);
+
+    let topics = ["a", "b", "c", "d", "e", "f"];
+    for topic in topics {
+        done(&cluster, &all, &["topic", "create", topic, "--replication-factor=2"]);
+        write(&bootstrap, topic, 0..10);
+    }
+
+    for id in all.into_iter().rev() {
+        done(&cluster, &all, &["cluster", "maintenance", &id.to_string()]);
+        cluster.stop(id);
+        back_up(&cluster, id);
+        // The copy takes so long that the balancer would replace the broker's replicas.
+        std::thread::sleep(Duration::from_secs(3));
+
+        cluster.start(id, &healing);
+        let view = cluster.in_sync(&all);
+        assert!(view.partitions.values().any(|at| at.replicas.contains(&id)), "{view:?}");
+        done(&cluster, &all, &["cluster", "maintenance", &id.to_string(), "--end"]);
+        cluster.healthy(&all);
+    }
+
+    all.iter().for_each(|id| kill_and_replace(&mut cluster, *id));
+    all.iter().for_each(|id| cluster.start(*id, &["--voters", &voters]));
+    cluster.in_sync(&all);
+    topics.iter().for_each(|topic| has(&bootstrap, topic, 0..10));
+    cluster.healthy(&all);
+}
+
+#[test]
+fn added_voters_start_at_other_addresses() {
+    let mut cluster = ManualCluster::new(3, &[]);
+    cluster.start(1, &["--voters", &cluster.voters(&[1])]);
+    [2, 3].iter().for_each(|id| cluster.start(*id, &["--join", &cluster.peer_address(1)]));
+    cluster.in_sync(&THREE);
+    ["2", "3"].iter().for_each(|id| done(&cluster, &THREE, &["cluster", "add-voter", id]));
+    cluster.elected_by(&THREE, &THREE);
+    create(&cluster, TOPIC, &THREE);
+    write(&cluster.bootstrap(&THREE), TOPIC, 0..10);
+
+    THREE.iter().for_each(|id| cluster.stop(*id));
+    THREE.iter().for_each(|id| cluster.change_addresses(*id));
+    THREE.iter().for_each(|id| cluster.start(*id, &["--voters", &cluster.voters(&THREE)]));
+
+    cluster.in_sync(&THREE);
+    write(&cluster.bootstrap(&THREE), TOPIC, 10..20);
+    has(&cluster.bootstrap(&THREE), TOPIC, 0..20);
 }

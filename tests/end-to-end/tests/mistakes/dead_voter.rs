@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
-use super::{THREE, has, three, write};
+use super::{SHORT_RECOVERY, THREE, create, has, three, write};
 
 const TOPIC: &str = "orders";
 
@@ -54,6 +54,19 @@ fn dead_voter_is_replaced() {
     cluster.healthy(&[1, 2, 4]);
 }
 
+#[test]
+fn running_voter_is_not_removed_beside_a_dead_one() {
+    let (mut cluster, _) = three(&["broker.session.timeout.ms=3000"]);
+    cluster.process(3).kill();
+    cluster.agree("broker 3 is gone", &[1, 2], |view| view.brokers == [1, 2]);
+
+    let refused = cluster.quipu(&[1, 2], &["cluster", "remove-voter", "2"]);
+    assert!(refused.code == 1 && refused.text.contains("would lose its majority"), "{refused:?}");
+
+    cluster.elected_by(&THREE, &[1, 2]);
+    create(&cluster, TOPIC, &[1, 2]);
+}
+
 fn change(cluster: &ManualCluster, what: &str, id: i32) {
     let told = cluster.quipu(&[1, 2], &["cluster", what, &id.to_string()]);
     assert_eq!(told.code, 0, "{told:?}");
@@ -61,7 +74,7 @@ fn change(cluster: &ManualCluster, what: &str, id: i32) {
 
 #[test]
 fn last_voter_recovers_the_quorum_with_all_records() {
-    let (mut cluster, voters) = three(&["default.replication.factor=3"]);
+    let (mut cluster, voters) = three(&["default.replication.factor=3", SHORT_RECOVERY]);
     let flags = ["--voters", voters.as_str()];
     for topic in [TOPIC, "payments"] {
         let made = cluster.quipu(&THREE, &["topic", "create", topic]);

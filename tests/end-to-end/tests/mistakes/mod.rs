@@ -13,15 +13,29 @@ mod offline_logs;
 mod old_backup;
 mod old_copy;
 mod paused_majority;
+mod recovered_quorum;
+mod restored_disk;
+mod set_aside;
 mod several_disks;
 mod wrong_clock;
 
-use quipu_end_to_end::kafka::{Delivery, Record, read, send_all};
+use quipu_end_to_end::kafka::{Admin, Delivery, Record, read, send_all};
 use quipu_end_to_end::manual_cluster::ManualCluster;
 use rdkafka::Offset;
 
 /// The ids of the brokers that most of these tests start.
 const THREE: [i32; 3] = [1, 2, 3];
+
+/// Shortens the search of `--recover-quorum`, and still lets running nodes answer under load.
+const SHORT_RECOVERY: &str = "quipu.quorum.recovery.wait.ms=5000";
+
+/// Starts a single broker, and waits until it answers.
+fn single(configs: &[&str]) -> ManualCluster {
+    let mut cluster = ManualCluster::new(1, configs);
+    cluster.start(1, &[]);
+    cluster.in_sync(&[1]);
+    cluster
+}
 
 /// Starts three brokers that are all voters, and waits until they form a cluster. Also returns the
 /// value of `--voters`.
@@ -32,6 +46,23 @@ fn three(configs: &[&str]) -> (ManualCluster, String) {
     cluster.in_sync(&THREE);
     cluster.elected_by(&THREE, &THREE);
     (cluster, voters)
+}
+
+/// Creates a topic with one partition on these brokers.
+fn create(cluster: &ManualCluster, topic: &str, replicas: &[i32]) {
+    let admin = Admin::new(&cluster.bootstrap(replicas));
+    admin.create_placed(topic, &[replicas], &[]).expect("a new topic is created");
+}
+
+/// Runs a command that must succeed against these brokers.
+fn done(cluster: &ManualCluster, ids: &[i32], words: &[&str]) {
+    let told = cluster.quipu(ids, words);
+    assert_eq!(told.code, 0, "{words:?}: {}", told.text);
+}
+
+/// Waits until a broker has logged a text since its last start.
+fn log_says(cluster: &mut ManualCluster, id: i32, text: &str) {
+    cluster.process(id).wait_until(text, |process| process.log().contains(text));
 }
 
 /// Returns numbered records for partition 0.
