@@ -17,6 +17,7 @@ mod recovered_quorum;
 mod restored_disk;
 mod set_aside;
 mod several_disks;
+mod unread_damage;
 mod wrong_clock;
 
 use quipu_end_to_end::kafka::{Admin, Delivery, Record, read, send_all};
