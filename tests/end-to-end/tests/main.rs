@@ -1,5 +1,6 @@
 //! The tests of real clients against broker processes, linked as one program.
 
+mod first_batch;
 mod kill9;
 mod librdkafka;
 mod mistakes;

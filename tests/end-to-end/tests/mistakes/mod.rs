@@ -20,6 +20,7 @@ mod restored_disk;
 mod secured;
 mod set_aside;
 mod several_disks;
+mod torn_transactions;
 mod unread_damage;
 mod wrong_clock;
 
