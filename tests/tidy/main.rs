@@ -64,6 +64,11 @@ fn net_names_tokio_only_in_one_file() {
 }
 
 #[test]
+fn every_deletion_has_a_typed_reason() {
+    check(names::deletions_without_reason);
+}
+
+#[test]
 fn every_select_is_biased() {
     check(names::unbiased_selects);
 }

@@ -58,6 +58,31 @@ pub(crate) fn forbidden_in_core(repository: &Repository) -> Vec<String> {
     violations
 }
 
+/// Returns the places where the broker deletes records without a typed reason. The lanes only look
+/// at such operations.
+pub(crate) fn deletions_without_reason(repository: &Repository) -> Vec<String> {
+    let operations =
+        ["Trim", "Replace", "Truncate", "Restart", "FinishCopy", "AbandonCopy", "Vacate", "Remove"];
+    let is_exempt = |file: &Source| {
+        ["/deletions.rs", "/lanes.rs", "/lane_order.rs"]
+            .iter()
+            .any(|name| file.path.ends_with(name))
+    };
+    let files = repository
+        .rust_without_tests()
+        .filter(|file| file.path.starts_with("core/src/broker/") && !is_exempt(file));
+    let mut violations = Vec::new();
+
+    for file in files {
+        for line in operations.iter().flat_map(|name| lines_with(file, &format!("StoreOp::{name}")))
+        {
+            violations.push(format!("{}: delete records with `Deletion::of`", file.at(line)));
+        }
+    }
+
+    violations
+}
+
 /// Returns uses of tokio, threads and the like in net outside of [`RUNTIME_FILE`].
 pub(crate) fn runtime_in_net(repository: &Repository) -> Vec<String> {
     let mut violations = Vec::new();
@@ -255,6 +280,14 @@ mod tests {
         assert_eq!(count(unsafe_code, "net/src/a.rs", "fn f() { unsafe {} }"), 1);
         assert_eq!(count(unsafe_code, UNSAFE_FILES[0].0, "fn f() {}"), 1);
         assert_eq!(count(unsafe_code, "core/storage/src/lib.rs", ""), 1);
+    }
+
+    #[test]
+    fn deletion_without_a_reason_is_found() {
+        let text = "fn f() { store(StoreOp::Remove { log }) }";
+
+        assert_eq!(count(deletions_without_reason, "core/src/broker/a.rs", text), 1);
+        assert_eq!(count(deletions_without_reason, "core/src/broker/deletions.rs", text), 0);
     }
 
     #[test]

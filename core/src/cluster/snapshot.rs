@@ -374,6 +374,34 @@ mod tests {
     }
 
     #[test]
+    fn safeguards_have_frozen_records_and_a_format_of_their_own() {
+        let defaults = [("log.retention.ms".into(), "-1".into())].into();
+        let settings = crate::cluster::broker_settings::BrokerSettings {
+            defaults,
+            inherits: true,
+            ..Default::default()
+        };
+        let records = [
+            MetadataRecord::SettingsReported(BrokerId(2), Some(settings.into())),
+            MetadataRecord::LeaderEpochsRaised(LeaderEpoch(9)),
+        ];
+
+        let mut image = MetadataImage::default();
+        image.apply(&MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SAFEGUARDS });
+        records.iter().for_each(|record| image.apply(record));
+
+        assert_eq!(image.encode()[0], 10);
+        assert_eq!(MetadataImage::decode(&image.encode()).ok(), Some(image));
+
+        let hex: String = records
+            .iter()
+            .flat_map(MetadataRecord::encode)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        assert_eq!(hex, "G4");
+    }
+
+    #[test]
     fn snapshot_without_unclean_elections_is_readable() {
         let mut image = MetadataImage::default();
         FACTS.iter().for_each(|hex| image.apply(&MetadataRecord::decode(&bytes(hex)).unwrap()));

@@ -38,9 +38,11 @@ const UNCLAIMED: &str = "quipu.unclaimed.logs";
 const SET_ASIDE: &str = "quipu.records.set.aside";
 const DIFFERENCES: &str = "quipu.setting.differences";
 const SCRUB_BEHIND: &str = "quipu.scrub.behind";
+const CLEANUP_PAUSED: &str = "quipu.cleanup.paused";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 22] = [
+const REPORTED_CONFIGS: [&str; 23] = [
     SCRUB_BEHIND,
+    CLEANUP_PAUSED,
     DIFFERENCES,
     UNCLAIMED,
     SET_ASIDE,
@@ -88,6 +90,8 @@ pub struct BrokerReport {
     pub is_stalled: bool,
     /// Whether it cannot read all its logs within `quipu.scrub.interval.ms`.
     pub is_scrub_behind: bool,
+    /// Whether retention and compaction are paused.
+    pub is_cleanup_paused: bool,
     /// Descriptions of its log directories that are offline.
     pub offline_dirs: Vec<String>,
     /// What keeps its remote storage from working.
@@ -158,6 +162,7 @@ impl BrokerReport {
                 .and_then(number)
                 .zip(values.get(DISK_RESERVE).and_then(number)),
             is_scrub_behind: words(SCRUB_BEHIND) == "true",
+            is_cleanup_paused: words(CLEANUP_PAUSED).eq_ignore_ascii_case("true"),
             is_stalled: words(STALLED) == "true",
             remote_problems: lines(REMOTE_PROBLEMS),
             offline_dirs: lines(OFFLINE_DIRS),

@@ -100,6 +100,8 @@ pub struct BrokerConfig {
     pub scrub_interval_ms: i64,
     /// `quipu.scrub.bytes.per.second`.
     pub scrub_bytes_per_second: u64,
+    /// `quipu.cleanup.paused`.
+    pub is_cleanup_paused: bool,
 }
 
 /// The timeouts of the metadata quorum, in milliseconds.
@@ -225,6 +227,7 @@ impl BrokerConfig {
             disks: DiskConfig::new(s),
             scrub_interval_ms: s.number("quipu.scrub.interval.ms"),
             scrub_bytes_per_second: s.number("quipu.scrub.bytes.per.second"),
+            is_cleanup_paused: s.flag("quipu.cleanup.paused"),
             settings: Arc::new(settings),
         }
     }

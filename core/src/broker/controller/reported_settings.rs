@@ -78,11 +78,12 @@ pub(super) fn admit(
     }
 
     let settings = BrokerSettings { inherits: true, ..offered.ok_or(JoinRefusal::NotReported)? };
-    let weaknesses = weaknesses(image, &settings);
+    let weaknesses = weaknesses(image, broker, &settings);
     if !weaknesses.is_empty() {
         return Err(JoinRefusal::ProtectsLess(weaknesses));
     }
-    Ok(change(image, broker, Some(settings)))
+
+    Ok(Some(MetadataRecord::SettingsReported(broker, Some(settings.into()))))
 }
 
 /// Follows a committed change of the cluster's defaults, such as a lower `min.insync.replicas`.
@@ -106,13 +107,14 @@ pub(crate) fn defaults_changed(
     decide::decide_some(metadata, logs, step, elected);
 }
 
-/// Describes where settings protect less than those of the most similar broker.
-fn weaknesses(image: &MetadataImage, settings: &BrokerSettings) -> Vec<String> {
+/// Describes where settings protect less than those of the most similar other broker.
+fn weaknesses(image: &MetadataImage, broker: BrokerId, settings: &BrokerSettings) -> Vec<String> {
     let cluster = &image.safeguards().settings;
     let dynamic = image.dynamic_configs(ConfigOwner::Cluster);
     let has_topics = image.topics().next().is_some();
 
-    let compared = cluster.groups().map(|(other, _)| {
+    let others = cluster.groups().filter(|(_, brokers)| brokers.iter().any(|id| *id != broker));
+    let compared = others.map(|(other, _)| {
         let theirs = |name: &str| {
             cluster.value(other, name).filter(|_| has_topics && !dynamic.contains_key(name))
         };

@@ -12,7 +12,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata::{active_brokers, change_descriptions, configs};
 use crate::broker::metadata_log::current_voters;
 use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::roles;
+use crate::broker::partitions::{roles, stray_logs};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
@@ -188,6 +188,8 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
         settings_changed(parts, step);
     }
     if !parts.logs.is_ready() {
+        stray_logs::note_deletion(&mut parts.metadata, &parts.logs, record);
+
         return start_once_unfenced(parts, step);
     }
 
@@ -263,6 +265,10 @@ fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &Metadata
 /// Applies the defaults for topics, after the settings of a broker have come or gone.
 fn settings_changed(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, controller, logs, replication, .. } = parts;
+
+    if metadata.lacks_defaults {
+        metadata.count_reported_defaults();
+    }
 
     reported_settings::defaults_changed(metadata, controller, logs, step);
     if logs.is_ready() && metadata.effective_settings().0 != *metadata.config().settings() {

@@ -14,11 +14,13 @@ use crate::broker::replication::throttled_replicas;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::ConfigOwner;
+use crate::cluster::topic_names::is_internal;
 use crate::config::TopicConfig;
 use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::config::{BrokerConfig, Settings, Source};
 use crate::ids::TopicId;
+use crate::log::roll_and_retention::Retention;
 use crate::peer::message::TopicShape;
 use crate::record::check::{NodeIdentity, Rules, TopicRules};
 
@@ -35,6 +37,44 @@ impl Metadata {
     pub(crate) fn effective_settings(&self) -> (Settings, Vec<String>) {
         let own = self.dynamic_configs(ConfigOwner::Broker(self.me));
         self.image().effective_settings(&self.config, &own)
+    }
+
+    /// Returns whether retention and compaction must leave a topic alone.
+    pub(crate) fn is_cleanup_paused(&self, topic: TopicId) -> bool {
+        self.config.is_cleanup_paused
+            && self.image().topic_by_id(topic).is_some_and(|it| !is_internal(&it.name))
+    }
+
+    /// Returns the retention of a topic that is in force. The built-in one waits until all brokers
+    /// have reported theirs.
+    pub(crate) fn retention(&self, topic: TopicId, trusts_clock: bool) -> Retention {
+        if self.is_cleanup_paused(topic) {
+            return Retention { age_ms: None, bytes: None };
+        }
+
+        let config = self.topic_config(topic);
+        let is_set = || {
+            let names = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
+
+            names.iter().any(|name| self.config.settings().get(name).is_some())
+                || self
+                    .image()
+                    .topic_by_id(topic)
+                    .is_some_and(|it| it.configs.contains_key("retention.ms"))
+        };
+        let age_ms =
+            config.retention_ms.filter(|_| trusts_clock && (!self.lacks_defaults || is_set()));
+
+        Retention { age_ms, bytes: config.retention_bytes }
+    }
+
+    /// Looks whether all brokers have reported their defaults.
+    pub(super) fn count_reported_defaults(&mut self) {
+        let image = self.image();
+        let reported: usize = image.safeguards().settings.groups().map(|(_, ids)| ids.len()).sum();
+        let brokers = image.brokers().values().filter(|it| !it.endpoints.is_empty()).count();
+
+        self.lacks_defaults = !self.config.is_alone() && reported < brokers;
     }
 
     pub(crate) fn default_factor(&self) -> i16 {
@@ -127,6 +167,7 @@ pub(crate) fn reconfigure(
     let left_out: BTreeSet<String> = left_out.into_iter().collect();
     left_out.difference(&metadata.left_out).for_each(|why| step.warn(why));
     metadata.left_out = left_out;
+    metadata.count_reported_defaults();
     metadata.config = BrokerConfig::new(settings);
     activation::reconfigure_active(metadata, controller);
     step.emit(Effect::ListenerStores(metadata.store_configs(metadata.image())));

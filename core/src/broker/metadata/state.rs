@@ -54,6 +54,10 @@ pub(crate) struct Metadata {
     pub(super) acl_lease: Option<Instant>,
     /// The warnings about altered configs without effect that were logged last.
     pub(super) left_out: BTreeSet<String>,
+    /// Whether a broker has not reported its defaults for topics, as during an upgrade.
+    pub(super) lacks_defaults: bool,
+    /// The topics with logs here whose deletion was applied before those logs were opened.
+    pub(crate) deleted_while_starting: BTreeSet<TopicId>,
     /// The addresses of the other brokers, as they were last passed to the peer links.
     pub(super) peer_addresses: BTreeMap<BrokerId, String>,
 
@@ -99,6 +103,8 @@ impl Metadata {
             alive: BTreeMap::new(),
             acl_lease: None,
             left_out: BTreeSet::new(),
+            lacks_defaults: false,
+            deleted_while_starting: BTreeSet::new(),
             peer_addresses,
             voter_addresses: config.voters.clone(),
             leader_address: None,

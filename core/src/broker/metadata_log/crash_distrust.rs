@@ -34,7 +34,8 @@ pub(crate) fn distrust_after_crash(
     if logs.reports.is_copy() && metadata.has_other_voters() {
         step.warn(
             "this data directory is a copy, and may lack the newest records. Until it has been \
-             compared with the other brokers, it is no witness in an election",
+             compared with the other brokers, it is no witness in an election. Remove --restored \
+             after that, if this start has it",
         );
         return quorum.distrust_log(None, BTreeSet::new());
     }

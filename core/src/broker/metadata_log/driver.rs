@@ -186,7 +186,14 @@ fn carry_out_quorum(parts: &mut Parts, step: &mut StepContext, output: Output) {
         Output::Take(batches) => take_metadata(parts, step, &batches),
         Output::Cut(to) => truncate_metadata(parts, step, to),
         Output::Commit(high) => {
-            recovery_decision::quorum_works(&mut parts.metadata_log, &mut parts.logs, step);
+            let is_registered = parts.lifecycle.is_registered(&parts.metadata);
+            recovery_decision::quorum_works(
+                &mut parts.metadata_log,
+                &mut parts.logs,
+                step,
+                is_registered,
+            );
+
             let metadata =
                 parts.logs.partitions.get_mut(&LogId::METADATA).expect("the quorum looks at it");
             metadata.heard.0 = high.max(metadata.heard.0);

@@ -12,7 +12,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::fence_together;
-use crate::cluster::records::MetadataRecord;
+use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
 use crate::ids::LeaderEpoch;
 use crate::quorum::Quorum;
@@ -123,17 +123,31 @@ pub(super) fn records(
 
         records.extend(fence_together(&ControllerView { image, config: metadata.config() }, &runs));
         records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest)));
+
+        // A longer retention may be among the changes that are lost.
+        records.push(MetadataRecord::ConfigSet {
+            of: ConfigOwner::Cluster,
+            name: "quipu.cleanup.paused".into(),
+            value: Some("true".into()),
+        });
     }
     records
 }
 
-/// Ends a recovery, or the wait for one, because a leader has committed records.
+/// Ends a recovery, or the wait for one, because a leader has committed records. Only the
+/// registration of this run proves that another leader still has a majority.
 pub(super) fn quorum_works(
     metadata_log: &mut MetadataLog,
     logs: &mut Logs,
     step: &mut StepContext,
+    is_registered: bool,
 ) {
     metadata_log.offered = None;
+
+    if matches!(metadata_log.recovery, Recovery::Surveying(_)) && !is_registered {
+        return;
+    }
+
     let stage = std::mem::take(&mut metadata_log.recovery);
     if !std::mem::take(&mut metadata_log.options.recover_quorum) {
         return;

@@ -58,6 +58,13 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext) {
         return;
     }
 
+    // Unasked, copies go on only with the metadata of every node.
+    if !own.is_told_to_recover
+        && metadata.draft().brokers().keys().any(|id| !nodes.contains_key(id))
+    {
+        return;
+    }
+
     let is_newer =
         |node: &NodeState| node.log_end > own.log_end && node.log_end.end >= metadata.position().0;
     if let Some((id, node)) =

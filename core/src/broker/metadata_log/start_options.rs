@@ -82,8 +82,8 @@ pub(crate) fn check_cluster_of_peer(
         step.warn(Subject::broker(from).line(format!(
             "broker {from} belongs to the cluster {cluster}, whose only voter is this broker, but \
              the data directory of this broker is empty. It waits, because it would form a second \
-             cluster. Start it on its old directory. If that is lost, start another broker of the \
-             cluster once with --recover-quorum. To form a new cluster, start this broker once \
+             cluster. Start it on its old directory. If that is lost, start it once with \
+             --recover-quorum while the others run. To form a new cluster, start this broker once \
              with --new-cluster"
         )));
     }

@@ -12,7 +12,7 @@ use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::registered_broker::DirectoryId;
-use crate::ids::{BrokerId, LogId, Offset};
+use crate::ids::{BrokerId, LogId};
 
 /// How long the votes must be missing before it is reported, in milliseconds. A broker that was
 /// away may know outdated voters until it has found the leader.
@@ -30,13 +30,8 @@ pub(crate) fn check_votes(
     logs: &Logs,
     step: &mut StepContext,
 ) {
-    let lost_votes =
-        voters_without_majority(metadata, metadata_log, lifecycle).map(|(lost, kept)| {
-            (
-                way_out(metadata, &lost, &kept, logs.partitions[&LogId::METADATA].log.end()),
-                PATIENCE_MS,
-            )
-        });
+    let lost_votes = voters_without_majority(metadata, metadata_log, lifecycle)
+        .map(|(lost, kept)| (way_out(&lost, &kept), PATIENCE_MS));
     let withheld_vote = || {
         why_vote_is_withheld(metadata, metadata_log, logs).map(|report| (report, CRASH_PATIENCE_MS))
     };
@@ -118,27 +113,19 @@ fn runs_elsewhere(
         || lifecycle.directory_of(broker).is_some_and(|named| named != directory)
 }
 
-fn way_out(
-    metadata: &Metadata,
-    lost: &[BrokerId],
-    kept: &[BrokerId],
-    metadata_end: Offset,
-) -> String {
+fn way_out(lost: &[BrokerId], kept: &[BrokerId]) -> String {
     let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
     let newest = match kept {
         [only] => format!("broker {only}"),
-        _ => format!(
-            "the broker with the longest metadata log (that of broker {} ends at offset \
-             {metadata_end})",
-            metadata.me()
-        ),
+        _ => "one of the voters".to_owned(),
     };
 
     format!(
         "the metadata quorum cannot elect a leader: these voters run on empty data directories or \
          on older copies, which have no vote: {}. Start those brokers on their newest \
          directories. If these are lost: start {newest} once with --recover-quorum, while the \
-         others run (\"Backups\" in docs/operating.md)",
+         others run (\"Backups\" in docs/operating.md). If all voters are copies, it is enough \
+         to start all nodes",
         lost.join(", ")
     )
 }

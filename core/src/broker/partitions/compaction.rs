@@ -46,7 +46,11 @@ impl Logs {
         log: LogId,
     ) {
         let config = metadata.topic_config(log.topic);
-        if !config.compacts || log == LogId::METADATA || self.moves.is_copying(log) {
+        if !config.compacts
+            || metadata.is_cleanup_paused(log.topic)
+            || log == LogId::METADATA
+            || self.moves.is_copying(log)
+        {
             return;
         }
 

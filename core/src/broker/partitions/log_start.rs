@@ -9,7 +9,6 @@ use crate::broker::remote::purpose;
 use crate::broker::replication::state::Replication;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
-use crate::log::roll_and_retention::Retention;
 use crate::replica::Role;
 
 impl Logs {
@@ -68,8 +67,7 @@ impl Logs {
             return;
         }
 
-        let age_ms = config.retention_ms.filter(|_| lifecycle.clock_is_trusted(metadata, step.now));
-        let keep = Retention { age_ms, bytes: config.retention_bytes };
+        let keep = metadata.retention(log.topic, lifecycle.clock_is_trusted(metadata, step.now));
         let partition = &self.partitions[&log];
         let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
         let Some(to) = expired

@@ -119,17 +119,17 @@ pub(crate) fn piece_read(
     scrubber.bytes += bytes;
 }
 
-/// Returns the progress. During a pass, this looks at every log that it has yet to read.
+/// Returns the progress, in whole segments. This looks at every log that the pass has yet to read.
 pub(crate) fn progress(logs: &Logs) -> ScrubProgress {
     let scrubber = &logs.scrubber;
     let bytes_left = scrubber.position.at.as_ref().map_or(0, |(at, left)| {
         let rest = logs.partitions.range(*at..).filter(|(log, _)| **log != LogId::METADATA);
         rest.map(|(log, it)| {
-            if log == at {
-                it.log.segments().bytes_from(left.start)
-            } else {
-                it.log.segments().bytes()
-            }
+            let segments = it.log.segments();
+            let begun =
+                segments.bases_from(Offset(0)).take_while(|base| log == at && *base <= left.start);
+
+            begun.last().map_or_else(|| segments.bytes(), |base| segments.bytes_from(base))
         })
         .sum()
     });

@@ -1,5 +1,6 @@
 //! Stray logs, which a start finds on disk but the metadata does not assign to this broker.
 
+use crate::broker::lifecycle::phase::Phase;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -7,6 +8,7 @@ use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::log_removal::{self, Contents, Doubt, Proof};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
+use crate::cluster::records::MetadataRecord;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::RecoveredLog;
 
@@ -30,6 +32,20 @@ pub(crate) fn remove_stray_log(
     log_removal::remove_or_keep(logs, step, log, proof);
 }
 
+/// Notes the deletion of a topic that has logs here, while the broker starts. Below feature level 14,
+/// the metadata keeps no trace of it.
+pub(crate) fn note_deletion(metadata: &mut Metadata, logs: &Logs, record: &MetadataRecord) {
+    if let MetadataRecord::TopicDeleted { id } = *record
+        && let Phase::Starting { logs } = &logs.phase
+        && logs
+            .range(LogId { topic: id, partition: 0 }..)
+            .next()
+            .is_some_and(|(log, _)| log.topic == id)
+    {
+        metadata.deleted_while_starting.insert(id);
+    }
+}
+
 fn prove_unneeded(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
@@ -38,7 +54,7 @@ fn prove_unneeded(
 ) -> Proof {
     let image = metadata.image();
     let topic = found.log.topic;
-    if image.safeguards().is_deleted(topic) {
+    if image.safeguards().is_deleted(topic) || metadata.deleted_while_starting.contains(&topic) {
         return Ok(Deletion::TopicDeleted);
     }
     if found.known_at.is_some_and(|at| !has_metadata(metadata, metadata_log, logs, at)) {

@@ -124,13 +124,12 @@ fn due_start(
     trusts_clock: bool,
 ) -> Offset {
     let config = metadata.topic_config(replica.log.id().topic);
-    let age_ms = config.retention_ms.filter(|_| trusts_clock);
 
     match remote.purpose {
         Purpose::Copy => replica.log.start(),
         Purpose::Tier if !config.deletes => remote.start,
         Purpose::Tier => {
-            let keep = Retention { age_ms, bytes: config.retention_bytes };
+            let keep = metadata.retention(replica.log.id().topic, trusts_clock);
             retention::total_start(remote, &replica.log, keep, now)
         }
     }

@@ -12,6 +12,7 @@ use crate::peer::frame::decode;
 use crate::peer::message::{Carried, RequestId, TopicShape};
 use crate::peer::message::{ForwardId, HandOver, Origin, PeerMessage, ToController};
 use crate::peer::message::{FromController, UsageReport};
+use crate::quorum::recovery_messages::{NodeState, RecoveryMessage};
 use crate::replica::divergence::OffsetAndEpoch;
 use crate::replica::messages::{
     FetchResult, Incarnation, PartitionAnswer, ReplicaAnswer, ReplicaFetch, Window,
@@ -40,6 +41,30 @@ const BYTES: [(&str, &str); 12] = [
          ffffffffffffffff0000000112000000010674776f00",
     ),
 ];
+
+#[test]
+fn recoveries_and_intact_logs_have_the_bytes_of_version_15() {
+    let state = NodeState {
+        epoch: LeaderEpoch(1),
+        log_end: OffsetAndEpoch { epoch: LeaderEpoch(2), end: Offset(3) },
+        newest_leader_epoch: LeaderEpoch(4),
+        votes_with: None,
+        has_leader: true,
+        is_told_to_recover: false,
+        is_copy: true,
+    };
+    let log = LogId { topic: TopicId([7; 16]), partition: 1 };
+    let messages = [
+        PeerMessage::Recovery(RecoveryMessage::Node(state)),
+        PeerMessage::Recovery(RecoveryMessage::FetchMetadata(5)),
+        PeerMessage::ToController(ToController::Intact(Incarnation(5), vec![(log, 3)])),
+    ];
+
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+
+    assert!(messages.iter().all(|message| message.protocol() == 15));
+    assert_eq!(messages.map(|message| hex(&joined(&message))), ["G1", "G2", "G3"]);
+}
 
 #[test]
 fn every_kind_of_message_has_the_bytes_of_version_1() {

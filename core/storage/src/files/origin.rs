@@ -34,23 +34,27 @@ pub(crate) fn declare_copy<D: Disk>(disk: &D) -> DiskResult<()> {
     disk.sync(&[], &[""])
 }
 
-/// Marks a directory as an original. A file that a power loss or a full disk has left incomplete
-/// says the same.
+/// Marks a directory as an original. The next sync of the directory makes that durable.
 pub(crate) fn declare_original<D: Disk>(disk: &D) -> DiskResult<()> {
-    checksummed_file::remove_if_there(disk, names::ORIGIN)?;
     if disk.file_identity(names::IDENTITY).is_none() {
-        return Ok(());
+        return checksummed_file::remove_if_there(disk, names::ORIGIN);
     }
 
     match write_identity(disk) {
-        Err(error) if error.is_shortage() => Ok(()),
-        written => written,
+        Err(error) if !error.is_shortage() => Err(error),
+        Err(_) if is_copy(disk) != Ok(false) => {
+            checksummed_file::remove_if_there(disk, names::ORIGIN)
+        }
+        _ => Ok(()),
     }
 }
 
 fn write_identity<D: Disk>(disk: &D) -> DiskResult<()> {
-    let file = disk.create(names::ORIGIN)?;
-    let Some(identity) = disk.file_identity(names::ORIGIN) else { return Ok(()) };
+    let temporary = [names::ORIGIN, names::TMP].concat();
+    let file = disk.create(&temporary)?;
+    let identity = disk.file_identity(&temporary).unwrap_or_default();
 
-    disk.write_at(&file, 0, &[checksummed_file::seal(VERSION, &identity.to_be_bytes())])
+    disk.write_at(&file, 0, &[checksummed_file::seal(VERSION, &identity.to_be_bytes())])?;
+    disk.sync(&[file], &[])?;
+    disk.rename(&temporary, names::ORIGIN)
 }

@@ -15,6 +15,7 @@ const PATHS_SHOWN: usize = 3;
 pub(super) fn of_settings(view: &ClusterView) -> Vec<Finding> {
     let mut findings = of_voter_lists(view);
     findings.extend(of_differences(view));
+    findings.extend(of_paused_cleanup(view));
     findings.extend(of_maintenance(view));
     findings.extend(of_decommissions(view));
     findings.extend(view.reports.iter().filter_map(|(id, settings)| of_clock(*id, settings)));
@@ -81,6 +82,18 @@ fn of_differences(view: &ClusterView) -> impl Iterator<Item = Finding> {
         let text = format!("{difference}. Give all brokers the same setting");
         note("settings_differ", Vec::new(), text)
     })
+}
+
+fn of_paused_cleanup(view: &ClusterView) -> Option<Finding> {
+    let text = "retention and compaction are paused, as after a recovery of the quorum, so disks \
+                fill up. Check that the configs of all topics are current, then run `quipu kafka \
+                kafka-configs --entity-type brokers --entity-default --alter --delete-config \
+                quipu.cleanup.paused`";
+
+    view.reports
+        .values()
+        .any(|it| it.is_cleanup_paused)
+        .then(|| note("cleanup_paused", Vec::new(), text.to_owned()))
 }
 
 fn of_maintenance(view: &ClusterView) -> impl Iterator<Item = Finding> {
@@ -233,7 +246,7 @@ fn of_set_aside(id: i32, settings: &BrokerReport) -> impl Iterator<Item = Findin
         let more = if paths.len() > PATHS_SHOWN { " and more" } else { "" };
         format!(
             "broker {id} has set aside {what}: {}{more}. On its machine, `quipu log list \
-             DATA-DIR` shows all, `quipu log print PATH` prints their records, and `quipu log \
+             DATA-DIR...` shows all, `quipu log print PATH` prints their records, and `quipu log \
              remove PATH` deletes them",
             paths[..paths.len().min(PATHS_SHOWN)].join(", ")
         )

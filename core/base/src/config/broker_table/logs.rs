@@ -77,6 +77,10 @@ pub(super) const TOPICS: &[ConfigDef] = &[
     def("log.retention.check.interval.ms", Long, "300000")
         .at_least(1)
         .doc("How often to look for segments whose time is over."),
+    def("quipu.cleanup.paused", Boolean, "false").doc(
+        "Whether retention and compaction leave all topics of users alone. A recovery of the \
+         quorum sets this.",
+    ),
     def("quipu.scrub.interval.ms", Long, "604800000")
         .at_least(0)
         .at_start()
