@@ -34,9 +34,12 @@ pub struct CommittedMetadata {
     directories: Vec<Option<[u8; 16]>>,
     /// The brokers whose disks have lost data, or may have, without being empty.
     pub forgot: Vec<bool>,
-    /// True once a committed batch was lost that no undamaged majority had. Anything may follow
-    /// from then on.
+    /// True once faults have cost the cluster a committed batch. Anything may follow from then on.
     pub torn: bool,
+    /// Whether a disk has gone back in time, and its broker was not told.
+    pub(crate) has_silent_copy: bool,
+    /// The broker on which an operator recovers the quorum.
+    pub(crate) recovering: Option<usize>,
     /// The batches that a broker with a damaged disk reports as committed, each with its epoch. A
     /// majority may have them, though not on undamaged disks.
     alleged: Vec<(Written, i32)>,
@@ -283,6 +286,26 @@ impl CommittedMetadata {
         self.held
             .get(&key(batch))
             .is_some_and(|held| is_majority(|disk| held.now.contains(disk), &self.voters))
+    }
+
+    /// Returns whether faults excuse the loss of a committed batch: no voter has an intact copy, or an
+    /// undeclared snapshot has left it to a minority.
+    pub(crate) fn may_lose(&self, batch: &Written) -> bool {
+        let mut holders = self.held.get(&key(batch)).into_iter().flat_map(|held| &held.now);
+        let has_copy =
+            holders.any(|(server, directory)| self.voters.get(server) == Some(directory));
+
+        !has_copy || self.has_silent_copy && !self.is_safe(batch)
+    }
+
+    /// Records that most voters are lost, and that the quorum is to be recovered on this broker. It
+    /// may reach no other one, so what it lacks may be lost.
+    pub(crate) fn recovers_from(&mut self, server: usize) {
+        let disk = (server, self.directory(server));
+        let has = |batch| self.held.get(&key(batch)).is_some_and(|held| held.now.contains(&disk));
+
+        self.torn |= !self.batches.last().is_some_and(has);
+        self.recovering = Some(server);
     }
 
     /// Returns the voters that a batch names, if it names any.

@@ -98,6 +98,13 @@ impl CommittedPartitions {
             .filter(|partition| is_claimed && !partition.lost && !partition.deleted)
     }
 
+    /// Returns whether the newest metadata lets a broker keep its replica of a partition.
+    pub(crate) fn is_to_keep(&self, log: LogId, server: usize) -> bool {
+        let state = self.by_log.get(&log).and_then(|partition| partition.state.as_ref());
+
+        state.is_none_or(|state| state.target_replicas().contains(&id(server)))
+    }
+
     /// Returns whether committed records of any partition may be lost.
     pub fn has_losses(&self) -> bool {
         self.forgot || self.impaired().next().is_some()

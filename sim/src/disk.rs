@@ -114,6 +114,7 @@ impl SimDisk {
             fail_reads: 0,
             failed_reads: 0,
             image: None,
+            copies: None,
             open: 0,
             most_open: 0,
             trouble: None,
@@ -246,6 +247,25 @@ impl SimDisk {
     pub fn held(&self, path: &str) -> Option<Arc<Vec<u8>>> {
         let world = self.lock();
         world.find(path).ok().and_then(|node| world.files.get(&node)).map(|f| Arc::clone(&f.now))
+    }
+
+    /// Returns the contents of all files, on all volumes.
+    pub(crate) fn all_files(&self) -> Vec<(String, Arc<Vec<u8>>)> {
+        let world = self.lock();
+        let mut paths = BTreeMap::new();
+
+        for (volume, _) in world.roots() {
+            world.collect(&format!("@{volume}"), state::root_of(volume), &mut paths);
+        }
+
+        drop(world);
+
+        paths.into_keys().filter_map(|path| self.held(&path).map(|bytes| (path, bytes))).collect()
+    }
+
+    /// Gives all files new identities, as a copy does. Before the first call they have none.
+    pub fn renew_identities(&self) {
+        *self.lock().copies.get_or_insert(0) += 1;
     }
 
     /// Returns the length of every file, by path.

@@ -18,6 +18,7 @@ use quipu_core::wire::Response;
 use crate::batch::{self, Written};
 use crate::broker_coverage::BrokerCoverage;
 use crate::claims::load::Named;
+use crate::claims::state::last_copies_stay::LastCopiesStay;
 use crate::claims::tiering::catalog::Catalog;
 use crate::claims::{self, Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
@@ -53,6 +54,7 @@ pub struct Watch {
     /// The metadata that several brokers have committed.
     pub metadata: CommittedMetadata,
     partitions: CommittedPartitions,
+    pub(crate) last_copies: LastCopiesStay,
     /// The remote storage, if the brokers have one.
     pub(crate) catalog: Option<Catalog>,
     /// The impaired partitions that the claims know of, each with its topic.
@@ -99,6 +101,7 @@ impl Watch {
             metadata: CommittedMetadata::new(servers),
             partitions: CommittedPartitions::new(servers),
             catalog: None,
+            last_copies: LastCopiesStay::default(),
             impaired: BTreeMap::new(),
             quorum_coverage: QuorumCoverage::new(servers),
             disks,
@@ -293,6 +296,8 @@ impl Watch {
         if several {
             self.told_among(scene, effect, verdicts);
         }
+        self.last_copies.told(scene, &self.models[scene.server], effect);
+
         let flushed = |log| scene.broker.log(log).filter(|_| several).map(|log| log.flushed().0);
         self.models[scene.server].effect(effect, &written, flushed);
         self.triggers.extend(triggers::of_effect(scene, &self.metadata, effect));
@@ -346,6 +351,19 @@ impl Watch {
                 Some(log),
             ) => {
                 self.metadata.cut(scene.server, log, to.0);
+            }
+            (Effect::Store { op: StoreOp::Snapshot { at, epoch, .. }, .. }, _)
+                if self.metadata.recovering == Some(scene.server) && at.0 > self.metadata.end() =>
+            {
+                // A recovery takes the whole log of another node, also what was not committed yet.
+                let mut logs =
+                    self.models.iter().filter_map(|model| model.logs.get(&LogId::METADATA));
+
+                if let Some(log) =
+                    logs.find(|log| log.at(at.0 - 1).is_some_and(|last| last.epoch == epoch.0))
+                {
+                    self.metadata.commit(log, at.0, epoch.0);
+                }
             }
             (Effect::Identity { directory, .. }, _) => {
                 self.metadata.renamed(scene.server, *directory)

@@ -398,7 +398,7 @@ mod tests {
             .flat_map(MetadataRecord::encode)
             .map(|byte| format!("{byte:02x}"))
             .collect();
-        assert_eq!(hex, "G4");
+        assert_eq!(hex, "011a040101106c6f672e726574656e74696f6e2e6d73022d3101000000011b12");
     }
 
     #[test]

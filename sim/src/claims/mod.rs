@@ -120,9 +120,9 @@ pub trait Claim {
 /// it is no replica of (L4), and the metadata quorum elects one leader that stays (L5). Nothing
 /// panics (P1), the same seed gives the same run (P10), and no broker runs apart from its cluster
 /// (P12). Partitions work while a minority is faulty (L6) and after the healing (L7), or health
-/// reports a problem (L8). Moves between disks end (L9).
-const ELSEWHERE: [&str; 12] =
-    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12"];
+/// reports a problem (L8). Moves between disks end (L9). No last copy is destroyed (S39).
+const ELSEWHERE: [&str; 13] =
+    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12", "S39"];
 
 /// The claims about heavy load.
 const OF_LOAD: [&str; 7] = ["B1", "B2", "B3", "B4", "B5", "B6", "B7"];

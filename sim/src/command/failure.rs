@@ -4,6 +4,7 @@ use std::process::Command;
 
 use super::{plan_file, shrink};
 use crate::plan::Plan;
+use crate::plan::brokers::has_bucket;
 use crate::watch::Broken;
 
 /// Prints a failure, with the smallest plan that still fails if `small` is wanted.
@@ -34,7 +35,7 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
 /// Returns the command that runs the seed of a plan again and prints its story.
 pub(super) fn again(plan: &Plan) -> String {
     let among = match plan.servers.len() {
-        _ if plan.bucket.is_some() => " --brokers tiered".to_owned(),
+        _ if plan.bucket.is_some() && !has_bucket(plan.seed) => " --brokers tiered".to_owned(),
         1 => String::new(),
         _ if plan.expectations.is_some() => " --brokers loaded".to_owned(),
         brokers => format!(" --brokers {brokers}"),

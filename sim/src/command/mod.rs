@@ -155,6 +155,8 @@ pub enum Command {
         #[arg(value_name = "WORLD")]
         worlds: Vec<String>,
     },
+    /// Print how many of 10,000 mixed plans have each pair of features.
+    Pairs,
     /// Run many seeds, and print what happened in them and what never did.
     Coverage {
         /// The seeds: from A up to, but not including, B.
@@ -237,6 +239,11 @@ impl Command {
                 let swept = sweep::sweep(&seeds.0, &options);
                 print!("{}", swept.coverage());
                 Ok(swept.is_good())
+            }
+            Command::Pairs => {
+                println!("{}", crate::plan::features::table_of_pairs());
+
+                Ok(true)
             }
             Command::Mutants(mutants) => mutants.run(),
         }

@@ -124,6 +124,13 @@ impl Disk for SimDisk {
             .ok_or_else(|| error(DiskErrorKind::Io, &format!("{path} is a directory")))
     }
 
+    fn file_identity(&self, path: &str) -> Option<u128> {
+        let world = self.lock();
+        let node = world.find(&self.on_volume(path)).ok()?;
+
+        Some(u128::from(world.copies?) << 64 | u128::from(node))
+    }
+
     fn sync(&self, files: &[SimFile], dirs: &[&str]) -> DiskResult<()> {
         self.check_volume()?;
 

@@ -46,6 +46,8 @@ pub(super) struct DiskState {
     pub(super) fail_reads: u64,
     pub(super) failed_reads: u64,
     pub(super) image: Option<Image>,
+    /// How often all files were copied, if the file system has stable identities.
+    pub(super) copies: Option<u64>,
     pub(super) open: usize,
     pub(super) most_open: usize,
     /// The volume that has trouble.

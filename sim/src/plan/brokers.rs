@@ -5,10 +5,15 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use super::Plan;
+use super::draw::default_configs::with_drawn_defaults;
+use super::draw::small_balancer::with_drawn_balancer;
 use crate::rng::Rng;
 
-/// The sizes of the clusters that grow, shrink and heal.
-const BALANCED: RangeInclusive<usize> = 6..=50;
+/// The size from which a plan is about growing, shrinking and healing.
+pub(crate) const BALANCED_FROM: usize = 6;
+
+/// The sizes of such clusters.
+const BALANCED: RangeInclusive<usize> = BALANCED_FROM..=50;
 /// The smallest of them that `Racks` draws.
 const FEWEST_IN_RACKS: usize = 20;
 
@@ -18,6 +23,9 @@ const LARGE_PERCENT: u64 = 3;
 const LARGE_ALONE_PERCENT: u64 = 8;
 /// The percentage of plans for three brokers that have a heavy load. They count as large.
 const LOADED_PERCENT: u64 = 1;
+
+/// The percentage of plans with a bucket.
+const BUCKET_PERCENT: u64 = 12;
 
 /// The number of brokers in plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,7 +45,7 @@ pub enum Brokers {
     Balanced(usize),
     /// The same with 20 to 50, depending on the seed.
     Racks,
-    /// One, three or five as in `Mixed`, with a remote storage.
+    /// One, three or five as in `Mixed`, always with a remote storage.
     Tiered,
 }
 
@@ -49,19 +57,20 @@ impl Brokers {
         let is_large = draw < if count == 1 { LARGE_ALONE_PERCENT } else { LARGE_PERCENT };
 
         let plan = match count {
-            _ if BALANCED.contains(&count) && is_large => Plan::draw_balanced(seed, count),
-            _ if BALANCED.contains(&count) => Plan::draw_small_balanced(seed, count),
-            _ if self == Brokers::Loaded && is_large => Plan::draw_heavy_load(seed),
-            _ if self == Brokers::Loaded => Plan::draw_small_heavy_load(seed),
-            3 if self != Brokers::Tiered && draw < LOADED_PERCENT => {
-                Plan::draw_small_heavy_load(seed)
+            _ if BALANCED.contains(&count) && is_large => return Plan::draw_balanced(seed, count),
+            _ if BALANCED.contains(&count) => return Plan::draw_small_balanced(seed, count),
+            _ if self == Brokers::Loaded && is_large => return Plan::draw_heavy_load(seed),
+            _ if self == Brokers::Loaded => return Plan::draw_small_heavy_load(seed),
+            3 if self != Brokers::Tiered && !has_bucket(seed) && draw < LOADED_PERCENT => {
+                return Plan::draw_small_heavy_load(seed);
             }
             1 if is_large => Plan::draw(seed),
             _ if is_large => Plan::draw_cluster(seed, count),
             _ => Plan::draw_dense(seed, count),
         };
+        let plan = with_drawn_defaults(with_drawn_balancer(plan));
 
-        if self == Brokers::Tiered { plan.with_tiering() } else { plan }
+        if self == Brokers::Tiered || has_bucket(seed) { plan.with_tiering() } else { plan }
     }
 
     fn count(self, seed: u64) -> usize {
@@ -92,6 +101,11 @@ impl Brokers {
             Brokers::Balanced(_) | Brokers::Racks => "racks",
         }
     }
+}
+
+/// Returns whether the plans of a seed have a bucket, also without [`Brokers::Tiered`].
+pub(crate) fn has_bucket(seed: u64) -> bool {
+    Rng::new(seed ^ 0x6275_636b_6574).percent(BUCKET_PERCENT)
 }
 
 impl fmt::Display for Brokers {

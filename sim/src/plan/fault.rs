@@ -100,7 +100,14 @@ pub enum Fault {
     /// A broker's machine comes back, after `ms`, with the data that its disk had when the fault
     /// struck, like a restored backup. Records committed since then may be lost, and producer ids
     /// may be handed out again. Records committed before are there.
-    RollBack { server: usize, ms: u64, down_ms: u64 },
+    RollBack {
+        server: usize,
+        ms: u64,
+        down_ms: u64,
+        /// Whether the operator forgets `--restored`, so that the broker cannot notice it.
+        #[serde(default)]
+        is_silent: bool,
+    },
     /// A broker's machine comes back with an empty disk. All old data may be lost, and all new data
     /// must be right.
     Wipe { server: usize, down_ms: u64 },
@@ -354,6 +361,11 @@ impl Fault {
         )
     }
 
+    /// Returns whether a disk loses data by it, also at the hands of an operator.
+    pub(crate) fn loses_data(&self) -> bool {
+        self.damages() || matches!(self, Fault::Mistake(mistake) if mistake.loses_data())
+    }
+
     /// Returns the broker whose disk it damages, if the plan names one.
     pub fn damaged_server(&self) -> Option<usize> {
         match *self {
@@ -368,7 +380,7 @@ impl Fault {
     }
 
     /// The names of all faults, in order.
-    pub const NAMES: [&'static str; 45] = [
+    pub const NAMES: [&'static str; 53] = [
         "kill",
         "power loss",
         "crash while writing",
@@ -414,5 +426,13 @@ impl Fault {
         "wrong clock",
         "disks replaced in turn",
         "broker replaced under another id",
+        "directories copied",
+        "majority lost",
+        "backup",
+        "broker kept away",
+        "backups restored",
+        "needless recovery",
+        "needless salvage",
+        "differing setting",
     ];
 }

@@ -84,6 +84,26 @@ fn of_mistake(mistake: &Mistake) -> String {
         Mistake::ShorterList { server, lacks, .. } => {
             format!("broker {} restarts with a list of voters that lacks {}", id(server), id(lacks))
         }
+        Mistake::CopyDirectories { ref servers, .. } => {
+            format!("{} brokers go on with copies of their directories", servers.len())
+        }
+        Mistake::LoseMajority { .. } => {
+            "most voters lose their disks, and an operator recovers the quorum".into()
+        }
+        Mistake::Absence { server, ms } => {
+            format!("broker {} is kept away for {ms} ms", id(server))
+        }
+        Mistake::BackUp { server, .. } => format!("broker {} is backed up", id(server)),
+        Mistake::RestoreBackups { .. } => "all brokers start on their backups".into(),
+        Mistake::NeedlessRecovery { server, .. } => {
+            format!("broker {} restarts with --recover-quorum", id(server))
+        }
+        Mistake::NeedlessSalvage { server, .. } => {
+            format!("broker {} restarts with --salvage", id(server))
+        }
+        Mistake::DifferingSetting { server, config: (ref name, ref value), .. } => {
+            format!("broker {} restarts with {name}={value}", id(server))
+        }
         Mistake::ReplaceDisks { .. } => {
             "an operator replaces the disks of all brokers in turn".into()
         }

@@ -1,5 +1,5 @@
-//! The mistakes of operators, and their actions at bad moments. No acknowledged record may be lost
-//! by them.
+//! The mistakes of operators, and their actions at bad moments. They may cost only the
+//! records that no disk has afterwards.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,8 @@ pub enum Mistake {
         down_ms: u64,
         #[serde(default)]
         runs: bool,
+        #[serde(default)]
+        kind: CopyKind,
     },
     /// A broker is started with a list of voters that lacks one, and then with the right list.
     ShorterList { server: usize, lacks: usize, down_ms: u64 },
@@ -26,9 +28,51 @@ pub enum Mistake {
     /// A broker is removed permanently with its disk, once the cluster is healthy. Another one with
     /// its own id takes its place.
     ReplaceBroker { old: usize },
+    /// These brokers are killed, and go on with copies of their directories.
+    CopyDirectories { servers: Vec<usize>, kind: CopyKind, down_ms: u64 },
+    /// The brokers in `lost`, a majority of the voters, come back with empty disks. Another
+    /// one gets `--recover-quorum`, and keeps it.
+    LoseMajority { lost: Vec<usize>, recovering: usize, down_ms: u64 },
+    /// A broker is kept away while a procedure goes on without it.
+    Absence { server: usize, ms: u64 },
+    /// A broker is killed, and its directory is copied.
+    BackUp { server: usize, down_ms: u64 },
+    /// All brokers are started on those copies. Anything that is newer than the oldest may be lost.
+    RestoreBackups { kind: CopyKind },
+    /// A broker gets `--recover-quorum` beside a quorum that works, and keeps it.
+    NeedlessRecovery { server: usize, down_ms: u64 },
+    /// A broker gets `--salvage` for all partitions, whatever the other replicas have, and keeps it.
+    NeedlessSalvage { server: usize, down_ms: u64 },
+    /// A broker is restarted with a config that the others lack.
+    DifferingSetting { server: usize, config: (String, String), down_ms: u64 },
+}
+
+/// How a directory is copied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CopyKind {
+    /// As a snapshot of its volume. The operator gives `--restored` only if too few voters would notice
+    /// the copy otherwise.
+    #[default]
+    Snapshot,
+    /// The same, always with `--restored`.
+    DeclaredSnapshot,
+    /// File by file.
+    Files,
 }
 
 impl Mistake {
+    /// Returns whether a disk loses data by it.
+    pub(crate) fn loses_data(&self) -> bool {
+        matches!(
+            self,
+            Mistake::OlderCopy { .. }
+                | Mistake::ReplaceDisks { .. }
+                | Mistake::ReplaceBroker { .. }
+                | Mistake::LoseMajority { .. }
+                | Mistake::RestoreBackups { .. }
+        )
+    }
+
     /// Returns its name in counts.
     pub fn name(&self) -> &'static str {
         match self {
@@ -37,6 +81,14 @@ impl Mistake {
             Mistake::WrongClock { .. } => "wrong clock",
             Mistake::ReplaceDisks { .. } => "disks replaced in turn",
             Mistake::ReplaceBroker { .. } => "broker replaced under another id",
+            Mistake::CopyDirectories { .. } => "directories copied",
+            Mistake::LoseMajority { .. } => "majority lost",
+            Mistake::BackUp { .. } => "backup",
+            Mistake::Absence { .. } => "broker kept away",
+            Mistake::RestoreBackups { .. } => "backups restored",
+            Mistake::NeedlessRecovery { .. } => "needless recovery",
+            Mistake::NeedlessSalvage { .. } => "needless salvage",
+            Mistake::DifferingSetting { .. } => "differing setting",
         }
     }
 }

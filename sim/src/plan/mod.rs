@@ -6,6 +6,7 @@ pub mod costs;
 pub mod draw;
 pub mod fault;
 pub(crate) mod fault_texts;
+pub(crate) mod features;
 pub(crate) mod heavy_load;
 pub mod limits;
 pub mod load_bursts;
@@ -46,6 +47,7 @@ use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
 use load_bursts::Tide;
+use quipu_core::cluster::features::FeatureLevel;
 
 /// Everything that a run will do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -144,6 +146,9 @@ pub struct ServerPlan {
     /// previous release.
     #[serde(default, skip_serializing_if = "is_none")]
     pub upgraded_at_ms: u64,
+    /// The feature level of that release. Without one, it is the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgraded_from: Option<FeatureLevel>,
     /// The limits that it has at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict_limits: Option<StrictLimits>,
@@ -165,6 +170,14 @@ pub struct StrictLimits {
 }
 
 impl ServerPlan {
+    /// Returns the feature level of the release with which it begins.
+    pub(crate) fn first_level(&self) -> FeatureLevel {
+        match self.upgraded_at_ms {
+            0 => FeatureLevel::NEWEST,
+            _ => self.upgraded_from.unwrap_or(FeatureLevel::FIRST),
+        }
+    }
+
     /// Creates a broker that is started at once. Its clocks have this drift and this error.
     pub(crate) fn new(
         configs: Vec<(String, String)>,
@@ -180,6 +193,7 @@ impl ServerPlan {
             limits: Limits::default(),
             starts_at_ms: 0,
             upgraded_at_ms: 0,
+            upgraded_from: None,
             strict_limits: None,
             reauth_ms: 0,
             reported_disk_bytes: 0,
@@ -258,6 +272,23 @@ pub enum Deeds {
 }
 
 impl Deeds {
+    /// Returns whether the client may have to wait for a partition of this topic.
+    pub(crate) fn depends_on(&self, topic: &str) -> bool {
+        match self {
+            Deeds::Produce(ProducerPlan { partitions, .. })
+            | Deeds::Read(AssignedConsumerPlan { partitions, .. }) => {
+                partitions.iter().any(|(own, _)| own == topic)
+            }
+            Deeds::Wrap(WraparoundProducerPlan { partition, .. })
+            | Deeds::Haunt(FencedProducerPlan { partition, .. }) => partition.0 == topic,
+            Deeds::Join(plan) => {
+                topic.starts_with("__") || plan.topics.iter().any(|own| own == topic)
+            }
+            Deeds::Secure(_) | Deeds::Balance(_) => false,
+            _ => true,
+        }
+    }
+
     /// Creates the workload.
     pub fn workload(&self) -> Box<dyn Workload> {
         match self.clone() {
@@ -285,7 +316,7 @@ impl Deeds {
 }
 
 /// Returns the settings with which a broker is started. The balancer is off unless one of its
-/// configs is among them, so that replicas stay where the faults of other plans expect them.
+/// configs is among them.
 pub(crate) fn settings(configs: &[(String, String)]) -> Settings {
     let mut settings = Settings::new();
     if !configures_balancer(configs) {
@@ -306,6 +337,11 @@ impl Plan {
     /// Returns whether its cluster has a balancer. The claims R1 to R8 apply then.
     pub fn has_balancer(&self) -> bool {
         self.servers.iter().any(|server| configures_balancer(&server.configs))
+    }
+
+    /// Returns the feature level at which its cluster begins.
+    pub(crate) fn first_level(&self) -> FeatureLevel {
+        self.servers.iter().map(ServerPlan::first_level).fold(FeatureLevel::NEWEST, Ord::min)
     }
 
     /// Returns the topics of the load.

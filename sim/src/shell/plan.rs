@@ -33,8 +33,15 @@ pub(super) fn fitted(mut plan: Plan) -> Plan {
     let faults = faults.into_iter().filter(|fault| fault.at_ms < plan.load_ms);
     plan.faults = faults.filter_map(|fault| fit(fault, count)).collect();
     let keeps = |(name, _): &(String, String)| !FORGETFUL.contains(&name.as_str());
+    let is_min_in_sync = |(name, _): &(String, String)| name == "min.insync.replicas";
+    let min_in_sync = plan.servers[0].configs.iter().find(|it| is_min_in_sync(it)).cloned();
+
     for server in &mut plan.servers {
         server.configs.retain(keeps);
+
+        // A new broker with a lower value is refused, and no operator comes.
+        server.configs.retain(|it| !is_min_in_sync(it));
+        server.configs.extend(min_in_sync.clone());
         server.configs.retain(|(name, _)| name != "log.dirs");
     }
     // Its nodes have one log directory, and no listener with SASL.

@@ -5,9 +5,24 @@ use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 
 use super::Watch;
+use crate::claims::state::last_copies_stay;
 use crate::scene::Scene;
 
 impl Watch {
+    /// Checks claim S39.
+    pub(crate) fn check_last_copies(&mut self) {
+        if let Some(verdict) = self.last_copies.check(&self.disks) {
+            self.applied.insert(last_copies_stay::CLAIM.0);
+            self.check(last_copies_stay::CLAIM, verdict);
+        }
+    }
+
+    /// Tells claim S39 that a fault has just destroyed data.
+    pub(crate) fn forget_destroyed_records(&mut self) {
+        self.last_copies
+            .forget_destroyed(&self.disks, |log, server| self.partitions.is_to_keep(log, server));
+    }
+
     /// Records that any data on a broker's disk may be damaged.
     pub fn damage(&mut self, server: usize) {
         self.damaged[server] = true;
@@ -32,7 +47,7 @@ impl Watch {
         self.partitions.replicas.damaged(log, server);
     }
 
-    /// Records that a broker's log of this partition has lost its end, while all brokers are down.
+    /// Records that a broker's log of this partition has lost its end, while it is down.
     pub fn shorten_log(&mut self, server: usize, log: LogId) {
         self.damage_within(server, log);
         self.partitions.replicas.shortened(log, server);

@@ -106,7 +106,10 @@ impl Workload for BalancerOperator {
             return;
         };
 
-        if self.asked.is_over() && env.now >= at_ms * 1_000 {
+        // Topics cannot be created with all replicas while a broker is drained.
+        let has_begun = env.history.acknowledged() > 0 || env.history.sends.is_empty();
+
+        if self.asked.is_over() && has_begun && env.now >= at_ms * 1_000 {
             self.asked.ask(env, (), Target::Any, task.request());
         }
         env.tick_about_ms(EVERY_MS);

@@ -207,11 +207,14 @@ impl HostileClient {
                 self.plan.groups[which].clone()
             });
         let deed = if others.is_none() { Deed::Join(own.clone()) } else { Deed::Other };
+        // In one of its groups, each join fences the one before.
+        let group_instance_id = (others.is_none() && own.ends_with('0')).then(|| own.clone());
         let group_id = others.unwrap_or(own);
         let request = m::join_group::JoinGroupRequest {
             group_id: group_id.clone(),
             session_timeout_ms: 500 + env.rng.below(3_000) as i32,
             rebalance_timeout_ms: 500 + env.rng.below(3_000) as i32,
+            group_instance_id,
             member_id,
             protocol_type: "consumer".into(),
             protocols: vec![m::join_group::JoinGroupRequestProtocol {

@@ -17,6 +17,7 @@ use crate::claims::balancing::outcome::Outcome;
 use crate::claims::balancing::{DRAINS_END, ENDS_EVEN, MOVES_CEASE};
 use crate::claims::load::Named;
 use crate::committed_partitions::place;
+use crate::plan::brokers::BALANCED_FROM;
 use crate::plan::fault::Fault;
 use crate::plan::{Deeds, Plan, settings};
 use crate::watch::Watch;
@@ -35,7 +36,8 @@ impl BalancerChecks {
         let configs = plan.has_balancer().then(|| &plan.servers[0].configs)?;
         let config = BrokerConfig::new(settings(configs)).cluster.balancer;
 
-        let only_restarts = plan.faults.iter().all(|it| matches!(it.what, Fault::Stop { .. }))
+        let only_restarts = plan.servers.len() >= BALANCED_FROM
+            && plan.faults.iter().all(|it| matches!(it.what, Fault::Stop { .. }))
             && plan.servers.iter().all(|server| server.starts_at_ms == 0)
             && plan.users.iter().all(|user| !matches!(user.does, Deeds::Balance(_)));
         let first_restart = plan.faults.first().filter(|_| only_restarts);
@@ -45,6 +47,10 @@ impl BalancerChecks {
 
     /// Checks claims R1 to R5 against the metadata that was committed since the last call.
     pub(super) fn follow(&mut self, now: Moment, watch: &mut Watch) {
+        if watch.metadata.torn {
+            return;
+        }
+
         for (claim, verdict) in self.0.follow(now, &watch.metadata) {
             watch.applied.insert(claim.0);
             watch.check(claim, verdict);
@@ -72,6 +78,11 @@ impl BalancerChecks {
             return false;
         }
 
+        // A partition without an intact replica cannot move, and holds up the moves after it.
+        if cluster.history.has_losses() {
+            return true;
+        }
+
         let findings = self.findings(cluster);
         let is_done = findings.iter().all(|(_, problem)| problem.is_none());
         if !is_done && cluster.now <= deadline {
@@ -93,7 +104,9 @@ impl BalancerChecks {
         let small_disks: BTreeSet<BrokerId> =
             plans.filter(|(_, plan)| plan.reported_disk_bytes > 0).map(|(id, _)| id).collect();
 
-        let outcome = Outcome::new(image, &small_disks);
+        let controllers =
+            image.brokers().iter().filter(|(_, it)| it.endpoints.is_empty()).map(|(id, _)| *id);
+        let outcome = Outcome::new(image, &controllers.chain(small_disks.clone()).collect());
         let mut findings = Vec::new();
         if image.balancer().exclusions().keys().any(|id| image.is_draining(*id)) {
             findings.push((DRAINS_END, outcome.unfinished_drain()));

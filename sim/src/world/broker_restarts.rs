@@ -7,6 +7,7 @@ use super::event::Event;
 use super::server::crash_in_load::CrashInLoad;
 use super::server::{Around, Started};
 use super::{Phase, World};
+use crate::disk::SimDisk;
 
 /// How often a damaged disk may fail its broker before the broker is given up.
 const MAX_DEATHS: u32 = 10;
@@ -39,8 +40,20 @@ impl World {
             // A disk that has failed is not trusted until it was checked, so the machine is
             // switched off.
             self.end_server(id, true, down_ms);
+        } else if std::mem::take(&mut self.servers[id].must_inherit) {
+            self.drop_own_min_in_sync(id);
         } else {
             self.plan_repair(id);
+        }
+    }
+
+    /// Restarts a broker that may not join, without the config that its refusal names.
+    fn drop_own_min_in_sync(&mut self, id: usize) {
+        let own =
+            self.servers[id].configs.extract_if(.., |(name, _)| name == "min.insync.replicas");
+
+        if own.count() > 0 {
+            self.kill(id, false, 100);
         }
     }
 
@@ -62,11 +75,7 @@ impl World {
         }
         server.end(&mut self.watch);
         if power {
-            server.disk.lose_power();
-            self.lost_power = true;
-            if !server.is_synced {
-                self.has_less(id);
-            }
+            self.lose_power(id);
         } else {
             server.disk.restart();
         }
@@ -80,6 +89,22 @@ impl World {
         });
         let after = self.servers[id].life;
         self.queue.plan_in(down_ms * 1000, Event::ServerStarts { server: id, after });
+    }
+
+    fn lose_power(&mut self, id: usize) {
+        let server = &self.servers[id];
+
+        self.lost_power = true;
+
+        if !server.is_synced {
+            self.destroy(id, SimDisk::lose_power);
+            self.has_less(id);
+        } else if self.struck.contains_key("lost write") || self.history.misdirects {
+            // Such writes show only now.
+            self.destroy(id, SimDisk::lose_power);
+        } else {
+            server.disk.lose_power();
+        }
     }
 
     pub(super) fn start_server(&mut self, id: usize) {
@@ -107,17 +132,22 @@ impl World {
         }
     }
 
-    /// Handles a broker that refuses to start. This is allowed if its disk was damaged, or if a
-    /// disk operation failed during the start. Otherwise it is a bug.
+    /// Handles a broker that refuses to start. This is allowed if more than single partitions were damaged,
+    /// or if a disk operation failed during the start. So is a wrong `--salvage`, which the operator drops.
     fn refused(&mut self, id: usize, why: &str) {
         self.look_for_betrayal(id);
-        let failing = self.crashes[id].take().is_some();
+        let salvage = &mut self.servers[id].flags.salvage;
+        let drops_flag = salvage
+            .extract_if(.., |name| why.starts_with("--salvage") && why.contains(&**name))
+            .count()
+            > 0;
+        let failing = self.crashes[id].take().is_some() || drops_flag;
         let disk = &self.servers[id].disk;
         if failing || disk.is_full() || disk.has_failed_reads() || disk.refuses_opens() {
             self.servers[id].disk.restart();
             let after = self.servers[id].life;
             self.queue.plan_in(500_000, Event::ServerStarts { server: id, after });
-        } else if self.watch.damaged[id] {
+        } else if self.watch.damaged_anywhere[id] {
             self.give_up(id);
         } else {
             self.watch.breaks("P3", "a broker starts again after any crash", why.to_string());
@@ -146,7 +176,7 @@ impl World {
 
     /// Empties a broker's disk.
     pub(super) fn wipe(&mut self, id: usize) {
-        self.servers[id].disk.wipe();
+        self.destroy(id, SimDisk::wipe);
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
         self.watch.wiped(id);
     }

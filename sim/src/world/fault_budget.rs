@@ -12,7 +12,7 @@ use super::World;
 use super::log_directory::log_of;
 use super::shards::shard_of;
 use crate::batch;
-use crate::disk::SYNCED_ENDS;
+use crate::disk::{SYNCED_ENDS, SimDisk};
 use crate::log_model::LogModel;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::rng::Rng;
@@ -23,7 +23,7 @@ const KNOWN_BY_BYTES: u64 = 21;
 
 /// The endings of the files that a broker rebuilds, or can do without. Damage to them excuses
 /// nothing.
-const REBUILT: [&str; 12] = [
+const REBUILT: [&str; 14] = [
     ".index",
     ".timeindex",
     ".txnindex",
@@ -34,11 +34,20 @@ const REBUILT: [&str; 12] = [
     "leader-epoch-checkpoint",
     "offset-checkpoint",
     "last-crash",
+    "origin",
+    "scrub-position",
     "unreadable-records",
     SYNCED_ENDS,
 ];
 
 impl World {
+    /// Lets a fault destroy data on a broker's disk. Claim S39 blames the brokers for all other losses.
+    pub(super) fn destroy(&mut self, server: usize, fault: impl FnOnce(&SimDisk)) {
+        self.watch.check_last_copies();
+        fault(&self.servers[server].disk);
+        self.watch.forget_destroyed_records();
+    }
+
     /// Flips a bit on a broker's disk.
     pub(super) fn flip(&mut self, server: usize, draw: u64) {
         let mut rng = Rng::new(draw);
@@ -101,7 +110,7 @@ impl World {
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("bit {bit} of byte {at} of {path} is another one"));
         self.damage_file(server, path, at);
-        self.servers[server].disk.flip(path, at, bit);
+        self.destroy(server, |disk| disk.flip(path, at, bit));
     }
 
     /// Draws a file and a range in it. If the broker is down, this is mostly data that its start
@@ -208,10 +217,10 @@ impl World {
         if wiped {
             self.wipe(server);
         } else if keeps_partitions {
-            self.servers[server].disk.roll_back_log(CLUSTER_METADATA);
+            self.destroy(server, |disk| disk.roll_back_log(CLUSTER_METADATA));
             self.servers[server].rescans = true;
         } else {
-            self.servers[server].disk.roll_back();
+            self.destroy(server, SimDisk::roll_back);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Injects the faults of a plan into a world, and ends them.
 
+use quipu_core::broker::Broker;
 use quipu_core::cluster::features::FeatureLevel;
 
 use super::address::Place;
@@ -113,17 +114,19 @@ impl World {
     /// Returns whether damage has to wait for a recent record, or for the end of an upgrade. Before
     /// that, logs are not compared, and damage with a crash does lose records.
     fn must_wait(&self, fault: &Fault) -> bool {
-        if let Fault::LoseTails { .. } = fault {
-            return self.committed_tails().is_empty();
+        let is_old = |broker: &Broker| broker.image().level() < FeatureLevel::DAMAGED_TAILS;
+        let is_upgrading = self.plan.first_level() < FeatureLevel::DAMAGED_TAILS
+            && (self.servers.newest().is_none() || self.servers.brokers().any(is_old));
+
+        match *fault {
+            _ if fault.damages() && is_upgrading => true,
+            Fault::LoseTails { .. } => self.committed_tails().is_empty(),
+            Fault::FlipRecord { server, all_down_ms: Some(_), .. } => {
+                self.batches_to_read(server, true).is_empty()
+            }
+            Fault::Mistake(ref mistake) => self.is_too_early_for(mistake),
+            _ => false,
         }
-        let Fault::FlipRecord { server, all_down_ms, .. } = *fault else { return false };
-
-        let is_upgraded = self.plan.servers.iter().any(|server| server.upgraded_at_ms > 0);
-        let level = self.servers[server].broker().map(|broker| broker.image().level());
-        let is_upgrading =
-            is_upgraded && level.is_none_or(|level| level < FeatureLevel::COMPARED_LOGS);
-
-        is_upgrading || (all_down_ms.is_some() && self.batches_to_read(server, true).is_empty())
     }
 
     fn strike_server(&mut self, index: usize, fault: &Fault) {
@@ -240,13 +243,15 @@ impl World {
             Fault::Volume { server, .. } => self.relieve_volumes(server),
             Fault::FailReads { server, .. } => self.servers[server].disk.fail_reads(0),
             Fault::FailOpens { server, .. } => self.servers[server].disk.refuse_opens(false),
-            Fault::RollBack { server, down_ms, .. } if self.phase == Phase::Load => {
+            Fault::RollBack { server, down_ms, is_silent, .. } if self.phase == Phase::Load => {
+                self.servers[server].flags.restored = !is_silent;
+                self.watch.metadata.has_silent_copy |= is_silent;
                 self.roll_back(server, false, down_ms);
             }
-            Fault::Mistake(Mistake::OlderCopy { server, down_ms, .. })
+            Fault::Mistake(Mistake::OlderCopy { server, down_ms, kind, .. })
                 if self.phase == Phase::Load =>
             {
-                self.start_on_copy(server, down_ms);
+                self.start_on_copy(server, kind, down_ms);
             }
             Fault::SlowDisk { server, .. } => self.servers[server].disk_speed = DiskSpeed::FAIR,
             Fault::SlowCleaner { server, .. } => {

@@ -47,6 +47,7 @@ use std::collections::BTreeMap;
 use quipu_client::TopicPartition;
 
 use crate::history::{Fate, History, Trim};
+use crate::plan::brokers::BALANCED_FROM;
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
@@ -70,8 +71,8 @@ use servers::Servers;
 /// The interval at which the world checks whether the cluster has settled.
 const LOOK: Moment = 250_000;
 
-/// The number of events after which a load ends, unless it is a heavy one or the cluster has a
-/// balancer. A seed thus takes seconds, not minutes.
+/// The number of events after which a load ends, unless it is a heavy one or the cluster is
+/// large. A seed thus takes seconds, not minutes.
 const PLENTY: u64 = 60_000;
 
 /// The phase of a run.
@@ -221,7 +222,7 @@ impl World {
             if self.events == PLENTY
                 && self.phase == Phase::Load
                 && self.plan.expectations.is_none()
-                && self.balancer.is_none()
+                && self.servers.len() < BALANCED_FROM
             {
                 self.heal();
             }
@@ -269,6 +270,8 @@ impl World {
     }
 
     fn begin(&mut self) {
+        self.watch.last_copies.topics =
+            self.plan.topics().map(|topic| topic.name.clone()).collect();
         self.load_checks = LoadChecks::begin(&self.plan, &mut self.servers, &mut self.watch);
         tiering::begin(&self.plan, &mut self.servers, &mut self.watch, &mut self.queue);
 

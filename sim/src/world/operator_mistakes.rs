@@ -3,13 +3,16 @@
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
+use quipu_core::cluster::image::MetadataImage;
 use quipu_core::ids::{BrokerId, LogId};
 
 use super::event::Event;
 use super::replica_convergence::out_of_sync;
+use super::server::Server;
 use super::{Phase, World};
 use crate::committed_partitions::{id, place};
-use crate::plan::mistake::Mistake;
+use crate::disk::SimDisk;
+use crate::plan::mistake::{CopyKind, Mistake};
 
 /// The interval at which an operator checks whether the cluster is healthy, in microseconds.
 const LOOKS_EVERY: u64 = 500_000;
@@ -34,21 +37,125 @@ impl World {
             Mistake::ShorterList { server, lacks, down_ms } => {
                 self.start_with_less(server, lacks, down_ms)
             }
-            // Before the feature level is raised, there may be brokers of two releases, which do
-            // not compare their clocks.
-            Mistake::WrongClock { server, by_ms } if self.servers.is_upgraded() => {
+            Mistake::WrongClock { server, by_ms } => {
                 self.servers[server].clock.off_ms += by_ms;
                 self.history.has_wrong_clock = true;
             }
             Mistake::ReplaceDisks { down_ms } => self.replace_disk(0, down_ms),
             Mistake::ReplaceBroker { old } => self.retire(old),
-            Mistake::OlderCopy { .. } | Mistake::WrongClock { .. } => {}
+            Mistake::CopyDirectories { ref servers, kind, down_ms } => {
+                for &server in servers {
+                    self.kill(server, false, down_ms);
+                    self.make_copy(server, kind);
+                }
+            }
+            Mistake::LoseMajority { ref lost, recovering, down_ms } => {
+                self.lose_majority(lost, recovering, down_ms)
+            }
+            Mistake::Absence { server, ms } => self.kill(server, false, ms),
+            Mistake::BackUp { server, down_ms } => {
+                self.kill(server, false, down_ms);
+                self.servers[server].disk.keep_image();
+            }
+            Mistake::RestoreBackups { kind } => self.restore_backups(kind),
+            Mistake::NeedlessRecovery { server, down_ms } => {
+                self.servers[server].flags.recover_quorum = true;
+                self.kill(server, false, down_ms);
+            }
+            Mistake::NeedlessSalvage { server, down_ms } => {
+                let partitions = self.plan.partitions().into_iter();
+
+                self.servers[server].flags.salvage =
+                    partitions.map(|(topic, index)| format!("{topic}-{index}")).collect();
+                self.kill(server, false, down_ms);
+            }
+            Mistake::DifferingSetting { server, ref config, down_ms } => {
+                self.servers[server].configs.push(config.clone());
+                self.kill(server, false, down_ms);
+            }
+            Mistake::OlderCopy { .. } => {}
         }
     }
 
-    /// Starts a broker on a copy of its directory, if enough of the others know that it has run
-    /// since the copy was made.
-    pub(super) fn start_on_copy(&mut self, server: usize, down_ms: u64) {
+    /// Returns whether a mistake has to wait for the safeguards against it: all brokers must have
+    /// registered with this release.
+    pub(super) fn is_too_early_for(&self, mistake: &Mistake) -> bool {
+        let has_all = |image: &MetadataImage| {
+            let brokers = image.brokers();
+            let has_reported = |id| image.safeguards().settings.of(id).is_some();
+
+            brokers.len() == self.servers.len()
+                && brokers.iter().all(|(id, it)| it.endpoints.is_empty() || has_reported(*id))
+        };
+
+        match mistake {
+            Mistake::Absence { .. }
+            | Mistake::ShorterList { .. }
+            | Mistake::ReplaceDisks { .. }
+            | Mistake::ReplaceBroker { .. } => false,
+            Mistake::RestoreBackups { .. } => {
+                self.struck.get("backup") != Some(&(self.servers.len() as u64))
+            }
+            _ => !self.servers.newest().is_some_and(|broker| has_all(broker.image())),
+        }
+    }
+
+    fn make_copy(&mut self, server: usize, kind: CopyKind) {
+        self.servers[server].was_copied |= kind != CopyKind::Snapshot;
+
+        match kind {
+            CopyKind::Snapshot => {}
+            CopyKind::DeclaredSnapshot => self.servers[server].flags.restored = true,
+            CopyKind::Files => self.servers[server].disk.renew_identities(),
+        }
+    }
+
+    fn restore_backups(&mut self, kind: CopyKind) {
+        for server in 0..self.servers.len() {
+            let down_ms = 10 + self.rng.below(2_000);
+
+            self.kill(server, true, down_ms);
+            self.destroy(server, SimDisk::roll_back);
+            self.make_copy(server, kind);
+            self.watch.damage(server);
+            self.has_less(server);
+        }
+
+        self.watch.metadata.torn = true;
+        self.history.reissued_at.get_or_insert(self.queue.now());
+    }
+
+    /// Returns whether an operator has recovered the cluster, and a broker does not serve yet.
+    pub(super) fn is_recovering(&self) -> bool {
+        let serves = |server: &Server| server.broker().is_some_and(Broker::is_ready);
+
+        ["majority lost", "backups restored"].iter().any(|name| self.struck.contains_key(name))
+            && !self.servers.iter().all(serves)
+    }
+
+    fn lose_majority(&mut self, lost: &[usize], recovering: usize, down_ms: u64) {
+        self.kill(recovering, false, 100);
+        self.servers[recovering].flags.recover_quorum = true;
+
+        for &server in lost {
+            self.kill(server, true, down_ms);
+            self.wipe(server);
+        }
+
+        self.watch.metadata.recovers_from(recovering);
+
+        // Lost metadata may have moved the logs of the others. Those are set aside then, and not served.
+        if self.watch.metadata.torn {
+            for server in
+                (0..self.servers.len()).filter(|at| *at != recovering && !lost.contains(at))
+            {
+                self.has_less(server);
+            }
+        }
+    }
+
+    /// Starts a broker on a copy of its directory.
+    pub(super) fn start_on_copy(&mut self, server: usize, kind: CopyKind, down_ms: u64) {
         let copied = std::mem::take(&mut self.servers[server].copied_marks);
         let voters =
             self.servers.newest().map(|broker| broker.image().voters().clone()).unwrap_or_default();
@@ -58,13 +165,20 @@ impl World {
         };
         let ignorant =
             voters.keys().filter(|voter| **voter == id(server) || !knows(place(**voter)));
-        // Before the feature level is raised, brokers do not report their runs.
-        if !self.servers.is_upgraded() || ignorant.count() > voters.len() / 2 {
-            return;
-        }
+        let is_unnoticed = kind == CopyKind::Snapshot
+            && (voters.is_empty() || ignorant.count() > voters.len() / 2);
+
         self.kill(server, true, down_ms);
-        self.servers[server].disk.roll_back();
+        self.destroy(server, SimDisk::roll_back);
+        self.make_copy(server, if is_unnoticed { CopyKind::DeclaredSnapshot } else { kind });
         self.has_less(server);
+
+        // Unless a mark gives it away, the copy stays eligible, and elections compare it.
+        if self.servers[server].was_copied {
+            for log in Vec::from_iter(self.watch.models[server].logs.keys().copied()) {
+                self.watch.shorten_log(server, log);
+            }
+        }
     }
 
     /// Restarts a broker with a list that lacks a voter. The broker must not run.
@@ -85,7 +199,7 @@ impl World {
         let is_well = self.is_well();
         if is_well {
             self.kill(server, true, down_ms);
-            self.servers[server].disk.wipe();
+            self.destroy(server, SimDisk::wipe);
             self.servers[server].wipes += 1;
             self.has_less(server);
         }
@@ -103,7 +217,7 @@ impl World {
         }
         self.kill(server, true, 0);
         self.servers[server].is_retired = true;
-        self.servers[server].disk.wipe();
+        self.destroy(server, SimDisk::wipe);
         self.has_less(server);
         self.history.retired = Some(id(server).0);
     }

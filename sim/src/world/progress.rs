@@ -260,7 +260,13 @@ impl World {
         let is_healthy = |id: &BrokerId| {
             let server = self.servers.get(place(*id));
             server.is_some_and(|it| {
-                !it.is_retired && !self.watch.damaged[it.id] && !victims.contains(&it.id)
+                // A copy may wait for every other broker.
+                let is_witness = !it.was_copied || !self.faults_last();
+
+                is_witness
+                    && !it.is_retired
+                    && !self.watch.damaged[it.id]
+                    && !victims.contains(&it.id)
             })
         };
 

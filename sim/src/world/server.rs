@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input, Note};
+use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::exchange::sasl;
 use quipu_core::ids::ConnId;
 use quipu_core::peer::handshake::PeerIdentity;
@@ -75,8 +76,16 @@ pub struct Server {
     pub is_synced: bool,
     /// Whether it starts with `--rescan`.
     pub rescans: bool,
+    /// Whether it was ever started on a copy that it can notice.
+    pub(super) was_copied: bool,
+    /// Whether it was refused for its own `min.insync.replicas`.
+    pub(super) must_inherit: bool,
+    /// Its other flags.
+    pub(super) flags: start::Flags,
     /// The time until which its process is of the previous release.
     upgraded_at_ms: u64,
+    /// The feature level of that release.
+    first_level: FeatureLevel,
     strict_limits: Option<StrictLimits>,
     /// `connections.max.reauth.ms` of its listener with SASL.
     reauth_ms: u64,
@@ -156,6 +165,8 @@ impl Server {
     ) -> Server {
         let mut rng = Rng::new(seed);
         let disk = SimDisk::new(rng.bits());
+        disk.renew_identities();
+
         if plan.reported_disk_bytes > 0 {
             disk.report_size(plan.reported_disk_bytes);
         }
@@ -171,7 +182,11 @@ impl Server {
             limits: plan.limits,
             is_synced: true,
             rescans: false,
+            was_copied: false,
+            must_inherit: false,
+            flags: start::Flags::default(),
             upgraded_at_ms: plan.upgraded_at_ms,
+            first_level: plan.first_level(),
             strict_limits: plan.strict_limits.clone(),
             reauth_ms: plan.reauth_ms,
             leaves_out: None,

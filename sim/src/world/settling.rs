@@ -46,9 +46,11 @@ impl World {
             && self.queue.now() > self.since + PATIENCE_WITH_LOSSES
             && self.is_bucket_in_order();
 
+        let may_go_on = (at_rest || is_hopeless) && !self.is_recovering();
+
         match self.phase {
-            Phase::Rest if at_rest || is_hopeless => self.drain(),
-            Phase::Drain if at_rest || is_hopeless => {
+            Phase::Rest if may_go_on => self.drain(),
+            Phase::Drain if may_go_on => {
                 if let Some(reader) = self.users.last_mut() {
                     reader.workload.hand_in(&mut self.history);
                 }
@@ -63,6 +65,7 @@ impl World {
                     self.since,
                     now,
                 );
+                self.watch.check_last_copies();
                 self.rehearse_restore();
                 self.phase = Phase::Over;
             }
@@ -154,8 +157,18 @@ impl World {
         // A broker may stay down for longer than that after the healing.
         let is_late = self.queue.now() > self.since.max(self.last_start) + PATIENCE_WITH_LOSSES;
 
+        let may_wait = |user: &User| {
+            let does = self.plan.users.get(user.id).map(|plan| &plan.does);
+
+            self.history
+                .impaired
+                .iter()
+                .any(|it| does.is_none_or(|does| does.depends_on(&it.topic)))
+        };
+
         self.phase == Phase::Rest
             && is_late
+            && self.restless().all(may_wait)
             && self.history.has_losses()
             && first_unanswered(&self.history).is_none()
     }

@@ -89,7 +89,7 @@ impl World {
 
         let disk = self.servers[id].disk.clone();
         let before = disk.paths();
-        disk.wipe_volume(volume);
+        self.destroy(id, |disk| disk.wipe_volume(volume));
         let after = disk.paths();
 
         let lost = before.keys().filter(|path| !after.contains_key(*path));

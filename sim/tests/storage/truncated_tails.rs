@@ -160,19 +160,19 @@ fn diverged_tails_do_not_displace_a_damaged_one() {
     drop(open(&disk));
 
     assert!(disk.contents(&damaged).is_some());
-    assert_eq!(diverged_files(&disk).len(), 4);
+    assert_eq!(diverged_files(&disk).len(), 6);
 }
 
 #[test]
-fn diverged_tail_is_truncated_without_room_to_keep_it() {
+fn diverged_tail_stays_in_the_log_without_room_to_keep_it() {
     let disk = crashed();
-    let (mut store, _) = open(&disk);
+    let (mut store, found) = open(&disk);
     disk.set_room(Some(disk.used() + BATCH_BYTES as u64));
 
-    assert!(run(&mut store, keep_and_truncate(5)).failed.is_empty());
+    assert!(!run(&mut store, keep_and_truncate(5)).failed.is_empty());
 
     assert!(diverged_files(&disk).is_empty());
-    assert_eq!(open(&disk).1.logs[0].end, Offset(3));
+    assert_eq!(open(&disk).1.logs[0].end, found.logs[0].end);
 }
 
 #[test]

@@ -22,6 +22,10 @@ use crate::storage::ops::{StateFile, StoreOp};
 /// The epochs that a recovery skips beyond the newest known one, of the quorum and of partitions.
 /// Absent nodes may have gone further, and would take new records for their own in the same epoch.
 const SKIPPED_EPOCHS: i32 = 10_000;
+/// The producer ids that a recovery skips. Lost metadata may have given them out, and the batches of
+/// a second producer with such an id would pass for duplicates.
+const SKIPPED_PRODUCER_IDS: i64 = 1 << 32;
+
 /// A leader epoch beyond this one is damage, which no checksum covers.
 const MAX_LEADER_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX / 2);
 
@@ -114,7 +118,12 @@ pub(super) fn records(
     ));
 
     let voters = [(metadata.me(), lifecycle.identity().directory_id)].into();
-    let mut records = vec![MetadataRecord::QuorumFormed { cluster_id, voters }];
+    let mut records = vec![
+        MetadataRecord::QuorumFormed { cluster_id, voters },
+        MetadataRecord::ProducerIdsAllocated {
+            next: image.next_producer_id() + SKIPPED_PRODUCER_IDS,
+        },
+    ];
 
     if image.level() >= FeatureLevel::SAFEGUARDS {
         let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();

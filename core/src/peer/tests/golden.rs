@@ -63,7 +63,14 @@ fn recoveries_and_intact_logs_have_the_bytes_of_version_15() {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
 
     assert!(messages.iter().all(|message| message.protocol() == 15));
-    assert_eq!(messages.map(|message| hex(&joined(&message))), ["G1", "G2", "G3"]);
+    assert_eq!(
+        messages.map(|message| hex(&joined(&message))),
+        [
+            "0000000f0000000b0013010204060800010001",
+            "000000080000000400130205",
+            "0000001b000000170001120501070707070707070707070707070707070206"
+        ]
+    );
 }
 
 #[test]

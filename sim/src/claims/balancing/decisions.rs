@@ -195,11 +195,13 @@ impl Decisions {
         Ok(())
     }
 
-    /// The controller's clock may be a twentieth too fast.
+    /// The controller's clock may be a twentieth too fast. An unregistered broker is gone for good.
     fn check_absence(&self, now: Moment, started: &Move<'_>) -> Verdict {
         let least = self.config.heal_after_ms as Moment * 940;
 
-        for source in started.from.iter().filter(|id| !started.to.contains(id)) {
+        let is_awaited = |id: &&BrokerId| self.image.brokers().contains_key(id);
+
+        for source in started.from.iter().filter(|id| !started.to.contains(id)).filter(is_awaited) {
             let gone_for = self.absent_since.get(source).map_or(0, |since| now - since);
             if gone_for < least {
                 let gone_ms = gone_for / 1_000;

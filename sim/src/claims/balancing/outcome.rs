@@ -19,9 +19,9 @@ pub(crate) struct Outcome<'a> {
 }
 
 impl<'a> Outcome<'a> {
-    pub(crate) fn new(image: &'a MetadataImage, small_disks: &BTreeSet<BrokerId>) -> Outcome<'a> {
+    pub(crate) fn new(image: &'a MetadataImage, without_room: &BTreeSet<BrokerId>) -> Outcome<'a> {
         let open = image.brokers().keys().copied().filter(|id| is_open(image, *id));
-        Outcome { image, roomy: open.filter(|id| !small_disks.contains(id)).collect() }
+        Outcome { image, roomy: open.filter(|id| !without_room.contains(id)).collect() }
     }
 
     /// Describes a replica on a draining broker that another one could take.

@@ -39,7 +39,7 @@ impl Claim for CommittedMetadataMatches {
 fn same(metadata: &CommittedMetadata, log: &LogModel, high: i64) -> Verdict {
     let Some(at) = metadata.parts_ways(log, high) else { return Ok(()) };
     let (committed, here) = (metadata.batches[at], log.at(metadata.batches[at].base));
-    if metadata.is_safe(&committed) {
+    if !metadata.may_lose(&committed) {
         return Err(format!("{here:?} is committed here, but {committed:?} was committed first"));
     }
     Ok(())
@@ -77,6 +77,12 @@ mod tests {
         let tail = LogModel::of(vec![batch(0, 1, 10), batch(1, 2, 12)], 1);
         assert!(same(&metadata(2), &tail, 1).is_ok());
         let other = LogModel::of(vec![batch(0, 1, 10), batch(1, 2, 12)], 2);
-        assert!(same(&metadata(1), &other, 2).is_ok(), "one disk of three is no majority");
+        let mut one_copy = metadata(1);
+
+        assert!(same(&metadata(0), &other, 2).is_ok(), "no copy is intact");
+        assert!(same(&one_copy, &other, 2).is_err());
+
+        one_copy.has_silent_copy = true;
+        assert!(same(&one_copy, &other, 2).is_ok());
     }
 }

@@ -1,6 +1,8 @@
 //! S36: when DeleteRecords is answered, every in-sync replica has deleted the records, so that they
 //! do not come back with another leader (KIP-107).
 
+use std::collections::BTreeSet;
+
 use quipu_core::broker::interface::Effect;
 use quipu_core::ids::LogId;
 use quipu_core::wire::Response;
@@ -13,8 +15,8 @@ use crate::scene::Scene;
 /// The claim.
 #[derive(Default)]
 pub struct DeletionsReachTheIsr {
-    /// Whether any disk was damaged, emptied or replaced. Its logs may then begin anywhere.
-    is_excused: bool,
+    /// The brokers whose disks were damaged, emptied or replaced. Their logs may begin anywhere.
+    excused: BTreeSet<usize>,
     has_judged: bool,
 }
 
@@ -31,17 +33,14 @@ impl Claim for DeletionsReachTheIsr {
         self.has_judged
     }
 
-    fn damaged(&mut self, _: usize) {
-        self.is_excused = true;
+    fn damaged(&mut self, server: usize) {
+        self.excused.insert(server);
     }
 
     fn told_among(&mut self, scene: &Scene<'_>, cluster: &Cluster<'_>, effect: &Effect) -> Verdict {
         let Effect::Reply { response: Response::DeleteRecords(response), .. } = effect else {
             return Ok(());
         };
-        if self.is_excused {
-            return Ok(());
-        }
 
         for topic in &response.topics {
             let Some(known) = scene.broker.image().topic(&topic.name) else { continue };
@@ -69,7 +68,8 @@ impl DeletionsReachTheIsr {
 
         for member in others.filter(|member| *member != scene.server) {
             let model = &cluster.models[member];
-            if model.damaged.contains(&log) || model.is_copy(log) {
+            if self.excused.contains(&member) || model.damaged.contains(&log) || model.is_copy(log)
+            {
                 continue;
             }
 

@@ -55,6 +55,8 @@ struct Fold {
     away: BTreeSet<i32>,
     configs: BTreeMap<ConfigOwner, BTreeMap<String, String>>,
     next_producer_id: i64,
+    /// The leader epoch of new partitions.
+    first_epoch: i32,
     credentials: BTreeMap<(String, Scram), Credential>,
     quotas: BTreeMap<(QuotaType, Entity), Rate>,
 }
@@ -240,11 +242,13 @@ impl Fold {
                 led.filter(|(leader, _)| *leader == broker.0).for_each(|(_, epoch)| *epoch += 1);
             }
             MetadataRecord::TopicCreated { id, name, replicas, configs } => {
-                let partitions = replicas.iter().map(|r| (self.first(r), 0)).collect();
+                let partitions =
+                    replicas.iter().map(|r| (self.first(r), self.first_epoch)).collect();
                 self.topics.insert(id, Topic { name, configs, partitions });
             }
             MetadataRecord::PartitionsAdded { id, replicas } => {
-                let more: Vec<(i32, i32)> = replicas.iter().map(|r| (self.first(r), 0)).collect();
+                let more: Vec<(i32, i32)> =
+                    replicas.iter().map(|r| (self.first(r), self.first_epoch)).collect();
                 if let Some(topic) = self.topics.get_mut(&id) {
                     topic.partitions.extend(more);
                 }
@@ -267,6 +271,13 @@ impl Fold {
             }
             MetadataRecord::Security(SecurityRecord::QuotaSet(entity, kind, rate)) => {
                 set(&mut self.quotas, (kind, entity), rate)
+            }
+            MetadataRecord::LeaderEpochsRaised(to) => {
+                self.first_epoch = to.0;
+
+                for (_, epoch) in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+                    *epoch = to.0.max(*epoch);
+                }
             }
             other => self.take_of_several(other),
         }
@@ -362,6 +373,7 @@ fn of_image(image: &MetadataImage) -> Fold {
         away: image.brokers().iter().filter(|(_, r)| !r.is_active()).map(|(id, _)| id.0).collect(),
         incarnations,
         next_producer_id: image.next_producer_id(),
+        first_epoch: image.safeguards().first_leader_epoch().0,
         credentials: image.security().credentials.clone(),
         quotas: quotas.collect(),
     }

@@ -16,6 +16,7 @@ pub mod high_watermark_never_falls;
 pub mod isr_among_replicas;
 pub mod isr_has_committed;
 pub mod keys_have_newest_values;
+pub(crate) mod last_copies_stay;
 pub mod last_stable_offset;
 pub mod latest_offset_is_committed;
 pub mod leaders_have_committed;

@@ -361,7 +361,7 @@ mod tests {
     #[test]
     fn every_broker_has_faults_and_few_have_damage() {
         let plans: Vec<Plan> =
-            (0..300).map(|seed| Plan::draw_cluster(seed, [3, 5][seed as usize % 2])).collect();
+            (0..1_000).map(|seed| Plan::draw_cluster(seed, [3, 5][seed as usize % 2])).collect();
         let mut named = std::collections::BTreeSet::new();
         for plan in &plans {
             let mut damaged = std::collections::BTreeSet::new();

@@ -23,11 +23,7 @@ pub(super) fn draw_damage(
     faults: &mut Vec<FaultPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x6461_6d61_6765);
-    let is_copied = |fault: &FaultPlan| fault.what.name() == "older copy";
-    let is_replaced = |fault: &FaultPlan| fault.what.name() == "disks replaced in turn";
-
-    let damages =
-        faults.iter().any(|fault| fault.what.damages() || is_copied(fault) || is_replaced(fault));
+    let damages = faults.iter().any(|fault| fault.what.loses_data());
     let is_complete =
         !faults.iter().any(|fault| fault.what.name() == "broker replaced under another id");
     if (damages || servers.iter().any(is_unsynced)) && is_complete && rng.percent(SURVIVES_PERCENT)
@@ -93,9 +89,7 @@ pub(super) fn draw_lost_tails(
 }
 
 fn loses_data(servers: &[ServerPlan], faults: &[FaultPlan]) -> bool {
-    let loses = |fault: &FaultPlan| fault.what.damages() || matches!(fault.what, Fault::Mistake(_));
-
-    faults.iter().any(loses) || servers.iter().any(is_unsynced)
+    faults.iter().any(|fault| fault.what.loses_data()) || servers.iter().any(is_unsynced)
 }
 
 fn is_unsynced(server: &ServerPlan) -> bool {

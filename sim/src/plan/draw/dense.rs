@@ -11,6 +11,7 @@ use super::outages::draw_outage;
 use super::{Scope, draw_early_end, draw_topics, set};
 use crate::plan::fault::Fault;
 use crate::plan::load_bursts::{Course, between};
+use crate::plan::mistake::Mistake;
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 
@@ -54,11 +55,24 @@ impl Plan {
         shorten_faults(rng, &mut plan);
 
         let has_outage = count > 1 && rng.percent(OUTAGE_PERCENT);
-        let outage = if has_outage { draw_outage(rng, &mut plan) } else { 0..0 };
+        let outage = match end_of_procedure(&plan) {
+            Some(end_ms) => 0..end_ms,
+            None if has_outage => draw_outage(rng, &mut plan),
+            None => 0..0,
+        };
         draw_bursts(rng, &mut plan, outage);
         plan.ends_early = draw_early_end(rng);
         plan
     }
+}
+
+/// Returns the time of the last step of a procedure with an absent broker. Earlier bursts would keep
+/// the others from getting ahead of that one.
+fn end_of_procedure(plan: &Plan) -> Option<u64> {
+    let steps = || plan.faults.iter().filter(|it| matches!(it.what, Fault::Mistake(_)));
+
+    steps().find(|it| matches!(it.what, Fault::Mistake(Mistake::Absence { .. })))?;
+    steps().map(|it| it.at_ms).max()
 }
 
 fn draw_scope(rng: &mut Rng) -> Scope {

@@ -57,9 +57,7 @@ impl Plan {
 
     /// Returns whether other brokers will have the records of a replaced disk.
     fn can_lose_a_disk(&self) -> bool {
-        let has_mistakes = self.faults.iter().any(|fault| matches!(fault.what, Fault::Mistake(_)));
-
-        self.servers.len() > 2 && !self.damages() && !has_mistakes
+        self.servers.len() > 2 && !self.faults.iter().any(|fault| fault.what.loses_data())
     }
 
     fn add_volume_faults(&mut self, rng: &mut Rng, dirs: u32) {

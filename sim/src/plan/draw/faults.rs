@@ -159,7 +159,7 @@ fn draw_disk_fault(rng: &mut Rng, kind: u64, (operations, ms, down_ms): (u64, u6
         18 => Fault::FailReads { server, one_in: 1 + rng.below(50), ms },
         19 => Fault::BetrayWrite { server, operations, elsewhere: false },
         20 => Fault::BetrayWrite { server, operations, elsewhere: true },
-        21 => Fault::RollBack { server, ms: ms * 2, down_ms },
+        21 => Fault::RollBack { server, ms: ms * 2, down_ms, is_silent: ms.is_multiple_of(2) },
         _ => Fault::Wipe { server, down_ms },
     }
 }

@@ -8,8 +8,7 @@ use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::guest::{GuestPlan, STALENESS_MS};
 
-/// Draws the guests. The release before an upgrade has no authorizer, and in a long plan the leases
-/// would be most of the work.
+/// Draws the guests. In a long plan the leases would be most of the work.
 pub(super) fn draw_guests(
     seed: u64,
     load_ms: u64,
@@ -17,10 +16,7 @@ pub(super) fn draw_guests(
     users: &mut Vec<UserPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x6775_6573_7473);
-    if servers.iter().any(|server| server.upgraded_at_ms > 0)
-        || load_ms > 120_000
-        || !rng.percent(25)
-    {
+    if load_ms > 120_000 || !rng.percent(25) {
         return;
     }
     for (user, least_ms) in [(None, 200), (Some("guest"), 40), (Some("guest2"), 80)] {

@@ -15,10 +15,7 @@ pub(super) fn draw_heartbeat_members(
 ) {
     let mut rng = Rng::new(seed ^ 0x6b69_7038_3438);
     let Some(Deeds::Operate(operator)) = users.first().map(|user| &user.does) else { return };
-    if servers.iter().any(|server| server.upgraded_at_ms > 0)
-        || load_ms > 120_000
-        || !rng.percent(45)
-    {
+    if load_ms > 120_000 || !rng.percent(45) {
         return;
     }
     let mut plan = HeartbeatMembersPlan {
@@ -43,6 +40,12 @@ pub(super) fn draw_heartbeat_members(
         None => plan.processes = rng.below(7).saturating_sub(3) as usize,
         visits => plan.visits = visits,
     }
+    if plan.visits.is_some() && rng.percent(30) {
+        let does = Deeds::Beat(HeartbeatMembersPlan { processes: 2, visits: None, ..plan.clone() });
+
+        users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });
+    }
+
     users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Beat(plan), login: None });
     let configs = [
         pair("group.consumer.session.timeout.ms", 3_000),

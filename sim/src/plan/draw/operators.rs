@@ -2,21 +2,20 @@
 //! changes of the voters, and mistakes. They are drawn from their own random numbers, so the rest
 //! of the plan is the same with and without them.
 
-use super::{CLOCKS_AGREE_MS, pair};
+use super::mistakes::draw_mistakes;
+use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::features::RELEASED_LEVELS;
 use crate::plan::load_bursts::between;
 use crate::plan::mistake::Mistake;
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;
-
-/// The error of a wrong clock in milliseconds: more than a week, which is how long records are
-/// kept.
-const DAYS_MS: i64 = 864_000_000;
+use crate::world::address::peer_address;
 
 /// The percentage of plans in which one broker has `quipu.durability=none`. The others do not know
 /// it.
-const UNSYNCED_PERCENT: u64 = 15;
+const UNSYNCED_PERCENT: u64 = 10;
 
 /// Adds operators' actions. `voters` are the brokers that vote, and `load_ms` is the length of the
 /// load in milliseconds.
@@ -28,30 +27,33 @@ pub(super) fn draw_operators(
     faults: &mut Vec<FaultPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x6f70_6572_6174_6f72);
-    // No broker may know which data a damaged disk has lost.
-    if !rng.percent(40) || faults.iter().any(|fault| fault.what.damages()) {
-        return;
-    }
-    if rng.percent(50) {
+    // Together with a damaged disk, another loss would often leave no majority.
+    let may_lose_data = !faults.iter().any(|fault| fault.what.damages());
+
+    if rng.percent(15) {
         servers.iter_mut().for_each(|server| server.starts_at_ms = rng.below(6_000));
     }
-    if rng.percent(30) {
+
+    if rng.percent(18) {
         upgrade_in_turn(&mut rng, load_ms, servers, faults);
     }
-    if rng.percent(15) {
+
+    if rng.percent(5) && may_lose_data {
         draw_replacement(&mut rng, (voters, load_ms), servers, users, faults);
+
         return faults.sort_by_key(|fault| fault.at_ms);
     }
-    match draw_mistake(&mut rng, voters, servers) {
-        Some((mistake, times)) => {
-            for _ in 0..times {
-                let at_ms = between(&mut rng, load_ms / 5, load_ms);
-                faults.push(FaultPlan { at_ms, what: Fault::Mistake(mistake.clone()) });
-            }
-        }
-        None => let_votes_change(&mut rng, voters, users),
+
+    let has_mistake = rng.percent(45);
+
+    if has_mistake {
+        faults.extend(draw_mistakes(&mut rng, voters, load_ms, servers, may_lose_data));
     }
-    if rng.percent(UNSYNCED_PERCENT) {
+
+    if rng.percent(35) && !faults.iter().any(|fault| needs_the_voters(&fault.what)) {
+        let_votes_change(&mut rng, voters, servers, users);
+    }
+    if rng.percent(UNSYNCED_PERCENT) && may_lose_data && !has_mistake {
         let server = rng.below(servers.len() as u64) as usize;
         servers[server].configs.push(pair("quipu.durability", "none"));
     }
@@ -64,9 +66,11 @@ fn upgrade_in_turn(
     servers: &mut [ServerPlan],
     faults: &mut Vec<FaultPlan>,
 ) {
+    let level = rng.pick(&RELEASED_LEVELS);
     let mut at_ms = rng.below(load_ms / 2);
     for (server, plan) in servers.iter_mut().enumerate() {
         plan.upgraded_at_ms = at_ms;
+        plan.upgraded_from = Some(level);
         faults.push(FaultPlan {
             at_ms,
             what: Fault::Stop { server, down_ms: 10 + rng.below(2_000) },
@@ -105,55 +109,39 @@ fn draw_replacement(
     users.push(UserPlan { drift_ppm: 0, off_ms: 0, does: Deeds::Replace(plan), login: None });
 }
 
-/// Draws a mistake, and how often it is made.
-fn draw_mistake(
+/// Returns whether a fault counts on the first voters, to outvote a disk or a flag.
+fn needs_the_voters(fault: &Fault) -> bool {
+    fault.loses_data()
+        || matches!(
+            fault,
+            Fault::Mistake(Mistake::ShorterList { .. } | Mistake::NeedlessRecovery { .. })
+        )
+}
+
+/// Lets the administrator remove voters, and add them or brokers that have joined.
+fn let_votes_change(
     rng: &mut Rng,
     voters: &[usize],
     servers: &mut [ServerPlan],
-) -> Option<(Mistake, u64)> {
-    let some = servers.len() as u64;
-    let server = rng.below(some) as usize;
-    let (down_ms, times) = (10 + rng.below(2_000), 1 + rng.below(3));
-    let mistake = match rng.below(5) {
-        0 => {
-            let every = rng.below(2_000) + 200;
-            let mark = pair("quipu.directory.mark.interval.ms", every);
-            servers.iter_mut().for_each(|server| server.configs.push(mark.clone()));
-            Mistake::OlderCopy {
-                server,
-                ms: between(rng, 500, 6_000),
-                down_ms,
-                runs: rng.percent(60),
-            }
-        }
-        1 if voters.len() > 1 => {
-            let lacks = voters[rng.below(voters.len() as u64) as usize];
-            Mistake::ShorterList { server, lacks, down_ms }
-        }
-        2 if servers.iter().all(|server| server.off_ms.abs() <= CLOCKS_AGREE_MS) => {
-            Mistake::WrongClock { server, by_ms: if rng.percent(70) { DAYS_MS } else { -DAYS_MS } }
-        }
-        3 if voters.len() > 2 => return Some((Mistake::ReplaceDisks { down_ms }, 1)),
-        _ => return None,
-    };
-    Some((mistake, times))
-}
+    users: &mut [UserPlan],
+) {
+    for (_, server) in servers.iter_mut().enumerate().filter(|(at, _)| !voters.contains(at)) {
+        server.configs.push(pair("quipu.join", peer_address(voters[0] + 1)));
+    }
 
-/// Lets the administrator remove voters and add them again.
-fn let_votes_change(rng: &mut Rng, voters: &[usize], users: &mut [UserPlan]) {
     for user in users {
         if let Deeds::Administer(plan) = &mut user.does {
             plan.votes_percent = 5 + rng.below(30);
-            plan.voters = voters.iter().map(|at| *at as i32 + 1).collect();
+            plan.voters = (1..=servers.len() as i32).collect();
         }
     }
 }
 
 #[test]
-fn operators_act_only_without_disk_damage() {
+fn operators_lose_data_only_without_disk_damage() {
     let plans: Vec<_> = (0..200).map(|seed| crate::plan::Plan::draw_cluster(seed, 3)).collect();
     let errs = |plan: &&crate::plan::Plan| {
-        plan.faults.iter().any(|fault| matches!(fault.what, Fault::Mistake(_)))
+        plan.faults.iter().any(|fault| matches!(&fault.what, Fault::Mistake(it) if it.loses_data()))
     };
     let count = plans.iter().filter(errs).count();
     assert!((20..80).contains(&count), "{count} of 200");

@@ -23,11 +23,7 @@ pub(super) fn draw_share_workers(
         if let Deeds::Operate(plan) = &user.does { Some(&plan.topics) } else { None }
     });
     let topics: Vec<String> = made.flatten().map(|topic| topic.name.clone()).collect();
-    if topics.is_empty()
-        || servers.iter().any(|server| server.upgraded_at_ms > 0)
-        || load_ms > 120_000
-        || !rng.percent(40)
-    {
+    if topics.is_empty() || load_ms > 120_000 || !rng.percent(40) {
         return;
     }
     let mut configs = vec![

@@ -2,6 +2,8 @@
 //! of the same seed without them, except that uploads trigger faults, that a single broker may lose
 //! metadata, and that clocks mostly agree where there are transactions.
 
+use quipu_core::cluster::features::FeatureLevel;
+
 use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::bucket::BucketFaults;
@@ -19,8 +21,8 @@ impl Plan {
     pub fn with_tiering(mut self) -> Plan {
         let mut rng = Rng::new(self.seed ^ 0x0074_6965_7273);
 
-        // The previous release refuses tiered topics.
-        let tiers = self.servers.iter().all(|server| server.upgraded_at_ms == 0);
+        // Older releases refuse tiered topics.
+        let tiers = self.first_level() >= FeatureLevel::REMOTE_STORAGE;
         let has_transactions = self.users.iter().any(|it| matches!(it.does, Deeds::Process(_)));
         let copies = !tiers || rng.percent(70) || has_transactions;
 
@@ -45,7 +47,8 @@ impl Plan {
         if goes_back {
             let at_ms = rng.below(self.load_ms / 2);
             let ms = between(&mut rng, self.load_ms / 10, self.load_ms / 2);
-            let what = Fault::RollBack { server: 0, ms, down_ms: between(&mut rng, 10, 2_000) };
+            let down_ms = between(&mut rng, 10, 2_000);
+            let what = Fault::RollBack { server: 0, ms, down_ms, is_silent: rng.percent(50) };
             self.faults.push(FaultPlan { at_ms, what });
         }
         if has_transactions && rng.percent(85) {

@@ -57,7 +57,7 @@ impl Plan {
         self
     }
 
-    fn has_user(&self, is: impl Fn(&Deeds) -> bool) -> bool {
+    pub(crate) fn has_user(&self, is: impl Fn(&Deeds) -> bool) -> bool {
         self.users.iter().any(|user| is(&user.does))
     }
 
@@ -176,6 +176,8 @@ impl Tuner {
             configs.extend(self.number("replica.fetch.wait.max.ms", 50, 500));
             configs.extend(self.number("replica.socket.timeout.ms", 600, 5_000));
             configs.extend(self.number("replica.fetch.backoff.ms", 10, 400));
+            configs.extend(self.number("quipu.scrub.interval.ms", 2_000, 30_000));
+            configs.extend(self.number("quipu.scrub.bytes.per.second", 100_000, 10_000_000));
             configs.extend(self.number(
                 "replica.high.watermark.checkpoint.interval.ms",
                 100,

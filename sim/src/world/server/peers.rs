@@ -5,7 +5,7 @@ use quipu_core::broker::interface::Input;
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::frame;
 use quipu_core::peer::handshake::PeerIdentity;
-use quipu_core::peer::message::{Channel, PeerMessage};
+use quipu_core::peer::message::{Channel, FromController, PeerMessage};
 use quipu_core::quorum::messages::{Body, Message, QuorumAnswer};
 
 use super::{Around, Server};
@@ -112,6 +112,10 @@ impl Server {
             .watch
             .trace
             .say(now, || format!("broker {me} receives from {}: {}", from + 1, words(&message)));
+        if let PeerMessage::FromController(FromController::NotRegistered(why)) = &message {
+            self.must_inherit |= why.contains("min.insync.replicas");
+        }
+
         self.step(around, [Input::Peer { from: BrokerId(from as i32 + 1), message }]);
     }
 

@@ -1,6 +1,7 @@
 //! Starts a broker, with its own configs or with a list of voters that lacks one.
 
 use quipu_core::broker::interface::Input;
+use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::{BrokerConfig, Durability};
 use quipu_core::storage::log_dirs::LogDirs;
@@ -10,6 +11,15 @@ use super::{Around, Server, Started};
 use crate::claims::connections;
 use crate::plan::settings;
 use crate::world::process::Process;
+
+/// The flags with which an operator starts a broker.
+#[derive(Default)]
+pub(in crate::world) struct Flags {
+    pub(in crate::world) recover_quorum: bool,
+    /// This one is dropped after a start that succeeds.
+    pub(in crate::world) restored: bool,
+    pub(in crate::world) salvage: Vec<String>,
+}
 
 impl Server {
     /// Returns the id for a data directory that is created now.
@@ -43,7 +53,7 @@ impl Server {
 
         let config = BrokerConfig::new(settings(&configs));
         let supports = match around.queue.now() < self.upgraded_at_ms * 1000 {
-            true => FeatureLevel::FIRST,
+            true => self.first_level,
             false => FeatureLevel::NEWEST,
         };
         let options = self.store_options(&config);
@@ -61,11 +71,13 @@ impl Server {
             }
         };
         self.refused = None;
+        self.flags.restored = false;
         self.volumes.opened(&found);
         self.look_for_betrayal(around.watch);
         around.watch.started(self.id, &self.disk, &found);
         let process = Process::new(config, supports, self.rng.bits(), dirs, found);
-        let broker = process.broker.within(self.limits.bounds);
+        let start = StartOptions { recover_quorum: self.flags.recover_quorum, new_cluster: false };
+        let broker = process.broker.within(self.limits.bounds).started_with(start);
         let claims = connections::all(quota_window_ms(&configs));
         self.process =
             Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
@@ -80,6 +92,8 @@ impl Server {
         StoreOptions {
             synced: self.is_synced,
             rescan: self.rescans,
+            restored: self.flags.restored,
+            salvage: self.flags.salvage.clone(),
             lanes: self.volumes.draw_lanes(config),
             replaced_dirs: self.volumes.replaced.clone(),
             batches_at_once: self.batches_at_once,

@@ -129,6 +129,7 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
         "no simulated operator switches tiering off",
         &["remote.log.copy.disable", "remote.log.delete.on.disable"],
     ),
+    ("the recoveries of the quorum set it", &["quipu.cleanup.paused"]),
     ("simulated clients push no metrics", &["telemetry.max.bytes"]),
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
     (
