@@ -312,8 +312,11 @@ impl World {
                 self.with_user(user, |user, outside| user.happen(outside, what));
             }
             Event::ServerStarts { .. } | Event::Server { .. } | Event::User { .. } => {}
+            // A broker that has lost metadata relies on fresh log ends, as TCP gives them: no
+            // connection repeats what an earlier process has read.
             Event::Echo { server, only_in, from, frame }
                 if self.phase == Phase::Load
+                    && !self.watch.metadata.forgot[server]
                     && self.servers[server].is_up()
                     && only_in.is_none_or(|life| life == self.servers[server].life) =>
             {
