@@ -114,7 +114,7 @@ fn receive_flushed(
 }
 
 fn receive_quorum(parts: &mut Parts, step: &mut StepContext, from: BrokerId, message: Message) {
-    if matches!(message.body, Body::Question(QuorumRequest::Fetch(_))) {
+    if matches!(message.body, Body::Question(QuorumRequest::Fetch(_) | QuorumRequest::Vote(_))) {
         tell_leader_address(parts, step, from);
     }
 
