@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::peer::frame::KEEP_ALIVE;
 use quipu_core::peer::handshake::{Hello, Reception, SPEAKS, newest_read, validate_welcome};
 use quipu_core::peer::message::Channel;
@@ -100,7 +101,9 @@ impl Dialer<'_> {
     /// one. The link uses the older version from now on.
     fn falls_back_to_older(&mut self, refusal: &str) -> bool {
         let older = newest_read(refusal).filter(|version| *version < self.protocol);
-        let older = older.filter(|_| self.channel == Channel::Control);
+        let has_records = |version: &u16| *version >= FeatureLevel::WINDOWS.oldest_protocol();
+        let older =
+            older.filter(|version| self.channel == Channel::Control || has_records(version));
         self.protocol = older.unwrap_or(self.protocol);
         older.is_some()
     }
