@@ -132,8 +132,9 @@ impl World {
         }
     }
 
-    /// Handles a broker that refuses to start. This is allowed if more than single partitions were damaged,
-    /// or if a disk operation failed during the start. So is a wrong `--salvage`, which the operator drops.
+    /// Handles a broker that refuses to start. This is allowed if more than single partitions were
+    /// damaged, if a disk operation failed during the start, or for a wrong `--salvage`, which the
+    /// operator then drops.
     fn refused(&mut self, id: usize, why: &str) {
         self.look_for_betrayal(id);
         let salvage = &mut self.servers[id].flags.salvage;

@@ -1,5 +1,4 @@
-//! Carries out the mistakes of operators. All claims still hold: only records that were on a single
-//! disk may be lost.
+//! Carries out the mistakes of operators. They excuse only what the disks lose by them.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -144,7 +143,7 @@ impl World {
 
         self.watch.metadata.recovers_from(recovering);
 
-        // Lost metadata may have moved the logs of the others. Those are set aside then, and not served.
+        // Lost metadata may have moved the logs of the others. Those are only set aside then.
         if self.watch.metadata.torn {
             for server in
                 (0..self.servers.len()).filter(|at| *at != recovering && !lost.contains(at))
