@@ -1,4 +1,5 @@
-//! Carries out the mistakes of operators. They excuse only what the disks lose by them.
+//! Carries out the mistakes of operators. They excuse what the disks lose by them. After a restore
+//! of all backups or a recovery on a stale voter, records must be kept (S39), but need not be served.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;

@@ -1,6 +1,6 @@
 //! S39: no broker destroys the last intact copy of a committed record.
 //!
-//! The claim has no excuse. It searches the bytes of all disks before each fault that destroys data,
+//! No damage ends it. It searches the bytes of all disks before each fault that destroys data,
 //! and at the end. Any file counts, also one that is set aside. S23, S28 and T1 judge retention,
 //! compaction and uploads.
 
