@@ -92,6 +92,18 @@ fn log_without_a_directory_begins_anew() {
 }
 
 #[test]
+fn log_that_was_made_anew_has_not_lost_the_records_of_the_removed_one() {
+    let disk = stopped(1);
+    let (mut store, _) = open(&disk);
+    for op in [StoreOp::Remove { log: LOG }, create(LOG), append(0, 100)] {
+        run(&mut store, vec![op]);
+    }
+
+    let (_, found) = salvage(&disk, "orders-3").expect("starts");
+    assert_eq!((found.logs[0].end, found.lost_ends.get(&LOG)), (Offset(1), None));
+}
+
+#[test]
 fn log_without_segments_keeps_its_truncated_records() {
     let disk = stopped(1);
     disk.flip(&segment(0), 2 * batch_bytes() + 80, 0);

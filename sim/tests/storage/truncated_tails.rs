@@ -64,6 +64,21 @@ fn damaged_tail_is_kept_and_found_again() {
 }
 
 #[test]
+fn damaged_tail_stays_in_an_offline_log_without_room_to_keep_it() {
+    let disk = crashed();
+    disk.flip(FIRST, position(1) + 100, 0);
+    let segment = disk.contents(FIRST);
+
+    disk.set_room(Some(disk.used() + BATCH_BYTES as u64));
+    let damage = open(&disk).1.logs.remove(0).damage.expect("the log is offline");
+    assert!(damage.contains("Free some space"), "{damage}");
+    assert_eq!(disk.contents(FIRST), segment);
+
+    disk.set_room(None);
+    assert_eq!(summary(&disk), Some((1, 5, TailKind::Damaged)));
+}
+
+#[test]
 fn only_an_unfinished_last_batch_counts_as_torn() {
     let unfinished = crashed();
     zero(&unfinished, position(4) + 200, position(5));

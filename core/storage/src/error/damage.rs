@@ -51,6 +51,12 @@ pub enum LogDamage {
         /// What is wrong with the batch.
         defect: BatchDefect,
     },
+    /// The log would be truncated after this damage, but the disk has no room to keep the bytes.
+    #[error(
+        "{0}, and the disk has no room to set the later records aside. Free some space, and \
+             restart the broker"
+    )]
+    NoRoomForTail(Box<LogDamage>),
     /// A segment does not begin where the previous one ends.
     #[error("the log {dir} ends at offset {end}, the next segment begins at {next}")]
     MissingOffsets {

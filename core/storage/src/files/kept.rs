@@ -30,7 +30,7 @@ pub fn find_all<D: Disk>(disk: &D) -> DiskResult<Vec<KeptRecords>> {
     let is_own = |name: &String| log_of(name).is_some() || is_tail(name);
     let names = disk.list("")?.into_iter().map(|(name, _)| name);
 
-    find(disk, &names.filter(is_own).collect())
+    find(disk, BTreeSet::from_iter(names.filter(is_own)).iter())
 }
 
 /// Removes what [`find_all`] has found. The directory of a log keeps a name that tells a start
@@ -43,7 +43,10 @@ pub fn remove<D: Disk>(disk: &D, kept: &KeptRecords) -> DiskResult<()> {
 }
 
 /// Finds what is set aside under these names in the root of a log directory.
-pub(crate) fn find<D: Disk>(disk: &D, places: &BTreeSet<String>) -> DiskResult<Vec<KeptRecords>> {
+pub(crate) fn find<'a, D: Disk>(
+    disk: &D,
+    places: impl Iterator<Item = &'a String>,
+) -> DiskResult<Vec<KeptRecords>> {
     let mut found = Vec::new();
 
     for place in places {

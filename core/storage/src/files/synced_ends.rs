@@ -67,6 +67,14 @@ pub(crate) fn write<D: Disk>(disk: &D, writes: Vec<SlotWrite<D>>) -> DiskResult<
     }
 }
 
+/// Reads up to where a log was synced, if the file says so.
+pub(crate) fn stored_end<D: Disk>(disk: &D, log: LogId) -> DiskResult<Option<Offset>> {
+    let stored = checksummed_file::read_whole(disk, names::SYNCED_ENDS)?.unwrap_or_default();
+    let entries = (0..stored.len() / SLOT_BYTES).filter_map(|slot| decode(&stored, slot));
+
+    Ok(entries.filter(|(of, _)| *of == log).map(|(_, synced)| synced.end).max())
+}
+
 impl<D: Disk> SyncedEnds<D> {
     pub(crate) fn empty(disk: D) -> SyncedEnds<D> {
         SyncedEnds {

@@ -57,27 +57,31 @@ impl Holes {
     }
 
     /// Truncates each segment where its hole begins, and keeps what follows. `dirs` are the
-    /// directories of the logs.
+    /// directories of the logs. Returns false if the disk had no room for some of that.
     pub(crate) fn truncate<D: Disk>(
         self,
         disk: &D,
         dirs: &BTreeMap<LogId, String>,
-    ) -> DiskResult<()> {
+    ) -> DiskResult<bool> {
+        let mut are_all_kept = true;
+
         for ((log, base), hole) in self.found {
             let path = names::file(&dirs[&log], base, FileKind::Log);
             let file = disk.open(&path)?;
 
-            truncated_tails::keep(
+            let tail = truncated_tails::keep(
                 disk,
                 &dirs[&log],
                 hole.next,
                 &[FileRange { path, from: hole.to, to: None }],
                 None,
             )?;
+            are_all_kept &= tail.is_none_or(|tail| tail.file.is_some());
+
             disk.set_len(&file, hole.from)?;
             disk.sync(&[file], &[])?;
         }
 
-        Ok(())
+        Ok(are_all_kept)
     }
 }

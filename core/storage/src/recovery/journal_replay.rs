@@ -18,8 +18,10 @@ const MAX_SEARCHED: usize = 16;
 /// The journals whose appends are in their segments.
 #[derive(Default)]
 pub(crate) struct Replayed {
-    /// Their files.
-    files: Vec<String>,
+    /// Their files, each with the number of its journal.
+    files: Vec<(u32, String)>,
+    /// Whether they have the only copy of some appends, which the disk had no room to set aside.
+    has_only_copy: bool,
     /// For some journals, a file in which synced frames follow an invalid one. They were not
     /// replayed.
     damaged: BTreeMap<u32, String>,
@@ -44,7 +46,12 @@ impl Replayed {
             kept.push(name);
         }
 
-        self.files.iter().try_for_each(|name| checksummed_file::remove_if_there(disk, name))?;
+        for (journal, file) in &self.files {
+            if self.has_only_copy && self.damaged.get(journal) != Some(file) {
+                kept::rename(disk, file, &names::damaged_journal(*journal))?;
+            }
+            checksummed_file::remove_if_there(disk, file)?;
+        }
         disk.sync(&[], &[""])?;
         Ok(self.has_damage().then(|| kept.join(" and ")))
     }
@@ -74,12 +81,12 @@ pub(crate) fn replay<D: Disk>(
             if has_later_frame(&rest, generation) {
                 replayed.damaged.insert(journal, name.clone());
             }
-            replayed.files.push(name);
+            replayed.files.push((journal, name));
         }
     }
 
     sync_all(disk, &mut files)?;
-    holes.truncate(disk, dirs)?;
+    replayed.has_only_copy = !holes.truncate(disk, dirs)?;
     Ok(replayed)
 }
 

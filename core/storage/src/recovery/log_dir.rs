@@ -88,8 +88,11 @@ fn recover<D: Disk>(
     let (mut point, rescan) = load_point(&disk, &options)?;
     let is_copy = check_origin(&disk, &options)?;
 
+    let gone = removed_since(&root, &point);
+    let entries: Vec<&LogPoint> = point.logs.iter().filter(|it| !gone.contains(&it.log)).collect();
+    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &entries)?;
+
     // Elections must compare a salvaged log with the other replicas, as after a crash.
-    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point)?;
     if !salvaged.is_empty() && point.ending == Ending::InOrder {
         point.ending = Ending::Killed;
     }
@@ -110,7 +113,7 @@ fn recover<D: Disk>(
     let removals = removed(&root).map(|(_, n)| n).max().unwrap_or(0).max(point.removals);
     let shared = SharedLogs::new(disk, options.max_open_files.max(1), options.index_cache_bytes);
 
-    *write(&shared.kept) = std::mem::take(&mut root.kept);
+    root.kept.iter().for_each(|place| shared.note_kept(place));
 
     let mut store = Store::new(shared, options);
     store.point = SharedPoint::new(removals, store.options.lanes);
@@ -263,11 +266,15 @@ fn removed(root: &Root) -> impl Iterator<Item = (LogId, u64)> + '_ {
     root.deleted.iter().map(|(log, n, _)| (*log, *n)).chain(root.aside.iter().copied())
 }
 
-/// Returns every log that has a directory or an entry in the recovery point, with both. Entries of
-/// logs that were removed after the recovery point was written are ignored.
+/// Returns the logs that were removed after the recovery point was written. Its entries for them
+/// describe records that the broker no longer has to have.
+fn removed_since(root: &Root, point: &RecoveryPoint) -> BTreeSet<LogId> {
+    removed(root).filter(|(_, n)| *n > point.removals).map(|(log, _)| log).collect()
+}
+
+/// Returns every log that has a directory or a current entry in the recovery point, with both.
 fn pair(root: &Root, point: RecoveryPoint) -> Vec<(LogId, Option<String>, Option<LogPoint>)> {
-    let removed: BTreeSet<LogId> =
-        removed(root).filter(|(_, n)| *n > point.removals).map(|(log, _)| log).collect();
+    let removed = removed_since(root, &point);
     let mut points: BTreeMap<LogId, LogPoint> =
         point.logs.into_iter().filter(|p| !removed.contains(&p.log)).map(|p| (p.log, p)).collect();
     let mut all: Vec<(LogId, Option<String>, Option<LogPoint>)> = Vec::new();

@@ -9,7 +9,7 @@ use crate::disk::Disk;
 use crate::error::LogDamage;
 use crate::error::{Refusal, SalvageRefusal};
 use crate::files::names;
-use crate::files::recovery_point::{self, RecoveryPoint};
+use crate::files::recovery_point::{self, LogPoint};
 use crate::ops::SyncedEnd;
 
 /// A log to salvage.
@@ -59,26 +59,27 @@ impl Salvage {
 }
 
 /// Returns the logs of these partitions, each given as `topic-partition` or
-/// `topic-partition:offset`. `dirs` has the directories that exist.
+/// `topic-partition:offset`. `dirs` has the directories that exist, and `entries` what the recovery
+/// point says about the logs that were not removed since.
 ///
 /// # Errors
 /// A name is not that of a partition with a log here.
 pub(crate) fn named_logs(
     partitions: &[String],
     dirs: &BTreeMap<LogId, String>,
-    point: &RecoveryPoint,
+    entries: &[&LogPoint],
 ) -> Result<BTreeMap<LogId, Salvage>, Refusal> {
     let mut logs = BTreeMap::new();
 
     for argument in partitions {
         let (name, from) = parse(argument);
 
-        let mut known = dirs.iter().chain(point.logs.iter().map(|entry| (&entry.log, &entry.dir)));
+        let mut known = dirs.iter().chain(entries.iter().map(|entry| (&entry.log, &entry.dir)));
         let Some((log, _)) = known.find(|(log, dir)| is_named(name, **log, dir)) else {
             return Err(Refusal::UnknownSalvage { name: name.to_string() });
         };
 
-        let entry = point.logs.iter().find(|entry| entry.log == *log);
+        let entry = entries.iter().find(|entry| entry.log == *log);
         let epoch =
             entry.and_then(|entry| entry.epochs.last()).map_or(LeaderEpoch(0), |last| last.epoch);
         let start = entry.map_or(Offset(0), |entry| entry.start);

@@ -11,6 +11,7 @@ use crate::error::LogDamage;
 use crate::error::SalvageRefusal;
 use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::Witness;
+use crate::files::synced_ends;
 use crate::files::truncated_tails::{self, FileRange};
 use crate::ops::{EpochStart, TailKind, TruncatedTail};
 use crate::recovery::error::RecoveryError;
@@ -83,10 +84,8 @@ pub(crate) fn scan<D: Disk>(
         // Bytes that were synced count as damaged, whatever they look like.
         let kind = found.salvage.is_some().then_some(TailKind::Damaged);
         scanned.truncated = scanned.keep_tail(&store.shared.disk, dir, files, from, kind)?;
-        if let (Some(salvage), Some(TruncatedTail { file: None, .. })) =
-            (&found.salvage, &scanned.truncated)
-        {
-            return Err(salvage.refusal(SalvageRefusal::NoRoomForCopy(damage)).into());
+        if let Some(tail) = scanned.truncated.as_ref().filter(|tail| tail.file.is_none()) {
+            check_unkept_tail(&store.shared.disk, found, tail, damage)?;
         }
 
         // Later segments go before the torn end is truncated: they would seem to follow the
@@ -101,6 +100,29 @@ pub(crate) fn scan<D: Disk>(
 
     make_durable(store, dir, touched, found.clean)?;
     index_left(store, found, dir, scanned)
+}
+
+/// Checks that a tail may be truncated although the disk has no room for a copy. Only what a crash
+/// leaves of unsynced writes may.
+fn check_unkept_tail<D: Disk>(
+    disk: &D,
+    found: &FoundLog,
+    tail: &TruncatedTail,
+    damage: LogDamage,
+) -> Result<(), RecoveryError> {
+    if let Some(salvage) = &found.salvage {
+        return Err(salvage.refusal(SalvageRefusal::NoRoomForCopy(damage)).into());
+    }
+
+    let has_synced_batches = match tail.kind {
+        TailKind::Torn => false,
+        TailKind::Holed => synced_ends::stored_end(disk, found.log)? > Some(tail.from),
+        TailKind::Damaged | TailKind::Diverged => true,
+    };
+    if has_synced_batches {
+        return Err(LogDamage::NoRoomForTail(Box::new(damage)).into());
+    }
+    Ok(())
 }
 
 /// A segment file whose contents from `from` to `to`, or whose length, may not be durable. The file

@@ -22,8 +22,8 @@ pub(crate) struct SharedLogs<D: Disk> {
     pub(crate) indexes: Cache<Arc<Indexes>>,
     /// The offset at which a read has last met damage in each log.
     pub(crate) unreadable: Arc<RwLock<BTreeMap<LogId, Offset>>>,
-    /// The names in the root under which records may be set aside.
-    pub(crate) kept: Arc<RwLock<BTreeSet<String>>>,
+    /// The names in the root under which records may be set aside, and how often each was noted.
+    kept: Arc<RwLock<BTreeMap<String, u64>>>,
 }
 
 impl<D: Disk> Clone for SharedLogs<D> {
@@ -57,13 +57,20 @@ impl<D: Disk> SharedLogs<D> {
 
     /// Notes that records are set aside under a name in the root.
     pub(crate) fn note_kept(&self, place: &str) {
-        write(&self.kept).insert(place.to_owned());
+        *write(&self.kept).entry(place.to_owned()).or_default() += 1;
     }
 
-    /// Lists the records that are set aside.
+    /// Lists the records that are set aside, and forgets the names that have none any more.
     pub(crate) fn list_kept(&self) -> DiskResult<Vec<KeptRecords>> {
         let places = read(&self.kept).clone();
-        kept::find(&self.disk, &places)
+        let found = kept::find(&self.disk, places.keys())?;
+        let in_use: BTreeSet<&str> =
+            found.iter().filter_map(|kept| kept.path.split('/').next()).collect();
+
+        // Another lane may have set records aside meanwhile.
+        write(&self.kept)
+            .retain(|place, notes| in_use.contains(&**place) || places.get(place) != Some(notes));
+        Ok(found)
     }
 
     /// Adds a log.
