@@ -69,7 +69,8 @@ pub(crate) fn set_first_feature_level(
     let protocol = metadata.supports().oldest_protocol();
     let is_current =
         |voter: &BrokerId| *voter == metadata.me() || lifecycle.peers().reads(*voter, protocol);
-    if metadata.config().voters.keys().all(is_current) && lifecycle.peers().all_read(protocol) {
+    let has_older_peer = lifecycle.peers().first_below(protocol).is_some();
+    if metadata.config().voters.keys().all(is_current) && !has_older_peer {
         raise_feature_level(metadata, controller, logs, step);
     }
 }

@@ -25,8 +25,8 @@ impl PeerIdentities {
         self.newest.values().filter(move |peer| peer.protocol >= protocol).map(|peer| peer.id)
     }
 
-    /// Returns whether all brokers that have shaken hands support this version of the protocol.
-    pub(crate) fn all_read(&self, protocol: u16) -> bool {
-        self.newest.values().all(|peer| peer.protocol >= protocol)
+    /// Returns a broker that has shaken hands, and does not support this version of the protocol.
+    pub(crate) fn first_below(&self, protocol: u16) -> Option<BrokerId> {
+        self.newest.values().find(|peer| peer.protocol < protocol).map(|peer| peer.id)
     }
 }

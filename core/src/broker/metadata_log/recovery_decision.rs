@@ -12,8 +12,10 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::heartbeats::fence_together;
+use crate::cluster::image::MetadataImage;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
+use crate::config::BrokerConfig;
 use crate::ids::LeaderEpoch;
 use crate::quorum::Quorum;
 use crate::replica::divergence::OffsetAndEpoch;
@@ -23,7 +25,8 @@ use crate::storage::ops::{StateFile, StoreOp};
 /// Absent nodes may have gone further, and would take new records for their own in the same epoch.
 const SKIPPED_EPOCHS: i32 = 10_000;
 /// The producer ids that a recovery skips. Lost metadata may have given them out, and the batches of
-/// a second producer with such an id would pass for duplicates.
+/// a second producer with such an id would pass for duplicates. Ids also grow with the clock, but
+/// that may be wrong.
 const SKIPPED_PRODUCER_IDS: i64 = 1 << 32;
 
 /// A leader epoch beyond this one is damage, which no checksum covers.
@@ -125,21 +128,37 @@ pub(super) fn records(
         },
     ];
 
-    if image.level() >= FeatureLevel::SAFEGUARDS {
-        let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();
-        let epochs = image.partitions().map(|(.., state)| state.leader_epoch);
-        let newest = epochs.fold(of_logs.max(image.safeguards().first_leader_epoch()), Ord::max);
+    records.extend(safeguards(image, metadata.config(), of_logs));
+    records
+}
 
-        records.extend(fence_together(&ControllerView { image, config: metadata.config() }, &runs));
-        records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest)));
+/// Returns the records that protect the logs from metadata that may be older than they are. They
+/// need feature level 14, which all nodes that run support.
+fn safeguards(
+    image: &MetadataImage,
+    config: &BrokerConfig,
+    epoch_of_logs: LeaderEpoch,
+) -> Vec<MetadataRecord> {
+    let level = FeatureLevel::SAFEGUARDS;
+    let raise = (image.level() < level).then_some(MetadataRecord::FeatureLevelRaised { level });
+    let mut image = image.clone();
 
-        // A longer retention may be among the changes that are lost.
-        records.push(MetadataRecord::ConfigSet {
-            of: ConfigOwner::Cluster,
-            name: "quipu.cleanup.paused".into(),
-            value: Some("true".into()),
-        });
-    }
+    raise.iter().for_each(|record| image.apply(record));
+
+    let runs: Vec<_> = image.brokers().iter().map(|(id, it)| (*id, it.incarnation)).collect();
+    let epochs = image.partitions().map(|(.., state)| state.leader_epoch);
+    let newest = epochs.fold(epoch_of_logs.max(image.safeguards().first_leader_epoch()), Ord::max);
+    let mut records = Vec::from_iter(raise);
+
+    records.extend(fence_together(&ControllerView { image: &image, config }, &runs));
+    records.push(MetadataRecord::LeaderEpochsRaised(beyond(newest)));
+
+    // A longer retention may be among the changes that are lost.
+    records.push(MetadataRecord::ConfigSet {
+        of: ConfigOwner::Cluster,
+        name: "quipu.cleanup.paused".into(),
+        value: Some("true".into()),
+    });
     records
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata_log::driver::drive_quorum;
-use crate::broker::metadata_log::recovery_state::{Recovery, may_recover};
+use crate::broker::metadata_log::recovery_state::{Obstacle, Recovery, may_recover};
 use crate::broker::metadata_log::stored_snapshots::Kept;
 use crate::broker::metadata_log::{recovery_decision, snapshots};
 use crate::broker::partitions::logs::Logs;
@@ -41,7 +41,8 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext) {
     survey.nodes.retain(|_, (at, _)| now < at.after_ms(fresh_ms));
     survey.nodes.insert(metadata.me(), (now, own));
 
-    for node in lifecycle.peers().reading(FeatureLevel::SAFEGUARDS.oldest_protocol()) {
+    let protocol = FeatureLevel::SAFEGUARDS.oldest_protocol();
+    for node in lifecycle.peers().reading(protocol) {
         send(step, node, RecoveryMessage::DescribeNode);
     }
     if now < survey.until || metadata_log.snapshots.on_its_way.is_some() {
@@ -50,7 +51,11 @@ pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext) {
 
     let nodes: BTreeMap<BrokerId, NodeState> =
         survey.nodes.iter().map(|(id, (_, state))| (*id, *state)).collect();
-    if let Err(obstacle) = may_recover(metadata.me(), quorum.voters(), &nodes) {
+    let verdict = match lifecycle.peers().first_below(protocol) {
+        Some(node) => Err(Obstacle::OlderRelease(node)),
+        None => may_recover(metadata.me(), quorum.voters(), &nodes),
+    };
+    if let Err(obstacle) = verdict {
         if survey.obstacle.replace(obstacle) != Some(obstacle) && own.is_told_to_recover {
             step.warn(format!("--recover-quorum leaves the quorum as it is: {obstacle}"));
         }
