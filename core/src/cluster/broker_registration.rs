@@ -45,8 +45,9 @@ pub struct RegistrationRequest {
 /// registration (Kafka: `ClusterControlManager.registerBroker`).
 ///
 /// If another run with the same id is alive, the request is refused, unless both have the same data
-/// directory. Two processes cannot have one directory open, so in that case the older run has ended
-/// and there is no need to wait for its session (Kafka waits).
+/// directory and the same address. Two processes cannot share those, so in that case the older run
+/// has ended and there is no need to wait for its session (Kafka waits). At another address, the
+/// directory may be a copy that runs beside its original.
 pub fn register(
     view: &ControllerView<'_>,
     liveness: &mut Liveness,
@@ -63,10 +64,13 @@ pub fn register(
         }
 
         let other_disk = before.directory.is_some_and(|d| d != request.directory);
-        if other_disk && liveness.lives(request.broker, before.incarnation, now) {
+        let other_address = before.peer.as_ref().is_some_and(|peer| *peer != request.peer);
+        if (other_disk || other_address) && liveness.lives(request.broker, before.incarnation, now)
+        {
             let why = format!(
                 "Another broker is registered with id {} and is alive. If this one was given a \
-                 new data directory, try again when the session of the other one has ended.",
+                 new data directory or address, try again when the session of the other one has \
+                 ended.",
                 request.broker
             );
             return Err((ErrorCode::DUPLICATE_BROKER_REGISTRATION, why));
@@ -180,7 +184,8 @@ fn check_controller(view: &ControllerView<'_>, node: BrokerId) -> Result<(), Con
 /// # Errors
 /// Fails if the broker is not registered, or if no other replica may lead one of its partitions:
 /// the records that only it has would be lost without need. (Kafka keeps it as the last in-sync
-/// replica, and lets it lead when it comes back, on any disk.)
+/// replica, and lets it lead when it comes back, on any disk.) Also fails if the cluster's retention
+/// would be shorter without it.
 pub fn unregister(
     view: &ControllerView<'_>,
     broker: BrokerId,
@@ -206,6 +211,10 @@ pub fn unregister(
 
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
+
+    view.image
+        .check_retention_without(&[broker])
+        .map_err(|why| (ErrorCode::INVALID_REQUEST, why.to_string()))?;
 
     let mut records = view.leave(broker, Some(Lost::All(broker)));
     records

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{Configs, MetadataImage};
 use crate::cluster::records::ConfigOwner;
 use crate::config::topic_defaults::{self, Safer};
@@ -14,6 +15,19 @@ const BROKERS_SHOWN: usize = 10;
 
 /// The values of one setting, each with some of the brokers that have it.
 type Values = BTreeMap<String, BTreeSet<BrokerId>>;
+
+/// The reason why brokers must not leave: they alone have the default that keeps the most records.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "The cluster's {name} would change from '{now}' to '{then}', which the remaining brokers set, \
+     and more records would be deleted. Choose a value for all brokers first: `quipu kafka \
+     kafka-configs --entity-type brokers --entity-default --alter --add-config {name}=VALUE`."
+)]
+pub struct RetentionWouldFall {
+    name: &'static str,
+    now: String,
+    then: String,
+}
 
 impl MetadataImage {
     /// Returns the settings that apply on a broker with these static and dynamic configs of its own,
@@ -40,10 +54,11 @@ impl MetadataImage {
 
     /// Describes each setting in which the brokers differ.
     pub fn setting_differences(&self) -> Vec<String> {
+        let cluster = &self.safeguards.settings;
         let mut all: BTreeMap<&str, Values> =
-            self.defaults_in_use().map(|def| (def.name, self.values(def))).collect();
+            self.defaults_in_use().map(|def| (def.name, self.values(cluster, def))).collect();
 
-        for (settings, brokers) in self.safeguards.settings.groups() {
+        for (settings, brokers) in cluster.groups() {
             for (name, value) in settings.protections() {
                 all.entry(name)
                     .or_default()
@@ -56,6 +71,22 @@ impl MetadataImage {
             .filter(|(_, values)| values.len() > 1)
             .map(|(name, values)| describe(name, values))
             .collect()
+    }
+
+    /// Checks that no retention or compaction would delete more records without these brokers.
+    pub fn check_retention_without(&self, leaving: &[BrokerId]) -> Result<(), RetentionWouldFall> {
+        let mut rest = self.safeguards.settings.clone();
+        leaving.iter().for_each(|broker| rest.set(*broker, None));
+
+        for def in self.defaults_in_use().filter(|def| topic_defaults::deletes_records(def.name)) {
+            let now = safest(def.name, &self.values(&self.safeguards.settings, def));
+            let then = safest(def.name, &self.values(&rest, def));
+
+            if let Some((now, then)) = now.zip(then).filter(|(now, then)| now != then) {
+                return Err(RetentionWouldFall { name: def.name, now, then });
+            }
+        }
+        Ok(())
     }
 
     /// Returns the defaults that may differ from the built-in ones on some broker.
@@ -79,20 +110,19 @@ impl MetadataImage {
         let is_set = names.any(|name| settings.get(name).is_some());
 
         let own = match cluster.of(config.node_id) {
-            // As in Kafka, a dedicated controller decides by what it sets itself.
-            _ if is_set && config.cluster.is_controller_only => return None,
-            _ if config.cluster.is_controller_only => cluster.inherited(def.name),
+            _ if !is_set && config.cluster.is_controller_only => cluster.inherited(def.name),
             Some(reported) if !is_set && reported.inherits => cluster.value(reported, def.name),
             _ => settings.effective(def),
         }?;
 
         let Some(rule) = Safer::of(def.name) else { return Some(own) };
-        Some(self.values(def).keys().fold(own, |safest, other| rule.choose(&safest, other)))
+        let values = self.values(cluster, def);
+
+        Some(values.keys().fold(own, |safest, other| rule.choose(&safest, other)))
     }
 
     /// Returns the values that the brokers have of a default, by Kafka's order of precedence.
-    fn values(&self, def: &ConfigDef) -> Values {
-        let cluster = &self.safeguards.settings;
+    fn values(&self, cluster: &ClusterSettings, def: &ConfigDef) -> Values {
         let dynamic = |owner| topic_defaults::value_in(self.broker_configs.get(&owner)?, def);
         let mut values = Values::new();
 
@@ -118,18 +148,58 @@ impl MetadataImage {
     }
 }
 
+/// Returns the value that keeps the most records, if the setting protects any.
+fn safest(name: &str, values: &Values) -> Option<String> {
+    let rule = Safer::of(name)?;
+    values.keys().cloned().reduce(|one, other| rule.choose(&one, &other))
+}
+
 fn describe(name: &str, values: &Values) -> String {
     let each = values.iter().map(|(value, brokers)| {
         let ids: Vec<String> = brokers.iter().map(ToString::to_string).collect();
         format!("{value} on broker {}", ids.join(","))
     });
 
-    let safest = Safer::of(name)
-        .and_then(|rule| values.keys().cloned().reduce(|one, other| rule.choose(&one, &other)));
-    let result = match safest.as_deref() {
+    let result = match safest(name, values).as_deref() {
         Some("") => "none of them applies, so all records are kept".to_owned(),
         Some(value) => format!("{value} applies on all, since it keeps more records"),
         None => "each broker applies its own".to_owned(),
     };
     format!("{name} is {}; {result}", each.collect::<Vec<_>>().join(" and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::broker_settings::BrokerSettings;
+    use crate::cluster::records::MetadataRecord;
+
+    const UNCLEAN: &str = "unclean.leader.election.enable";
+
+    #[test]
+    fn dedicated_controller_does_not_overrule_a_safer_broker() {
+        let mut own = Settings::new();
+        for (name, value) in [
+            ("node.id", "9"),
+            ("process.roles", "controller"),
+            ("quipu.voters", "9@controller:9093"),
+            (UNCLEAN, "true"),
+        ] {
+            own.set(name, value).unwrap();
+        }
+        let config = BrokerConfig::new(own);
+
+        let is_unclean_beside = |value: &str| {
+            let defaults = [(UNCLEAN.to_owned(), value.to_owned())].into();
+            let settings = BrokerSettings { defaults, ..BrokerSettings::default() };
+            let mut image = MetadataImage::default();
+
+            image.apply(&MetadataRecord::SettingsReported(BrokerId(1), Some(settings.into())));
+
+            let (settings, _) = image.effective_settings(&config, &Configs::new());
+            BrokerConfig::new(settings).topic_defaults().unclean_leader_election
+        };
+
+        assert_eq!(["false", "true"].map(is_unclean_beside), [false, true]);
+    }
 }

@@ -61,6 +61,11 @@ impl Safer {
     }
 }
 
+/// Returns whether a default says which records retention or compaction deletes.
+pub fn deletes_records(name: &str) -> bool {
+    name.starts_with("log.") && Safer::of(name).is_some()
+}
+
 /// Returns the defaults for topics, each under its most specific name.
 pub fn all() -> impl Iterator<Item = &'static ConfigDef> {
     let of_topics = TOPIC_CONFIGS.iter().filter(|def| def.effect != ConfigEffect::Ignored);

@@ -103,10 +103,18 @@ impl Metadata {
     }
 
     /// Notes whether this broker has another address than before, once its log is replayed to `end`.
+    /// One without a registration goes by the addresses of the voters.
     pub(crate) fn check_own_address(&mut self, end: Offset) {
-        let registered = self.draft().brokers().get(&self.me).and_then(|it| it.peer.as_ref());
+        let brokers = self.draft().brokers();
+        let is_elsewhere = |(id, listed): (&BrokerId, &String)| {
+            brokers.get(id).and_then(address_in).is_some_and(|registered| registered != *listed)
+        };
+        let has_moved = match brokers.get(&self.me) {
+            Some(own) => own.peer.as_ref().is_some_and(|it| *it != peer_address(&self.config)),
+            None => self.config.voters.iter().any(is_elsewhere),
+        };
 
-        self.moved_at = registered.filter(|it| **it != peer_address(&self.config)).map(|_| end);
+        self.moved_at = has_moved.then_some(end);
         self.addresses_stale = true;
 
         for (id, address) in self.hello_addresses.clone() {

@@ -1,6 +1,8 @@
 //! Which brokers may register, and what happens to their partitions.
 
 use super::*;
+use crate::cluster::broker_settings::BrokerSettings;
+use crate::cluster::records::ConfigOwner;
 use crate::cluster::tests::{Stage, code, ids, parts, request};
 use crate::ids::LeaderEpoch;
 
@@ -147,4 +149,41 @@ fn stopped_broker_with_only_copy_is_not_unregistered() {
     let (code, why) = unregister(&stage.view(), BrokerId(2)).expect_err("it alone has a topic");
     assert_eq!(code, ErrorCode::INVALID_REQUEST);
     assert!(why.contains("alone-0") && why.contains("elect --unclean"), "{why}");
+}
+
+#[test]
+fn copy_at_another_address_does_not_replace_its_running_original() {
+    let mut stage = Stage::new(&[1, 2]);
+    let peer = PeerAddress { host: "drill".into(), port: 9093 };
+    let copy = RegistrationRequest { peer, ..request(1, 2, 1) };
+
+    assert_eq!(stage.register(copy.clone()), ErrorCode::DUPLICATE_BROKER_REGISTRATION);
+
+    stage.now = Instant(0).after_ms(9000);
+    assert_eq!(stage.register(copy), ErrorCode::NONE);
+}
+
+#[test]
+fn last_broker_with_the_longest_retention_is_not_unregistered() {
+    const RETENTION: &str = "log.retention.ms";
+
+    let mut stage = Stage::new(&[1, 2, 3]);
+    for (broker, retention) in [(1, "-1"), (2, "1000"), (3, "1000")] {
+        let defaults = [(RETENTION.to_owned(), retention.to_owned())].into();
+        let settings = BrokerSettings { defaults, ..BrokerSettings::default() };
+
+        stage.fold([MetadataRecord::SettingsReported(BrokerId(broker), Some(settings.into()))]);
+    }
+
+    let (_, why) = unregister(&stage.view(), BrokerId(1)).expect_err("it alone keeps all records");
+    assert!(why.contains("log.retention.ms would change from '-1' to '1000'"), "{why}");
+    assert!(unregister(&stage.view(), BrokerId(2)).is_ok());
+
+    let value = Some("1000".into());
+    stage.fold([MetadataRecord::ConfigSet {
+        of: ConfigOwner::Cluster,
+        name: RETENTION.into(),
+        value,
+    }]);
+    assert!(unregister(&stage.view(), BrokerId(1)).is_ok());
 }

@@ -141,6 +141,10 @@ fn drain(
         }
     }
 
+    image
+        .check_retention_without(&Vec::from_iter(brokers.iter().copied()))
+        .map_err(|why| invalid(why.to_string()))?;
+
     // A voter that was unregistered and has no replicas has only its vote left to give up.
     let known = brokers.iter().filter(|id| !unknown.contains(id));
     let strangers = unknown.iter().filter(|id| !image.voters().contains_key(id));
