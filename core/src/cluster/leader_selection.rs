@@ -98,7 +98,8 @@ pub fn change(
     mut target: Target,
     context: &ChangeContext<'_>,
 ) -> Option<PartitionChange> {
-    let may_complete = !context.checks_staying || !target.adding.is_empty();
+    let has_new_copy = target.adding.iter().any(|b| !target.removing.contains(b));
+    let may_complete = !context.checks_staying || has_new_copy;
     if may_complete {
         target.complete();
     }

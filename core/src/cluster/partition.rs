@@ -147,9 +147,20 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Returns whether a reassignment only removes replicas.
+    /// Returns whether a reassignment only removes replicas. A cancelled one may still have to
+    /// remove those that it has added.
     pub fn is_lowering_factor(&self) -> bool {
-        self.adding.is_empty() && !self.removing.is_empty()
+        !self.removing.is_empty() && self.adding.iter().all(|b| self.removing.contains(b))
+    }
+
+    /// Returns the replicas that must read their logs before others are removed. A cancelled
+    /// reassignment does not wait for those that are out of sync.
+    pub fn replicas_to_check(&self) -> Vec<BrokerId> {
+        let is_cancelled = self.removing.iter().all(|b| self.adding.contains(b));
+        let mut staying = self.target_replicas();
+
+        staying.retain(|b| !is_cancelled || self.isr.contains(b));
+        staying
     }
 
     /// Returns the replicas without those that a reassignment adds. A cancelled reassignment

@@ -3,6 +3,7 @@
 //! `PartitionReassignmentRevert`).
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::leader_selection::Target;
 use crate::cluster::partition::PartitionState;
@@ -27,9 +28,9 @@ pub struct Reassignment {
 /// Decides a reassignment. Returns `None` if there is nothing to do.
 ///
 /// A reassignment replaces an earlier one in progress. Replicas that only the earlier one was
-/// adding are removed at once. Cancelling returns to the replicas from before the first
-/// reassignment. A replica with all records is not removed if only replicas on `silent` brokers
-/// would remain in sync, or if an election may need it.
+/// adding are removed at once, unless they are in sync. Cancelling returns to the replicas from
+/// before the first reassignment. A replica with all records is not removed if only replicas on
+/// `silent` brokers would remain in sync, or if an election may need it.
 pub fn reassign(
     view: &ControllerView<'_>,
     asked: &Reassignment,
@@ -83,7 +84,20 @@ pub fn reassign(
         }
     }
 
-    Ok(record)
+    let dropped: Vec<BrokerId> = state.isr.iter().copied().filter(|b| !left(b)).collect();
+    if dropped.is_empty() || view.image.level() < FeatureLevel::SAFEGUARDS {
+        return Ok(record);
+    }
+    Ok(view.change(place, keep_until_checked(target, &dropped), None, Movement::default()))
+}
+
+/// Keeps the new replicas that are in sync already until the others are known to be intact. They
+/// are both added and removed, so they belong neither to the original replicas nor to the wanted.
+fn keep_until_checked(mut target: Target, dropped: &[BrokerId]) -> Target {
+    for list in [&mut target.replicas, &mut target.isr, &mut target.adding, &mut target.removing] {
+        list.extend(dropped);
+    }
+    target
 }
 
 /// Cancels a reassignment and returns to the original replicas.

@@ -3,6 +3,7 @@
 use crate::broker::api::alter_partition_reassignments::Named;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::request_context::RequestContext;
+use crate::cluster::partition::PartitionState;
 use crate::cluster::reassign::under_way;
 use crate::ids::BrokerId;
 use crate::wire::messages::list_partition_reassignments::{
@@ -42,7 +43,7 @@ pub(crate) fn handle(
         last.partitions.push(OngoingPartitionReassignment {
             partition_index: partition,
             replicas: ids(&state.replicas),
-            adding_replicas: ids(&state.adding),
+            adding_replicas: ids(&new_replicas(state)),
             removing_replicas: ids(&state.removing),
         });
     }
@@ -51,4 +52,10 @@ pub(crate) fn handle(
         metadata,
         ListPartitionReassignmentsResponse { topics, ..Default::default() }.into(),
     );
+}
+
+/// Returns the added replicas that are still wanted. Those of a cancelled reassignment are only
+/// shown as being removed.
+fn new_replicas(state: &PartitionState) -> Vec<BrokerId> {
+    state.adding.iter().copied().filter(|id| !state.removing.contains(id)).collect()
 }

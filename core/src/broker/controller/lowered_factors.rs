@@ -39,8 +39,13 @@ pub(super) fn intact_reported(
         let intact = active.intact.entry(log).or_default();
         intact.insert(from, epoch);
 
-        if state.target_replicas().iter().all(|id| intact.get(id) == Some(&epoch)) {
-            let target = Target::of(state).completed();
+        let checked = state.replicas_to_check();
+        let is_intact = |id| state.isr.contains(id) && intact.get(id) == Some(&epoch);
+
+        if !checked.is_empty() && checked.iter().all(is_intact) {
+            let mut target = Target::of(state);
+
+            target.end_reassignment();
             records.extend(view.change(
                 (topic, log.partition, state),
                 target,

@@ -24,6 +24,8 @@ pub(crate) struct Scrubber {
     /// The logs that stay while their replication factor is lowered. Those that are not urgent any
     /// more have been read.
     pub(super) staying: BTreeSet<LogId>,
+    /// The urgent logs that could not be read, and when each is tried again.
+    pub(super) postponed: BTreeMap<LogId, Instant>,
     /// The reads that have failed in a row, without a sign of damage.
     pub(super) failures: u32,
     /// The bytes that this run has read.
@@ -61,7 +63,12 @@ impl Scrubber {
 
     /// Returns when it must be woken.
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.next
+        self.next.into_iter().chain(self.postponed.values().copied()).min()
+    }
+
+    /// Returns the first urgent log that may be read now.
+    pub(super) fn first_urgent(&self) -> Option<LogId> {
+        self.urgent.keys().copied().find(|log| !self.postponed.contains_key(log))
     }
 
     /// Has some offsets of a log read at once.
@@ -76,5 +83,6 @@ impl Scrubber {
     pub(crate) fn forget(&mut self, log: LogId) {
         self.urgent.remove(&log);
         self.staying.remove(&log);
+        self.postponed.remove(&log);
     }
 }

@@ -33,6 +33,8 @@ const STORE_MS: i64 = 2_000;
 const RETRY_MS: i64 = 1_000;
 /// A pass skips a segment after so many failed reads.
 const MAX_FAILURES: u32 = 10;
+/// A log that must be read completely then lets the others go first, for so many milliseconds.
+const POSTPONE_MS: i64 = 30_000;
 
 /// Starts the scrubber, once the logs are open.
 pub(crate) fn start(metadata: &Metadata, logs: &mut Logs, now: Instant) {
@@ -50,7 +52,13 @@ pub(crate) fn start(metadata: &Metadata, logs: &mut Logs, now: Instant) {
 pub(crate) fn wake(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, lifecycle, logs, loads, .. } = parts;
     let now = step.now.mono;
-    if logs.scrubber.next.take_if(|at| *at <= now).is_none() || !logs.is_ready() {
+    if logs.scrubber.next().is_none_or(|at| now < at) {
+        return;
+    }
+
+    logs.scrubber.next = None;
+    logs.scrubber.postponed.retain(|_, until| now < *until);
+    if !logs.is_ready() {
         return;
     }
 
@@ -84,8 +92,7 @@ pub(crate) fn piece_read(
         .find(|base| *base > from)
         .unwrap_or(replica.log.end());
 
-    // A replica that is to stay must be read completely.
-    let may_skip = logs.scrubber.failures >= MAX_FAILURES && !logs.scrubber.staying.contains(&log);
+    let is_unread = result.as_ref().is_err_and(|error| !matches!(error, ReadError::Damaged(_)));
     let (to, bytes) = match &mut result {
         Ok(batches) => {
             damaged_logs::correct_epochs(lifecycle, logs, step, log, batches);
@@ -93,28 +100,33 @@ pub(crate) fn piece_read(
             (batches.last().map_or(segment_end, |last| last.header().next_offset()), bytes)
         }
         Err(ReadError::Damaged(_)) => (segment_end, 0),
-        Err(error) if may_skip => {
+        Err(_) if logs.scrubber.failures < MAX_FAILURES => return logs.scrubber.failures += 1,
+        Err(error) => {
             step.warn(Subject::replica(replica).line(format!(
                 "{}-{} cannot be read at offset {from}: {error}. Check the disk of this broker",
                 replica.topic, log.partition
             )));
             (segment_end, 0)
         }
-        Err(_) => return logs.scrubber.failures = logs.scrubber.failures.saturating_add(1),
     };
 
+    // A replica that is to stay must be read completely, so only the pass skips a segment of it.
+    let is_postponed = is_unread && logs.scrubber.staying.contains(&log);
     let scrubber = &mut logs.scrubber;
     let of_pass = scrubber.position.at.as_mut().filter(|(at, _)| *at == log).map(|(_, left)| left);
-    for left in
-        of_pass.into_iter().chain(scrubber.urgent.get_mut(&log)).filter(|left| left.start == from)
-    {
+    let urgent = scrubber.urgent.get_mut(&log).filter(|_| !is_postponed);
+
+    for left in of_pass.into_iter().chain(urgent).filter(|left| left.start == from) {
         left.start = to;
+    }
+    if is_postponed {
+        scrubber.postponed.insert(log, now.after_ms(POSTPONE_MS));
     }
 
     let pause_ms =
         (bytes.max(MIN_READ_BYTES) * 1_000).div_ceil(metadata.config().scrub_bytes_per_second);
     scrubber.paused_until = scrubber.paused_until.max(now.after_ms(pause_ms as i64));
-    scrubber.next = Some(if scrubber.urgent.is_empty() { scrubber.paused_until } else { now });
+    scrubber.next = Some(scrubber.first_urgent().map_or(scrubber.paused_until, |_| now));
     scrubber.failures = 0;
     scrubber.bytes += bytes;
 }
@@ -148,13 +160,14 @@ pub(crate) fn is_too_slow(metadata: &Metadata, logs: &Logs) -> bool {
 
 fn next_urgent(lifecycle: &mut Lifecycle, logs: &mut Logs, now: Instant) -> Option<LogRange> {
     loop {
-        let (log, left) = logs.scrubber.urgent.pop_first()?;
+        let log = logs.scrubber.first_urgent()?;
+        let left = logs.scrubber.urgent.remove(&log)?;
 
         if let Some(range) = readable(logs, log, &left) {
             logs.scrubber.urgent.insert(log, range.from..range.below);
             return Some(range);
         }
-        if logs.scrubber.urgent.is_empty() {
+        if logs.scrubber.first_urgent().is_none() {
             lifecycle.beat_at(now);
         }
     }

@@ -155,3 +155,22 @@ fn unclean_election_of_the_only_new_replica_completes_a_reassignment() {
         (Some(BrokerId(1)), &ids(&[1]), false)
     );
 }
+
+#[test]
+fn cancelled_replica_that_is_in_sync_stays_until_the_others_are_checked() {
+    let mut stage = stage();
+    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SAFEGUARDS }]);
+    ask(&mut stage, Some(&[3, 4]));
+    catch_up(&mut stage, &[1, 3]);
+
+    for _ in 0..2 {
+        assert_eq!(ask(&mut stage, None), ErrorCode::NONE);
+
+        let state = stage.state("t", 0);
+        assert_eq!(lists(state), [ids(&[1, 2, 3]), ids(&[3]), ids(&[3])]);
+        assert_eq!(state.replicas_to_check(), ids(&[1]));
+    }
+
+    catch_up(&mut stage, &[1, 2, 3]);
+    assert!(stage.state("t", 0).is_lowering_factor());
+}
