@@ -111,6 +111,7 @@ impl Broker {
         let parts = &mut self.parts;
         let step = &mut StepContext::new(now, &mut self.outbox, out);
         parts.lifecycle.notice_pause(&parts.metadata, now.mono);
+        step.corrected_wall = parts.lifecycle.corrected_wall(&parts.metadata, now);
 
         match input {
             Input::Request { to, from, version_flags, request } => requests::receive(

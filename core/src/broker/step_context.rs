@@ -12,7 +12,7 @@ use crate::caller::ReplyTo;
 use crate::ids::{BrokerId, Offset};
 use crate::mix::mix;
 use crate::peer::message::{FromController, PeerMessage};
-use crate::time::Now;
+use crate::time::{Now, Timestamp};
 
 /// What the steps of a broker share: the state behind replies, messages, log lines and ids.
 pub(crate) struct Outbox {
@@ -48,6 +48,9 @@ impl Outbox {
 pub(crate) struct StepContext<'a> {
     /// Both clocks.
     pub(crate) now: Now,
+    /// The time of the other brokers, if the wall clock is far behind it. Batches get this time, or
+    /// retention would take them for old.
+    pub(crate) corrected_wall: Option<Timestamp>,
     outbox: &'a mut Outbox,
     out: &'a mut Vec<Effect>,
 }
@@ -58,7 +61,7 @@ impl<'a> StepContext<'a> {
         outbox: &'a mut Outbox,
         out: &'a mut Vec<Effect>,
     ) -> StepContext<'a> {
-        StepContext { now, outbox, out }
+        StepContext { now, corrected_wall: None, outbox, out }
     }
 
     /// Asks the shell to do something.

@@ -116,10 +116,11 @@ fn write_marker(
     // Only the index of aborted transactions is built from the headers of markers.
     let is_plain =
         marker.outcome == Outcome::Commit && metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
+    let now = step.corrected_wall.unwrap_or(step.now.wall);
     let batch = match links.get(&log) {
-        Some(link) => marker.build_linked(step.now.wall, link),
-        None if is_plain => marker.build(step.now.wall),
-        None => partition.log.marker(marker, step.now.wall),
+        Some(link) => marker.build_linked(now, link),
+        None if is_plain => marker.build(now),
+        None => partition.log.marker(marker, now),
     };
 
     let end = logs.append(metadata, step, log, batch).end;

@@ -31,6 +31,15 @@ impl Lifecycle {
         })
     }
 
+    /// Returns the time of the other brokers, if this clock is behind it by more than the limit.
+    #[inline]
+    pub(crate) fn corrected_wall(&self, metadata: &Metadata, now: Now) -> Option<Timestamp> {
+        let agreed = self.clock.as_ref()?.agreed_time(now)?;
+        let behind_ms = agreed.0.saturating_sub(now.wall.0);
+
+        (behind_ms > metadata.config().cluster.clock_offset_ms).then_some(agreed)
+    }
+
     /// Returns how many milliseconds this clock is ahead of the other brokers. `None` before the
     /// first verdict, `Some(None)` if no majority of the clocks agrees.
     pub(crate) fn clock_ahead_ms(&self) -> Option<Option<i64>> {

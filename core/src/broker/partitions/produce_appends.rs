@@ -328,6 +328,11 @@ fn validate_and_append(
         return Ok((log, placed));
     }
 
+    let batch = match step.corrected_wall.filter(|_| batch.header().is_log_append_time()) {
+        Some(max_timestamp) => batch.with_header(BatchHeader { max_timestamp, ..*batch.header() }),
+        None => batch,
+    };
+
     let appended_at = appended_at(batch.header(), batch.header().max_timestamp);
     let counted = logs.counters.produced.entry(log.topic).or_default();
     counted.batches += 1;
