@@ -8,8 +8,8 @@ use quipu_admin::decommission::{self, Plan};
 use quipu_admin::text::{counted, list};
 use quipu_admin::{balancer, voters};
 use quipu_base::balancer::command::BalancerCommand;
+use quipu_base::balancer::decommission::{Cancelled, Step, are_empty};
 use quipu_base::balancer::reasons::Exclusion;
-use quipu_base::balancer::status::BalancerStatus;
 use quipu_protocol::ids::BrokerId;
 use serde_json::json;
 
@@ -54,11 +54,11 @@ impl DecommissionArgs {
         }
 
         let plan = decommission::plan(&cluster, &self.brokers).await?;
-        if !plan.voters.is_empty() && plan.voters_left < 3 {
+        if !plan.voters.removed.is_empty() && plan.voters.voters_left < 3 {
             warn(format_args!(
                 "this leaves {}, so nothing can change in the cluster while one is down; `quipu \
                  cluster add-voter` adds one",
-                counted(plan.voters_left, "voter")
+                counted(plan.voters.voters_left, "voter")
             ));
         }
         if self.dry_run {
@@ -87,39 +87,34 @@ impl DecommissionArgs {
 
         loop {
             let status = balancer::fresh_status(cluster).await?;
-            if self.is_empty(&status)? {
+            let is_done = are_empty(&status, &self.brokers)
+                .map_err(|Cancelled(broker)| CommandError::DecommissionCancelled { broker })?;
+            if is_done {
                 return Ok(());
             }
             follower.show_and_pause(cluster, &status).await?;
         }
     }
 
-    /// The controller's count includes the topics that this user may not describe.
-    fn is_empty(&self, status: &BalancerStatus) -> Result<bool, CommandError> {
-        let own = || status.brokers.iter().filter(|it| self.brokers.contains(&it.id.0));
-        if let Some(broker) = own().find(|it| it.exclusion != Some(Exclusion::Draining)) {
-            return Err(CommandError::DecommissionCancelled { broker: broker.id.0 });
-        }
-
-        let mut sources = status.moves.iter().flat_map(|it| &it.from);
-        Ok(status.plan_age_ms.is_some()
-            && own().all(|it| it.totals.replicas == 0)
-            && !sources.any(|id| self.brokers.contains(&id.0)))
-    }
-
-    /// New voters come first, so that a command that is interrupted leaves no fewer.
     async fn remove(&self, cluster: &Connection) -> Result<(), CommandError> {
         let plan = decommission::plan(cluster, &self.brokers).await?;
 
-        for id in plan.new_voters {
-            voters::add(cluster, id).await?;
-            tell(format_args!("broker {id} has a vote now"));
+        for step in plan.voters.steps(&self.brokers) {
+            match step {
+                Step::AddVoter(id) => {
+                    voters::add(cluster, id).await?;
+                    tell(format_args!("broker {id} has a vote now"));
+                }
+                Step::RemoveVoter(id) => {
+                    voters::remove(cluster, id).await?;
+                    tell(format_args!("broker {id} has no vote any more"));
+                }
+                Step::Unregister(id) => {
+                    decommission::unregister(cluster, &self.brokers, id).await?;
+                }
+            }
         }
-        for id in plan.voters {
-            voters::remove(cluster, id).await?;
-            tell(format_args!("broker {id} has no vote any more"));
-        }
-        Ok(decommission::unregister(cluster, &self.brokers).await?)
+        Ok(())
     }
 
     async fn cancel(&self, cluster: &Connection) -> Result<(), CommandError> {
@@ -143,15 +138,15 @@ impl DecommissionArgs {
             return put(json!({
                 "brokers": self.brokers,
                 "replicas": plan.replicas,
-                "voters": plan.voters,
-                "new_voters": plan.new_voters,
+                "voters": plan.voters.removed,
+                "new_voters": plan.voters.added,
             }));
         }
 
         let replicas = counted(plan.replicas, "replica");
         put(format!("{} would give up {replicas}, and be unregistered", self.named()));
-        plan.new_voters.iter().for_each(|id| put(format!("broker {id} would get a vote")));
-        plan.voters.iter().for_each(|id| put(format!("broker {id} would lose its vote")));
+        plan.voters.added.iter().for_each(|id| put(format!("broker {id} would get a vote")));
+        plan.voters.removed.iter().for_each(|id| put(format!("broker {id} would lose its vote")));
         put("nothing was changed: this was a dry run");
     }
 

@@ -5,6 +5,7 @@
 
 mod bytes;
 pub mod command;
+pub mod decommission;
 mod disks;
 mod evacuation;
 mod layout;

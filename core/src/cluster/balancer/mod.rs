@@ -3,4 +3,4 @@
 pub(crate) mod operator_moves;
 pub mod state;
 
-pub use quipu_base::balancer::{command, plan, planner, status};
+pub use quipu_base::balancer::{command, decommission, plan, planner, status};

@@ -93,13 +93,17 @@ pub(super) fn of_offsets_topic(view: &ClusterView, metadata: &MetadataResponse) 
     // A single broker, which has no voters, ignores the setting.
     let in_cluster = view.reports.values().filter(|report| !report.voters.is_empty());
     let factor = in_cluster.filter_map(|report| report.offsets_factor).max()?;
+    let is_leaving = |id| view.reports.values().any(|report| report.decommissioning.contains(id));
+    let staying = view.brokers.iter().filter(|broker| !is_leaving(&broker.id)).count();
+    let others =
+        if staying < view.brokers.len() { " that are not being decommissioned" } else { "" };
     let text = format!(
         "consumer groups cannot work: offsets.topic.replication.factor is {factor}, but the \
-         cluster has {}. Start more brokers, or lower the setting",
-        counted(view.brokers.len(), "broker")
+         cluster has {}{others}. Start more brokers, or lower the setting",
+        counted(staying, "broker")
     );
 
-    (factor > view.brokers.len()).then(|| bad("too_few_brokers", Vec::new(), text))
+    (factor > staying).then(|| bad("too_few_brokers", Vec::new(), text))
 }
 
 /// Returns the kind of the finding, and a description that says what to do.

@@ -117,6 +117,20 @@ fn offsets_topic_that_waits_for_more_brokers_is_a_problem() {
 }
 
 #[test]
+fn offsets_topic_cannot_count_on_a_decommissioned_broker() {
+    let report = BrokerReport {
+        offsets_factor: Some(3),
+        voters: [1, 2, 3].into(),
+        decommissioning: [3].into(),
+        ..Default::default()
+    };
+    let view = ClusterView { reports: [(1, report)].into(), ..well() };
+    let kinds = kinds(&found(&view, partition(1, &[1], &[1]), 1));
+
+    assert!(kinds.contains(&("too_few_brokers", true, vec![])), "{kinds:?}");
+}
+
+#[test]
 fn worst_problem_of_a_partition_is_reported() {
     let cases = [
         (partition(-1, &[1, 2, 3], &[2]), 2, "no_leader", vec![1, 3]),
