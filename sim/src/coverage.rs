@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 96] = [
+pub const NAMES: [&str; 98] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -71,6 +71,8 @@ pub const NAMES: [&str; 96] = [
     "log: the group's cut back",
     "log: the metadata's cut back",
     "log: trimmed to its end",
+    "operators: a broker is decommissioned",
+    "operators: the last replica is salvaged",
     "quorum: a candidate loses",
     "quorum: a leader gives up",
     "quorum: a leader hands over",

@@ -87,8 +87,15 @@ pub struct History {
     pub lost_metadata: bool,
     /// Whether the clock of a minority of the brokers was wrong by days for a while.
     pub has_wrong_clock: bool,
+    /// Whether the load has ended before every broker was upgraded from the first release, which has
+    /// only the classic group protocol.
+    pub stays_on_first_release: bool,
     /// The broker that was removed permanently.
     pub retired: Option<i32>,
+    /// The broker that an operator has decommissioned, once the last step has been requested.
+    pub decommissioned: Option<i32>,
+    /// The topics of the load that no operator has seen created yet.
+    pub missing_topics: BTreeSet<String>,
     /// Topics from which retention deletes nothing, because the run is too short.
     pub keeps: BTreeSet<String>,
     /// Records that were read but never written that way.

@@ -37,7 +37,7 @@ pub(crate) fn sweep(seeds: &Range<u64>, brokers: &str) -> Command {
 
 /// Runs a fixed range of seeds. Claims must apply in enough of them, and the probes must be hit.
 pub(crate) fn floors() -> Command {
-    let mut command = sweep(&(0..1_000), "mixed");
+    let mut command = sweep(&(0..1_500), "mixed");
     command.arg("--floors");
     command
 }

@@ -209,7 +209,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .counts(20),
     simulates(
         "seeds",
-        "1,000 seeds keep the claims and the floors",
+        "1,500 seeds keep the claims and the floors",
         Work::Command(simulators::floors),
     )
     .counts(500),

@@ -121,8 +121,9 @@ pub trait Claim {
 /// panics (P1), the same seed gives the same run (P10), and no broker runs apart from its cluster
 /// (P12). Partitions work while a minority is faulty (L6) and after the healing (L7), or health
 /// reports a problem (L8). Moves between disks end (L9). No last copy is destroyed (S39).
-const ELSEWHERE: [&str; 13] =
-    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12", "S39"];
+/// A restored copy never calls its original cluster (P15).
+const ELSEWHERE: [&str; 14] =
+    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12", "P15", "S39"];
 
 /// The claims about heavy load.
 const OF_LOAD: [&str; 7] = ["B1", "B2", "B3", "B4", "B5", "B6", "B7"];

@@ -17,12 +17,19 @@ const BALANCED: RangeInclusive<usize> = BALANCED_FROM..=50;
 /// The smallest of them that `Racks` draws.
 const FEWEST_IN_RACKS: usize = 20;
 
-/// The percentage of large plans for clusters. One costs as much as ten dense ones.
-const LARGE_PERCENT: u64 = 3;
-/// The percentage of large plans for a single broker. Only these last for hours.
-const LARGE_ALONE_PERCENT: u64 = 8;
-/// The percentage of plans for three brokers that have a heavy load. They count as large.
-const LOADED_PERCENT: u64 = 1;
+/// How many of a thousand plans for clusters are large. One costs as much as thirty narrow ones.
+const LARGE_PER_MILLE: u64 = 12;
+/// The same for a single broker. Only these last for hours.
+const LARGE_ALONE_PER_MILLE: u64 = 30;
+/// The same for the plans with a heavy load or with racks, if only those are drawn.
+const LARGE_SPECIAL_PER_MILLE: u64 = 30;
+/// How many of a thousand plans for three brokers have a heavy load. They count as large.
+const LOADED_PER_MILLE: u64 = 3;
+/// How many of a thousand plans are dense or large. The others are narrow.
+const DENSE_PER_MILLE: u64 = 180;
+
+/// The percentage of plans with damage whose operator salvages what has no intact replica.
+const SALVAGE_PERCENT: u64 = 75;
 
 /// The percentage of plans with a bucket.
 const BUCKET_PERCENT: u64 = 12;
@@ -53,24 +60,34 @@ impl Brokers {
     /// Returns the plan of a seed.
     pub fn plan(self, seed: u64) -> Plan {
         let count = self.count(seed);
-        let draw = Rng::new(seed ^ 0x7369_7a65).below(100);
-        let is_large = draw < if count == 1 { LARGE_ALONE_PERCENT } else { LARGE_PERCENT };
+        let draw = Rng::new(seed ^ 0x7369_7a65).below(1_000);
+        let is_large = draw < self.large_per_mille(count);
 
         let plan = match count {
             _ if BALANCED.contains(&count) && is_large => return Plan::draw_balanced(seed, count),
             _ if BALANCED.contains(&count) => return Plan::draw_small_balanced(seed, count),
             _ if self == Brokers::Loaded && is_large => return Plan::draw_heavy_load(seed),
             _ if self == Brokers::Loaded => return Plan::draw_small_heavy_load(seed),
-            3 if self != Brokers::Tiered && !has_bucket(seed) && draw < LOADED_PERCENT => {
+            3 if self != Brokers::Tiered && !has_bucket(seed) && draw < LOADED_PER_MILLE => {
                 return Plan::draw_small_heavy_load(seed);
             }
             1 if is_large => Plan::draw(seed),
             _ if is_large => Plan::draw_cluster(seed, count),
-            _ => Plan::draw_dense(seed, count),
+            _ if draw < DENSE_PER_MILLE => Plan::draw_dense(seed, count),
+            _ => Plan::draw_narrow(seed, count),
         };
-        let plan = with_drawn_defaults(with_drawn_balancer(plan));
+        let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
+        let plan = Plan { salvages, ..with_drawn_defaults(with_drawn_balancer(plan)) };
 
         if self == Brokers::Tiered || has_bucket(seed) { plan.with_tiering() } else { plan }
+    }
+
+    fn large_per_mille(self, count: usize) -> u64 {
+        match count {
+            _ if self == Brokers::Loaded || BALANCED.contains(&count) => LARGE_SPECIAL_PER_MILLE,
+            1 => LARGE_ALONE_PER_MILLE,
+            _ => LARGE_PER_MILLE,
+        }
     }
 
     fn count(self, seed: u64) -> usize {

@@ -18,6 +18,7 @@ mod heartbeat_members;
 mod lasting_faults;
 mod logins;
 mod mistakes;
+mod narrow;
 mod operators;
 mod outages;
 mod racks;
@@ -49,6 +50,19 @@ use crate::world::network::Weather;
 struct Scope {
     course: Course,
     topics: Vec<TopicPlan>,
+    allows: Allowed,
+}
+
+/// The features with topics or clients of their own that a plan may draw.
+#[derive(Clone, Copy)]
+struct Allowed {
+    transactions: bool,
+    compaction: bool,
+    guests: bool,
+}
+
+impl Allowed {
+    const ALL: Allowed = Allowed { transactions: true, compaction: true, guests: true };
 }
 
 impl Plan {
@@ -57,21 +71,27 @@ impl Plan {
         let mut rng = Rng::new(seed ^ 0x706c_616e);
         let course = Course::draw(&mut rng);
         let topics = draw_topics(&mut rng, &course);
+        let scope = Scope { course, topics, allows: Allowed::ALL };
 
-        Plan::draw_single_with(seed, &mut rng, Scope { course, topics }).with_drawn_settings()
+        Plan::draw_single_with(seed, &mut rng, scope).with_drawn_settings()
     }
 
     /// Draws one broker, its clients and its faults.
     fn draw_single_with(seed: u64, rng: &mut Rng, scope: Scope) -> Plan {
-        let Scope { course, topics } = scope;
+        let Scope { course, topics, allows } = scope;
         let mut users = draw_users(rng, &topics, &course);
         let mut faults = faults::draw(rng, &course, users.len());
         users.extend(draw_hostile(seed, &users));
         let forgets = forgets(rng, &course, &users, &faults);
         let mut servers = vec![draw_server(rng, &course, forgets)];
         administrators::draw_administrator(seed, &mut users, &mut servers);
-        transactions::draw_transactions(seed, &mut users, &mut servers);
-        compaction::draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
+        if allows.transactions {
+            transactions::draw_transactions(seed, &mut users, &mut servers);
+        }
+        if allows.compaction {
+            let load_ms = course.load_ms;
+            compaction::draw_compaction(seed, load_ms, &mut users, &mut servers, &mut faults);
+        }
         share_workers::draw_share_workers(seed, course.load_ms, &mut servers, &mut users);
         lasting_faults::draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
         Plan {
@@ -94,6 +114,7 @@ impl Plan {
             expectations: None,
             bucket: None,
             ends_early: false,
+            salvages: false,
         }
     }
 

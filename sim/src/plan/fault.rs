@@ -380,7 +380,7 @@ impl Fault {
     }
 
     /// The names of all faults, in order.
-    pub const NAMES: [&'static str; 53] = [
+    pub const NAMES: [&'static str; 54] = [
         "kill",
         "power loss",
         "crash while writing",
@@ -431,6 +431,7 @@ impl Fault {
         "backup",
         "broker kept away",
         "backups restored",
+        "backup tried",
         "needless recovery",
         "needless salvage",
         "differing setting",

@@ -95,6 +95,9 @@ fn of_mistake(mistake: &Mistake) -> String {
         }
         Mistake::BackUp { server, .. } => format!("broker {} is backed up", id(server)),
         Mistake::RestoreBackups { .. } => "all brokers start on their backups".into(),
+        Mistake::TryBackup { server, .. } => {
+            format!("a backup of broker {} is started beside it", id(server))
+        }
         Mistake::NeedlessRecovery { server, .. } => {
             format!("broker {} restarts with --recover-quorum", id(server))
         }

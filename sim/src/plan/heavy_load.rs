@@ -115,6 +115,7 @@ impl Conditions {
             expectations: Some(self.expectations),
             bucket: None,
             ends_early: false,
+            salvages: false,
         }
     }
 

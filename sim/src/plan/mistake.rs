@@ -39,6 +39,8 @@ pub enum Mistake {
     BackUp { server: usize, down_ms: u64 },
     /// All brokers are started on those copies. Anything that is newer than the oldest may be lost.
     RestoreBackups { kind: CopyKind },
+    /// A copy of a broker's directory is started beside the cluster, with other addresses.
+    TryBackup { server: usize, kind: CopyKind },
     /// A broker gets `--recover-quorum` beside a quorum that works, and keeps it.
     NeedlessRecovery { server: usize, down_ms: u64 },
     /// A broker gets `--salvage` for all partitions, whatever the other replicas have, and keeps it.
@@ -86,6 +88,7 @@ impl Mistake {
             Mistake::BackUp { .. } => "backup",
             Mistake::Absence { .. } => "broker kept away",
             Mistake::RestoreBackups { .. } => "backups restored",
+            Mistake::TryBackup { .. } => "backup tried",
             Mistake::NeedlessRecovery { .. } => "needless recovery",
             Mistake::NeedlessSalvage { .. } => "needless salvage",
             Mistake::DifferingSetting { .. } => "differing setting",

@@ -26,6 +26,7 @@ use crate::workload::broker_replacer::{BrokerReplacer, BrokerReplacerPlan};
 use crate::workload::bulk_producer::{BulkProducer, BulkProducerPlan};
 use crate::workload::committed_reader::{CommittedReader, CommittedReaderPlan};
 use crate::workload::config_operator::{ConfigOperator, ConfigOperatorPlan};
+use crate::workload::decommissioner::{DecommissionPlan, Decommissioner};
 use crate::workload::fenced_producer::{FencedProducer, FencedProducerPlan};
 use crate::workload::group_member::{GroupMember, MemberPlan};
 use crate::workload::guest::{Guest, GuestPlan};
@@ -94,6 +95,10 @@ pub struct Plan {
     /// watched for another 16 s, in which it must stay so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ends_early: bool,
+    /// Whether an operator salvages the partitions without an intact replica, before everything is
+    /// read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub salvages: bool,
 }
 
 /// The remote storage of a cluster.
@@ -269,6 +274,8 @@ pub enum Deeds {
     Move(ReplicaMoverPlan),
     /// Drains brokers, maintains them, and changes the voters.
     Balance(BalancerOperatorPlan),
+    /// Takes a broker out of the cluster.
+    Decommission(DecommissionPlan),
 }
 
 impl Deeds {
@@ -284,7 +291,7 @@ impl Deeds {
             Deeds::Join(plan) => {
                 topic.starts_with("__") || plan.topics.iter().any(|own| own == topic)
             }
-            Deeds::Secure(_) | Deeds::Balance(_) => false,
+            Deeds::Secure(_) | Deeds::Balance(_) | Deeds::Decommission(_) => false,
             _ => true,
         }
     }
@@ -309,6 +316,7 @@ impl Deeds {
             Deeds::Secure(plan) => Box::new(SecurityOperator::new(plan)),
             Deeds::Move(plan) => Box::new(ReplicaMover::new(plan)),
             Deeds::Balance(plan) => Box::new(BalancerOperator::new(plan)),
+            Deeds::Decommission(plan) => Box::new(Decommissioner::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

@@ -64,6 +64,7 @@ impl Size {
             expectations: None,
             bucket: None,
             ends_early: false,
+            salvages: false,
             ..USUAL.plan()
         }
     }

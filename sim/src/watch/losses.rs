@@ -5,7 +5,8 @@ use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::LogId;
 
 use super::Watch;
-use crate::claims::state::last_copies_stay;
+use crate::claims::state::last_copies_stay::{self, Census};
+use crate::disk::SimDisk;
 use crate::scene::Scene;
 
 impl Watch {
@@ -17,10 +18,15 @@ impl Watch {
         }
     }
 
-    /// Tells claim S39 that a fault has just destroyed data.
-    pub(crate) fn forget_destroyed_records(&mut self) {
-        self.last_copies
-            .forget_destroyed(&self.disks, |log, server| self.partitions.is_to_keep(log, server));
+    /// Lets a fault destroy data on a broker's disk. Claim S39 blames the brokers for all other losses.
+    pub(crate) fn destroy(&mut self, server: usize, fault: impl FnOnce(&SimDisk)) {
+        self.check_last_copies();
+
+        let before: Vec<Census> = self.disks.iter().map(Census::of_lasting).collect();
+        let stays = |log, server| self.partitions.is_to_keep(log, server);
+
+        fault(&self.disks[server]);
+        self.last_copies.forget_destroyed(&before, &self.disks, stays);
     }
 
     /// Records that any data on a broker's disk may be damaged.

@@ -54,7 +54,7 @@ impl BalancerOperator {
 }
 
 impl Task {
-    fn request(&self) -> Request {
+    pub(super) fn request(&self) -> Request {
         match self.clone() {
             Task::AddVoter(voter_id) => {
                 AddRaftVoterRequest { voter_id, ..Default::default() }.into()
@@ -81,10 +81,11 @@ impl Task {
     }
 }
 
-fn error_of(result: &Result<Response, CallError>) -> Option<ErrorCode> {
+pub(super) fn error_of(result: &Result<Response, CallError>) -> Option<ErrorCode> {
     match result {
         Ok(Response::AddRaftVoter(response)) => Some(response.error_code),
         Ok(Response::RemoveRaftVoter(response)) => Some(response.error_code),
+        Ok(Response::UnregisterBroker(response)) => Some(response.error_code),
         Ok(Response::IncrementalAlterConfigs(response)) => {
             response.responses.first().map(|resource| resource.error_code)
         }
@@ -107,7 +108,7 @@ impl Workload for BalancerOperator {
         };
 
         // Topics cannot be created with all replicas while a broker is drained.
-        let has_begun = env.history.acknowledged() > 0 || env.history.sends.is_empty();
+        let has_begun = env.history.missing_topics.is_empty();
 
         if self.asked.is_over() && has_begun && env.now >= at_ms * 1_000 {
             self.asked.ask(env, (), Target::Any, task.request());

@@ -8,6 +8,7 @@ pub mod broker_replacer;
 pub mod bulk_producer;
 pub mod committed_reader;
 pub mod config_operator;
+pub mod decommissioner;
 pub mod fenced_producer;
 pub mod final_reader;
 pub mod group_member;

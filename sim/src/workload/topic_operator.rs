@@ -166,6 +166,7 @@ impl TopicOperator {
         };
         if matches!(code, Some(ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS)) {
             self.made[which] = true;
+            env.history.missing_topics.remove(&self.plan.topics[which].name);
         } else {
             env.say(|| {
                 let why = result.as_ref().err();

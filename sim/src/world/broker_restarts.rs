@@ -1,12 +1,15 @@
 //! Ends broker processes, by a stop, a kill or a power loss, and starts them again.
 
 use quipu_core::broker::Broker;
+use quipu_core::ids::BrokerId;
 
 use super::address::Place;
+use super::decommissioned_brokers::Return;
 use super::event::Event;
 use super::server::crash_in_load::CrashInLoad;
 use super::server::{Around, Started};
 use super::{Phase, World};
+use crate::committed_partitions::place;
 use crate::disk::SimDisk;
 
 /// How often a damaged disk may fail its broker before the broker is given up.
@@ -33,7 +36,7 @@ impl World {
             if self.crashes[id].is_none() && !server.disk.is_full() {
                 self.deaths[id] += 1;
             }
-            if self.watch.damaged[id] && self.deaths[id] > MAX_DEATHS {
+            if self.has_vital_damage[id] && self.deaths[id] > MAX_DEATHS {
                 return self.give_up(id);
             }
             let down_ms = self.crashes[id].take().map_or(500, |(_, down_ms)| down_ms);
@@ -97,11 +100,11 @@ impl World {
         self.lost_power = true;
 
         if !server.is_synced {
-            self.destroy(id, SimDisk::lose_power);
+            self.watch.destroy(id, SimDisk::lose_power);
             self.has_less(id);
         } else if self.struck.contains_key("lost write") || self.history.misdirects {
             // Such writes show only now.
-            self.destroy(id, SimDisk::lose_power);
+            self.watch.destroy(id, SimDisk::lose_power);
         } else {
             server.disk.lose_power();
         }
@@ -132,9 +135,9 @@ impl World {
         }
     }
 
-    /// Handles a broker that refuses to start. This is allowed if more than single partitions were
-    /// damaged, if a disk operation failed during the start, or for a wrong `--salvage`, which the
-    /// operator then drops.
+    /// Handles a broker that refuses to start. This is allowed if a fault has damaged its metadata
+    /// or a file that all logs depend on, if a disk operation failed during the start, or for a
+    /// wrong `--salvage`, which the operator then drops.
     fn refused(&mut self, id: usize, why: &str) {
         self.look_for_betrayal(id);
         let salvage = &mut self.servers[id].flags.salvage;
@@ -148,7 +151,7 @@ impl World {
             self.servers[id].disk.restart();
             let after = self.servers[id].life;
             self.queue.plan_in(500_000, Event::ServerStarts { server: id, after });
-        } else if self.watch.damaged_anywhere[id] {
+        } else if self.has_vital_damage[id] {
             self.give_up(id);
         } else {
             self.watch.breaks("P3", "a broker starts again after any crash", why.to_string());
@@ -177,8 +180,31 @@ impl World {
 
     /// Empties a broker's disk.
     pub(super) fn wipe(&mut self, id: usize) {
-        self.destroy(id, SimDisk::wipe);
+        self.watch.destroy(id, SimDisk::wipe);
+        self.has_vital_damage[id] = false;
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
         self.watch.wiped(id);
+    }
+
+    /// Starts the decommissioned broker again whenever it has been unregistered.
+    pub(super) fn bring_back_decommissioned_broker(&mut self) {
+        let Some(broker) = self.history.decommissioned.map(BrokerId) else { return };
+        let Some(image) = self.servers.active_controller().map(|it| it.image()) else { return };
+        let server = place(broker);
+
+        match self.decommissioned.look(broker, image, &self.plan) {
+            None => {}
+            Some(Return::Restart) => self.kill(server, false, 100),
+            Some(Return::Join(joining)) => {
+                self.kill(server, true, 100);
+                self.servers[server].disk.wipe();
+                self.watch.check_last_copies();
+                self.wipe(server);
+
+                let configs = &mut self.servers[server].configs;
+                configs.retain(|(name, _)| joining.iter().all(|(other, _)| name != other));
+                configs.extend(joining.map(|(name, value)| (name.to_owned(), value)));
+            }
+        }
     }
 }

@@ -41,13 +41,6 @@ const REBUILT: [&str; 14] = [
 ];
 
 impl World {
-    /// Lets a fault destroy data on a broker's disk. Claim S39 blames the brokers for all other losses.
-    pub(super) fn destroy(&mut self, server: usize, fault: impl FnOnce(&SimDisk)) {
-        self.watch.check_last_copies();
-        fault(&self.servers[server].disk);
-        self.watch.forget_destroyed_records();
-    }
-
     /// Flips a bit on a broker's disk.
     pub(super) fn flip(&mut self, server: usize, draw: u64) {
         let mut rng = Rng::new(draw);
@@ -110,7 +103,7 @@ impl World {
         let now = self.queue.now();
         self.watch.trace.say(now, || format!("bit {bit} of byte {at} of {path} is another one"));
         self.damage_file(server, path, at);
-        self.destroy(server, |disk| disk.flip(path, at, bit));
+        self.watch.destroy(server, |disk| disk.flip(path, at, bit));
     }
 
     /// Draws a file and a range in it. If the broker is down, this is mostly data that its start
@@ -217,10 +210,10 @@ impl World {
         if wiped {
             self.wipe(server);
         } else if keeps_partitions {
-            self.destroy(server, |disk| disk.roll_back_log(CLUSTER_METADATA));
+            self.watch.destroy(server, |disk| disk.roll_back_log(CLUSTER_METADATA));
             self.servers[server].rescans = true;
         } else {
-            self.destroy(server, SimDisk::roll_back);
+            self.watch.destroy(server, SimDisk::roll_back);
         }
     }
 
@@ -244,6 +237,10 @@ impl World {
         if REBUILT.iter().any(|ending| path.ends_with(ending)) {
             return;
         }
+
+        // A damaged partition only goes offline, and a damaged journal is set aside.
+        self.has_vital_damage[server] |= path.starts_with(CLUSTER_METADATA)
+            || !path.contains('/') && !path.starts_with("append-journal");
 
         match path.split_once('/') {
             Some((dir, _)) if dir.starts_with(CLUSTER_METADATA) => self.damage_metadata(),
@@ -350,6 +347,9 @@ impl World {
             from = if end > at { batch.base } else { batch.next };
             end > at
         });
+        let first = self.first_damage.entry(partition.clone()).or_insert(from);
+        *first = from.min(*first);
+
         let vouched = self.vouched(server, dir);
         if hit.is_none_or(|hit| hit.next > vouched) {
             self.history.excuse_from(partition, from);

@@ -76,7 +76,7 @@ impl World {
         let from = position + if rng.percent(70) { 0 } else { rng.below(size) };
 
         disk.write_back(SYNCED_ENDS);
-        self.destroy(server, |disk| disk.lose_from(&path, from, rng.percent(50)));
+        self.watch.destroy(server, |disk| disk.lose_from(&path, from, rng.percent(50)));
 
         let now = self.queue.now();
         self.watch

@@ -7,7 +7,9 @@ mod broker_restarts;
 pub mod client_process;
 pub mod clock;
 mod cluster_faults;
+mod decommissioned_brokers;
 pub mod disk_speed;
+mod drills;
 pub mod event;
 pub mod event_queue;
 mod fault_budget;
@@ -45,10 +47,11 @@ mod volumes;
 use std::collections::BTreeMap;
 
 use quipu_client::TopicPartition;
+use quipu_core::cluster::features::FeatureLevel;
 
 use crate::history::{Fate, History, Trim};
+use crate::plan::Plan;
 use crate::plan::brokers::BALANCED_FROM;
-use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
@@ -58,6 +61,7 @@ use armed_faults::ArmedFaults;
 use balancing::BalancerChecks;
 use client_process::User;
 use clock::Clock;
+use decommissioned_brokers::Decommissioned;
 use event::{Event, ServerEvent};
 use event_queue::{EventQueue, Moment};
 use load_checks::{LoadChecks, ReplicaSums};
@@ -123,6 +127,11 @@ pub struct World {
     crashes: Vec<Option<(bool, u64)>>,
     /// How often each broker's disk has failed without a fault that planned it.
     deaths: Vec<u32>,
+    /// Whether a fault has damaged a file without which each broker may refuse to start.
+    has_vital_damage: Vec<bool>,
+    /// The first offset that a fault has damaged in each partition of a single broker.
+    first_damage: BTreeMap<TopicPartition, i64>,
+    decommissioned: Decommissioned,
     /// The committed offsets at the time when the image of each broker's disk was saved.
     images: Vec<Vec<(TopicPartition, i64)>>,
     rng: Rng,
@@ -166,6 +175,9 @@ impl World {
             network,
             crashes: vec![None; servers.len()],
             deaths: vec![0; servers.len()],
+            has_vital_damage: vec![false; servers.len()],
+            first_damage: BTreeMap::new(),
+            decommissioned: Decommissioned::default(),
             images: vec![Vec::new(); servers.len()],
             watch,
             servers: Servers::new(servers),
@@ -475,6 +487,10 @@ impl World {
             checks.end(&self.plan, &mut self.servers, &self.history, &mut self.watch);
         }
 
+        self.history.stays_on_first_release = self.plan.servers.iter().any(|server| {
+            server.first_level() == FeatureLevel::FIRST && now < server.upgraded_at_ms * 1000
+        });
+
         self.phase = Phase::Rest;
         self.since = now;
         self.flow(1);
@@ -507,12 +523,15 @@ fn history_of(plan: &Plan) -> History {
     let several = plan.servers.len() > 1;
     let keeps =
         |topic: &&TopicPlan| topic.configs.iter().all(|(name, _)| !name.starts_with("retention."));
-    let topics = plan.users.iter().filter_map(|user| match &user.does {
-        Deeds::Operate(plan) => Some(&plan.topics),
-        _ => None,
-    });
-    let keeps = topics.flatten().filter(keeps).map(|topic| topic.name.clone()).collect();
-    History { offsets_kept_us: offsets_kept(plan), several, keeps, ..History::default() }
+    let name = |topic: &TopicPlan| topic.name.clone();
+
+    History {
+        offsets_kept_us: offsets_kept(plan),
+        several,
+        keeps: plan.topics().filter(keeps).map(name).collect(),
+        missing_topics: plan.topics().map(name).collect(),
+        ..History::default()
+    }
 }
 
 /// Returns after how many microseconds of true time offsets of an empty group may expire at the

@@ -1,6 +1,11 @@
-//! Partitions whose only eligible replica is offline and has records that no other one has, or was on
+//! What an operator does about partitions that stay offline.
+//!
+//! The only eligible replica may be offline and have records that no other one has, or have been on
 //! a replaced disk. No broker can know that its last records were never acknowledged, so an operator
 //! holds an unclean election. It must lose no acknowledged record.
+//!
+//! A partition without an intact replica is salvaged once its producers have ended. That may cost the
+//! records from the first damaged one on, and S39 still demands their bytes.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -9,8 +14,10 @@ use quipu_core::ids::{BrokerId, LogId};
 
 use super::client_process::User;
 use super::clock::Clock;
+use super::log_directory::log_of;
 use super::{Phase, World};
 use crate::committed_partitions::place;
+use crate::coverage::sometimes;
 use crate::workload::unclean_elector::UncleanElector;
 
 impl World {
@@ -92,5 +99,43 @@ impl World {
             self.plan.metadata_max_age_ms,
         ));
         self.with_user(user, |user, outside| user.start(outside));
+    }
+
+    /// Restarts each broker that has a damaged log of an impaired partition with `--salvage`.
+    pub(super) fn salvage_impaired_partitions(&mut self) {
+        let partitions = self.plan.partitions().into_iter();
+        let impaired: Vec<TopicPartition> = partitions
+            .map(|(topic, index)| TopicPartition::new(topic, index))
+            .filter(|partition| self.history.impaired.contains(partition))
+            .collect();
+
+        for server in 0..self.servers.len() {
+            let damaged: Vec<&TopicPartition> = impaired
+                .iter()
+                .filter(|partition| self.has_damaged_log(server, partition))
+                .collect();
+            if damaged.is_empty() {
+                continue;
+            }
+
+            for partition in damaged {
+                self.servers[server].flags.salvage.push(partition.to_string());
+
+                if let Some(from) = self.first_damage.get(partition) {
+                    self.history.excuse_from(partition.clone(), *from);
+                }
+            }
+
+            sometimes("operators: the last replica is salvaged");
+            self.kill(server, false, 100);
+        }
+    }
+
+    fn has_damaged_log(&self, server: usize, partition: &TopicPartition) -> bool {
+        let beginning = format!("{partition}-");
+        let paths = self.servers[server].disk.paths_in(|dir| dir.starts_with(&beginning));
+        let mut logs = paths.keys().filter_map(|path| log_of(path.split_once('/')?.0));
+
+        logs.any(|log| self.watch.models[server].damaged.contains(&log))
     }
 }

@@ -6,6 +6,7 @@ use quipu_core::broker::Broker;
 use quipu_core::cluster::image::MetadataImage;
 use quipu_core::ids::{BrokerId, LogId};
 
+use super::drills::try_backup;
 use super::event::Event;
 use super::replica_convergence::out_of_sync;
 use super::server::Server;
@@ -58,6 +59,11 @@ impl World {
                 self.servers[server].disk.keep_image();
             }
             Mistake::RestoreBackups { kind } => self.restore_backups(kind),
+            Mistake::TryBackup { server, kind } => {
+                let now = self.queue.now();
+
+                try_backup(&self.plan, &self.servers[server], kind, now, &mut self.watch);
+            }
             Mistake::NeedlessRecovery { server, down_ms } => {
                 self.servers[server].flags.recover_quorum = true;
                 self.kill(server, false, down_ms);
@@ -115,7 +121,7 @@ impl World {
             let down_ms = 10 + self.rng.below(2_000);
 
             self.kill(server, true, down_ms);
-            self.destroy(server, SimDisk::roll_back);
+            self.watch.destroy(server, SimDisk::roll_back);
             self.make_copy(server, kind);
             self.watch.damage(server);
             self.has_less(server);
@@ -169,7 +175,7 @@ impl World {
             && (voters.is_empty() || ignorant.count() > voters.len() / 2);
 
         self.kill(server, true, down_ms);
-        self.destroy(server, SimDisk::roll_back);
+        self.watch.destroy(server, SimDisk::roll_back);
         self.make_copy(server, if is_unnoticed { CopyKind::DeclaredSnapshot } else { kind });
         self.has_less(server);
 
@@ -199,7 +205,7 @@ impl World {
         let is_well = self.is_well();
         if is_well {
             self.kill(server, true, down_ms);
-            self.destroy(server, SimDisk::wipe);
+            self.watch.destroy(server, SimDisk::wipe);
             self.servers[server].wipes += 1;
             self.has_less(server);
         }
@@ -217,7 +223,7 @@ impl World {
         }
         self.kill(server, true, 0);
         self.servers[server].is_retired = true;
-        self.destroy(server, SimDisk::wipe);
+        self.watch.destroy(server, SimDisk::wipe);
         self.has_less(server);
         self.history.retired = Some(id(server).0);
     }

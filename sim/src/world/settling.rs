@@ -29,6 +29,7 @@ impl World {
     pub(super) fn look(&mut self) {
         self.excuse_what_is_lost();
         self.give_up_on_retired_replicas();
+        self.bring_back_decommissioned_broker();
         self.elect_instead_of_offline_replicas();
         self.look_at_progress();
         if self.faults_last() {
@@ -223,6 +224,9 @@ impl World {
 
         for user in 0..self.users.len() {
             self.with_user(user, |user, outside| user.end(outside));
+        }
+        if self.plan.salvages {
+            self.salvage_impaired_partitions();
         }
         if self.plan.power_loss_at_end {
             for server in 0..self.servers.len() {

@@ -80,7 +80,13 @@ impl BucketChecks<'_> {
         }
         catalog.most_objects = catalog.most_objects.max(catalog.bucket.keys().len());
 
-        let upload = self.servers.brokers().find_map(|it| outcome::missing_upload(catalog, it));
+        let upload = self.servers.iter().find_map(|server| {
+            let is_damaged = |log| {
+                self.watch.damaged_anywhere[server.id]
+                    || self.watch.models[server.id].damaged.contains(&log)
+            };
+            outcome::missing_upload(catalog, server.broker()?, is_damaged)
+        });
         let copies = self.plan.config("quipu.remote.upload.interval.ms", 0) > 0;
         let missing = upload.or_else(|| outcome::old_manifest(catalog).filter(|_| copies));
         let is_single = self.servers.len() == 1;
@@ -130,7 +136,7 @@ impl BucketChecks<'_> {
         let transactions = whole_transactions::check(&restored, catalog, self.history);
         let keys = restored.has_newest_values(self.history);
 
-        let links_markers = catalog.impaired.is_empty() && self.promises_whole_transactions();
+        let links_markers = self.promises_whole_transactions();
         self.judge(RESTORES_PREFIXES, Some(prefixes));
         self.judge(RESTORES_TRANSACTIONS, transactions.filter(|_| links_markers));
         self.judge(RESTORES_KEYS, keys);
@@ -146,7 +152,6 @@ impl BucketChecks<'_> {
             && spread_ms + self.now as i64 / 10_000 < CLOCKS_DIFFER_MS
             && !jumps
             && !self.history.has_wrong_clock
-            && !self.history.has_losses()
     }
 
     fn has_upgrade(&self) -> bool {

@@ -2,10 +2,10 @@
 
 use quipu_core::ids::{LogDirId, LogId};
 
-use super::World;
 use super::event::Event;
 use super::event_queue::Moment;
 use super::log_directory::log_of;
+use super::{Phase, World};
 use crate::coverage::sometimes;
 use crate::disk::Trouble;
 use crate::plan::fault::VolumeFault;
@@ -15,6 +15,9 @@ const MOVES_END: (&str, &str) =
 
 /// The longest time until an operator restarts a broker with an offline directory.
 const REPAIRED_IN: Moment = 8_000_000;
+
+/// One in so many offline directories gets no such restart.
+const NEGLECTED_EVERY: u64 = 4;
 
 /// The restarts after which an operator gives up on a damaged directory.
 const PATIENT_REPAIRS: u32 = 5;
@@ -86,10 +89,11 @@ impl World {
     /// Empties a volume, and restarts its broker with the flag that says so.
     fn replace_volume(&mut self, id: usize, volume: u32, down_ms: u64) {
         self.kill(id, true, down_ms);
+        self.relieve_volumes(id);
 
         let disk = self.servers[id].disk.clone();
         let before = disk.paths();
-        self.destroy(id, |disk| disk.wipe_volume(volume));
+        self.watch.destroy(id, |disk| disk.wipe_volume(volume));
         let after = disk.paths();
 
         let lost = before.keys().filter(|path| !after.contains_key(*path));
@@ -115,7 +119,12 @@ impl World {
 
         sometimes("disks: a broker runs with an offline directory");
         let repair = Event::Repair { server: id, life: server.life };
-        self.queue.plan_in(self.rng.below(REPAIRED_IN), repair);
+        let wait = self.rng.below(REPAIRED_IN);
+
+        // Some directories stay offline for the rest of the load.
+        if self.phase != Phase::Load || !wait.is_multiple_of(NEGLECTED_EVERY) {
+            self.queue.plan_in(wait, repair);
+        }
     }
 
     /// Restarts a broker that still runs with an offline directory. If damage keeps that offline, the
@@ -128,7 +137,7 @@ impl World {
 
         let volumes = &mut self.servers[id].volumes;
         volumes.repairs += 1;
-        if volumes.repairs > PATIENT_REPAIRS && self.watch.damaged_anywhere[id] {
+        if volumes.repairs > PATIENT_REPAIRS && self.has_vital_damage[id] {
             volumes.repairs = 0;
             self.give_up_offline_dir(id);
         } else {

@@ -41,7 +41,7 @@ struct Ledger {
 }
 
 /// The files of one disk.
-struct Census {
+pub(crate) struct Census {
     files: Vec<Arc<Vec<u8>>>,
     /// The batches with which segments begin. The others need a search.
     hashes: BTreeSet<u64>,
@@ -49,7 +49,20 @@ struct Census {
 
 impl Census {
     fn of(disk: &SimDisk) -> Census {
-        let files = disk.all_files();
+        Census::of_files(disk.all_files())
+    }
+
+    /// Leaves out the files whose removal is decided already: journals, and removed logs.
+    pub(crate) fn of_lasting(disk: &SimDisk) -> Census {
+        let mut files = disk.all_files();
+        let is_journal =
+            |path: &str| path.contains("/append-journal") && !path.ends_with(".damaged");
+
+        files.retain(|(path, _)| !is_journal(path) && !path.contains(".deleted/"));
+        Census::of_files(files)
+    }
+
+    fn of_files(files: Vec<(String, Arc<Vec<u8>>)>) -> Census {
         let segments = files.iter().filter(|(path, _)| path.ends_with(".log"));
         let hashes =
             segments.flat_map(|(_, bytes)| batch::read_all(bytes)).map(|it| it.hash).collect();
@@ -139,23 +152,29 @@ impl LastCopiesStay {
         Some(Ok(()))
     }
 
-    /// Forgets the batches that a fault has just destroyed. `stays` tells whether a broker is to keep a
-    /// log: a removal that was decided before the fault cannot know of it.
+    /// Forgets the batches that a fault has just destroyed. A removal that was decided before the
+    /// fault cannot know of it: `stays` tells whether a broker is to keep a log, and `before` has
+    /// the lasting files as they were.
     pub(crate) fn forget_destroyed(
         &mut self,
+        before: &[Census],
         disks: &[SimDisk],
         stays: impl Fn(LogId, usize) -> bool,
     ) {
-        let disks: Vec<Census> = disks.iter().map(Census::of).collect();
+        let all: Vec<Census> = disks.iter().map(Census::of).collect();
+        let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
 
         for (log, Ledger { appended, committed, floor, .. }) in &mut self.logs {
-            let staying: Vec<&Census> = (0..disks.len())
-                .filter(|server| stays(*log, *server))
-                .map(|server| &disks[server])
-                .collect();
+            let [before, all, lasting] = [before, &all, &lasting].map(|disks| {
+                let staying = disks.iter().enumerate().filter(|(server, _)| stays(*log, *server));
+                Vec::from_iter(staying.map(|(_, disk)| disk))
+            });
+            let has_survived = |batch: &Written| {
+                has_copy(&lasting, batch) || !has_copy(&before, batch) && has_copy(&all, batch)
+            };
 
             for batches in [appended, committed] {
-                batches.retain(|_, batch| batch.base >= *floor && has_copy(&staying, batch));
+                batches.retain(|_, batch| batch.base >= *floor && has_survived(batch));
             }
         }
     }
@@ -178,12 +197,13 @@ fn any_file_may_keep_a_batch_and_only_a_fault_may_destroy_it() {
     let file = disks[0].create("0-1.damaged").unwrap();
 
     disks[0].write_at(&file, 3, &[bytes.to_vec().into()]).unwrap();
-    claim.forget_destroyed(&disks, |_, _| true);
+    let before = [Census::of_lasting(&disks[0])];
+    claim.forget_destroyed(&before, &disks, |_, _| true);
     assert_eq!(claim.check(&disks), Some(Ok(())));
 
     disks[0].flip("0-1.damaged", 40, 0);
     assert!(claim.check(&disks).unwrap().is_err());
 
-    claim.forget_destroyed(&disks, |_, _| true);
+    claim.forget_destroyed(&before, &disks, |_, _| true);
     assert_eq!(claim.check(&disks), None);
 }

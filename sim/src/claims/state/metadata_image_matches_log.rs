@@ -1,7 +1,6 @@
 //! M6: the metadata image of a broker equals the result of applying all committed records, also
 //! after a snapshot and a replay.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::interface::{Effect, Note};
@@ -145,7 +144,7 @@ impl Claim for MetadataImageMatchesLog {
             return Ok(());
         }
         records.advance(cluster.metadata, to)?;
-        same(&records.fold, &of_image(scene.broker.image())).map_err(|why| {
+        same(&records.fold, &of_image(scene.broker.image(), &records.fold)).map_err(|why| {
             let all: Vec<&(i64, MetadataRecord)> =
                 cluster.metadata.batches.iter().flat_map(|b| cluster.metadata.records(b)).collect();
             let last = &all[all.len().saturating_sub(LAST_SHOWN)..];
@@ -159,7 +158,7 @@ impl Claim for MetadataImageMatchesLog {
         }
         let records = &mut self.brokers[scene.server];
         if records.ready && !scene.damaged && std::mem::take(&mut records.moved) {
-            same(&records.fold, &of_image(scene.broker.image()))?;
+            same(&records.fold, &of_image(scene.broker.image(), &records.fold))?;
         }
         Ok(())
     }
@@ -316,16 +315,6 @@ impl Fold {
             {
                 self.incarnations.remove(&broker.0);
                 self.away.remove(&broker.0);
-
-                // What a broker has reported about itself goes with it.
-                if let Entry::Occupied(mut configs) =
-                    self.configs.entry(ConfigOwner::Broker(broker))
-                {
-                    configs.get_mut().remove("quipu.log.dirs.at.start");
-                    if configs.get().is_empty() {
-                        configs.remove();
-                    }
-                }
             }
             MetadataRecord::PartitionChanged { topic, partition, change } => {
                 let known = self
@@ -350,7 +339,8 @@ fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
 }
 
 /// Returns the same state as a metadata image has it.
-fn of_image(image: &MetadataImage) -> Fold {
+/// Returns what an image says. Unregistered brokers keep their configs, so `expected` names them.
+fn of_image(image: &MetadataImage, expected: &Fold) -> Fold {
     let topic = |t: &quipu_core::cluster::image::Topic| Topic {
         name: t.name.clone(),
         configs: t.configs.clone(),
@@ -363,7 +353,7 @@ fn of_image(image: &MetadataImage) -> Fold {
     let incarnations: BTreeMap<i32, u64> =
         image.brokers().iter().map(|(id, r)| (id.0, r.incarnation)).collect();
     let owners = incarnations.keys().map(|id| ConfigOwner::Broker(BrokerId(*id)));
-    let owners = owners.chain([ConfigOwner::Cluster]);
+    let owners = owners.chain([ConfigOwner::Cluster]).chain(expected.configs.keys().copied());
     let quotas = image.security().quotas.iter();
     let quotas = quotas
         .flat_map(|(kind, set)| set.iter().map(|(entity, rate)| ((*kind, entity.clone()), *rate)));
@@ -427,7 +417,7 @@ mod tests {
     fn image(records: &[MetadataRecord]) -> Fold {
         let mut image = MetadataImage::default();
         records.iter().for_each(|record| image.apply(record));
-        of_image(&image)
+        of_image(&image, &Fold::default())
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
+use quipu_core::ids::LogId;
 use quipu_core::storage::remote::keys::{Named as Key, OWNERS};
 
 use super::catalog::Catalog;
@@ -10,8 +11,14 @@ use super::is_tiered;
 /// The manifests that a cluster keeps.
 const MANIFESTS: usize = 2;
 
-/// Describes something that a leader has yet to upload.
-pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<String> {
+/// Describes something that a leader has yet to upload. `is_damaged` tells whether a fault has
+/// damaged its copy of a log. If no other replica is intact either, it may stop there, and its
+/// health must say so.
+pub(crate) fn missing_upload(
+    catalog: &Catalog,
+    broker: &Broker,
+    is_damaged: impl Fn(LogId) -> bool,
+) -> Option<String> {
     let copies = broker.remote_config().upload_interval_ms.is_some();
 
     broker.logs().filter(|(log, ..)| broker.leads(log.id())).find_map(|(log, name, _)| {
@@ -28,9 +35,9 @@ pub(crate) fn missing_upload(catalog: &Catalog, broker: &Broker) -> Option<Strin
         let end = catalog.newest.log(log.id()).map(|remote| remote.end);
 
         let partition = format!("{name}-{}", log.id().partition);
-        let is_excused = || catalog.impaired.contains(&log.id()) && is_reported(broker, &partition);
+        let may_stop = is_damaged(log.id()) && catalog.impaired.contains(&log.id());
 
-        (end < Some(due) && !is_excused())
+        (end < Some(due) && !(may_stop && is_reported(broker, &partition)))
             .then(|| format!("{partition} is uploaded to {end:?}, of {due}"))
     })
 }

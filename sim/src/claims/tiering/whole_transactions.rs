@@ -3,10 +3,10 @@
 //! The records of a transaction are those that its client has sent. Its offsets are found by counting:
 //! each committed transaction of a producer's epoch has one run of batches among the groups' offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::TopicPartition;
-use quipu_core::cluster::topic_names::GROUP_OFFSETS;
+use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
 use super::catalog::Catalog;
 use super::restore::{Restored, RestoredLog};
@@ -20,13 +20,23 @@ type Producer = (i64, i16);
 /// A commit marker, and whether the restore has it.
 type Part<'a> = (&'a TopicPartition, i64, bool);
 
-/// Checks the claim. Returns `None` if it has found no committed transaction, or cannot count.
+/// Checks the claim. Returns `None` if it has found no committed transaction, or cannot count, or
+/// if a partition that transactions use is impaired.
 pub(crate) fn check(restored: &Restored, catalog: &Catalog, history: &History) -> Option<Verdict> {
     let is_known = |log: &RestoredLog| match catalog.committed.get(&log.id) {
         Some(known) => !known.is_incomplete && known.end() >= log.offsets.end,
         None => log.offsets.is_empty(),
     };
-    if !restored.logs.values().all(is_known) {
+    let records = history.transactions.iter().flat_map(|it| &it.records);
+    let written: BTreeSet<&TopicPartition> =
+        records.map(|number| &history.sends[*number as usize].partition).collect();
+    let is_used = |of: &TopicPartition| {
+        written.contains(of) || [GROUP_OFFSETS, TRANSACTION_STATE].contains(&&*of.topic)
+    };
+
+    let mut used = restored.logs.iter().filter(|(of, _)| is_used(of));
+    let are_whole = used.all(|(_, log)| is_known(log) && !catalog.impaired.contains(&log.id));
+    if !are_whole || history.impaired.iter().any(is_used) {
         return None;
     }
 

@@ -146,6 +146,7 @@ fn draw_base(seed: u64, rng: &mut Rng, course: &Course, count: usize) -> Plan {
         expectations: None,
         bucket: None,
         ends_early: false,
+        salvages: false,
     }
 }
 

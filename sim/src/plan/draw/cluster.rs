@@ -15,7 +15,7 @@ use super::roles::draw_roles;
 use super::share_workers::draw_share_workers;
 use super::throttles::draw_throttles;
 use super::transactions::draw_transactions;
-use super::{CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, Scope};
+use super::{Allowed, CLOCKS_AGREE_MS, OFFSETS_KEPT_MINUTES, PRODUCERS_KEPT_MS, Scope};
 use super::{
     draw_drift, draw_hostile, draw_off, draw_server, draw_topics, draw_users, forgets, pair,
 };
@@ -45,14 +45,14 @@ impl Plan {
         let mut rng = Rng::new(seed ^ 0x636c_7573_7465_7200 ^ count as u64);
         let course = Course::draw_cluster(&mut rng);
         let topics = draw_topics(&mut rng, &course);
+        let scope = Scope { course, topics, allows: Allowed::ALL };
 
-        Plan::draw_cluster_with(seed, &mut rng, Scope { course, topics }, count)
-            .with_drawn_settings()
+        Plan::draw_cluster_with(seed, &mut rng, scope, count).with_drawn_settings()
     }
 
     /// Draws several brokers, their clients and their faults.
     pub(super) fn draw_cluster_with(seed: u64, rng: &mut Rng, scope: Scope, count: usize) -> Plan {
-        let Scope { course, mut topics } = scope;
+        let Scope { course, mut topics, allows } = scope;
         topics.iter_mut().for_each(|t| t.replicas = Some(1 + rng.below(count as u64) as i16));
         let mut users = draw_users(rng, &topics, &course);
         let voters = draw_voters(seed, count);
@@ -66,16 +66,22 @@ impl Plan {
         draw_in_sync(seed, &mut users, &mut servers);
         draw_throttles(seed, &mut users, &mut servers);
         draw_administrator(seed, &mut users, &mut servers);
-        draw_transactions(seed, &mut users, &mut servers);
-        draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
+        if allows.transactions {
+            draw_transactions(seed, &mut users, &mut servers);
+        }
+        if allows.compaction {
+            draw_compaction(seed, course.load_ms, &mut users, &mut servers, &mut faults);
+        }
         draw_operators(seed, (&voters, course.load_ms), &mut servers, &mut users, &mut faults);
         draw_roles(seed, &voters, &mut servers, &mut users);
-        draw_guests(seed, course.load_ms, &mut servers, &mut users);
+        if allows.guests {
+            draw_guests(seed, course.load_ms, &mut servers, &mut users);
+        }
         draw_heartbeat_members(seed, course.load_ms, &mut servers, &mut users);
         draw_share_workers(seed, course.load_ms, &mut servers, &mut users);
         make_one_producer_patient(&mut users);
         draw_damage(seed, &servers, &mut users, &mut faults);
-        draw_damaged_record(seed, course.load_ms, &servers, &mut faults);
+        draw_damaged_record(seed, course.load_ms, &servers, &mut users, &mut faults);
         draw_lost_tails(seed, course.load_ms, &servers, &mut faults);
         draw_lasting_faults(seed, course.load_ms, &mut servers, &mut faults);
         let last_start_ms = servers.iter().map(|server| server.starts_at_ms).max().unwrap_or(0);
@@ -96,6 +102,7 @@ impl Plan {
             expectations: None,
             bucket: None,
             ends_early: false,
+            salvages: false,
         }
     }
 }

@@ -4,8 +4,9 @@
 
 use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
-use crate::plan::{ServerPlan, UserPlan};
+use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
+use crate::workload::reassignments::ReassignmentsPlan;
 
 /// The percentage of such plans whose topics survive. In the others, a damaged disk may have the
 /// only copy of a record.
@@ -14,6 +15,10 @@ const SURVIVES_PERCENT: u64 = 90;
 const DAMAGED_RECORD_PERCENT: u64 = 15;
 /// The percentage of the remaining plans in which several replicas lose their last records.
 const LOST_TAILS_PERCENT: u64 = 25;
+/// The percentage of plans with a recovery on a stale voter in which single replicas move often.
+const FEW_REPLICAS_PERCENT: u64 = 60;
+/// The percentage of plans with a damaged record in which replication factors change often.
+const MOVED_DAMAGE_PERCENT: u64 = 15;
 
 /// Adds replicas and crashes to a plan in which a disk is damaged or not synced.
 pub(super) fn draw_damage(
@@ -31,6 +36,15 @@ pub(super) fn draw_damage(
         add_replicas(&mut rng, servers, users);
     }
 
+    // Metadata that is older than the logs matters most where replicas are few, and have moved.
+    if forgets_moves(faults) && rng.percent(FEW_REPLICAS_PERCENT) {
+        for topic in users.iter_mut().flat_map(UserPlan::topics_mut) {
+            topic.replicas = Some(1);
+            topic.configs.retain(|(name, _)| name != "min.insync.replicas");
+        }
+        move_often(servers.len(), users);
+    }
+
     let mut crashes = Vec::new();
     for fault in faults
         .iter()
@@ -46,11 +60,13 @@ pub(super) fn draw_damage(
 }
 
 /// Damages a record that consumers will read, in some plans whose disks lose nothing else. Other
-/// flips seldom hit one. In half of them it is a recent record, and all brokers crash at once.
+/// flips seldom hit one. In half of them it is a recent record, and all brokers crash at once. In
+/// some, one disk keeps damaging records while an operator changes replication factors.
 pub(super) fn draw_damaged_record(
     seed: u64,
     load_ms: u64,
     servers: &[ServerPlan],
+    users: &mut [UserPlan],
     faults: &mut Vec<FaultPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x7265_636f_7264);
@@ -66,6 +82,14 @@ pub(super) fn draw_damaged_record(
     // This one needs time to wait for a recent record.
     let at_ms = if all_down_ms.is_some() { late_ms / 3 } else { late_ms };
     faults.push(FaultPlan { at_ms, what: Fault::FlipRecord { server, draw, all_down_ms } });
+
+    if rng.percent(MOVED_DAMAGE_PERCENT) {
+        for _ in 0..10 {
+            let what = Fault::FlipRecord { server, draw: rng.bits(), all_down_ms: None };
+            faults.push(FaultPlan { at_ms: rng.below(load_ms), what });
+        }
+        move_often(servers.len(), users);
+    }
     faults.sort_by_key(|fault| fault.at_ms);
 }
 
@@ -86,6 +110,23 @@ pub(super) fn draw_lost_tails(
     let what = Fault::LoseTails { draw: rng.bits(), late_ms: 5_000 + rng.below(20_000) };
     faults.push(FaultPlan { at_ms: rng.below(load_ms * 2 / 3), what });
     faults.sort_by_key(|fault| fault.at_ms);
+}
+
+/// Returns whether the quorum is recovered while brokers with newer metadata are kept away.
+fn forgets_moves(faults: &[FaultPlan]) -> bool {
+    let has = |name| faults.iter().any(|fault| fault.what.name() == name);
+
+    has("majority lost") && has("broker kept away")
+}
+
+/// Lets the operator do nothing but move replicas.
+fn move_often(brokers: usize, users: &mut [UserPlan]) {
+    for user in users {
+        if let Deeds::Operate(plan) = &mut user.does {
+            plan.every_ms = 200;
+            plan.moves = Some(ReassignmentsPlan { brokers, percent: 100, others_percent: 0 });
+        }
+    }
 }
 
 fn loses_data(servers: &[ServerPlan], faults: &[FaultPlan]) -> bool {

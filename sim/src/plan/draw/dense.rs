@@ -6,9 +6,9 @@ use std::mem::discriminant;
 use quipu_core::storage::ops::TIDIED_AT_ONCE;
 
 use super::cluster::make_one_producer_patient;
-use super::fault_bursts::draw_bursts;
+use super::fault_bursts::{Variety, draw_bursts};
 use super::outages::draw_outage;
-use super::{Scope, draw_early_end, draw_topics, set};
+use super::{Allowed, Scope, draw_early_end, draw_topics, set};
 use crate::plan::fault::Fault;
 use crate::plan::load_bursts::{Course, between};
 use crate::plan::mistake::Mistake;
@@ -33,7 +33,8 @@ impl Plan {
     /// Draws the small, dense plan of a seed for `count` brokers.
     pub fn draw_dense(seed: u64, count: usize) -> Plan {
         let rng = &mut Rng::new(seed ^ 0x6465_6e73_6500 ^ count as u64);
-        let mut scope = draw_scope(rng);
+        let load_ms = between(rng, 6_000, 14_000);
+        let mut scope = draw_scope(rng, load_ms, Allowed::ALL);
         if count == 1 && seed % MANY_LOGS_EVERY == MANY_LOGS_EVERY - 1 {
             scope.topics[0].partitions = 2 * TIDIED_AT_ONCE as i32;
         }
@@ -48,11 +49,12 @@ impl Plan {
         if count > 1 {
             shorten_timeouts(rng, &mut plan);
         } else if !rng.percent(LOSSES_ALONE_PERCENT) {
-            keep_one_flip(&mut plan);
+            keep_one_flip_at_most(rng, &mut plan);
         }
 
         let mut plan = plan.with_drawn_settings();
-        shorten_faults(rng, &mut plan);
+        let may_last = rng.percent(LASTING_PERCENT);
+        shorten_faults(&mut plan, may_last);
 
         let has_outage = count > 1 && rng.percent(OUTAGE_PERCENT);
         let outage = match end_of_procedure(&plan) {
@@ -60,7 +62,8 @@ impl Plan {
             None if has_outage => draw_outage(rng, &mut plan),
             None => 0..0,
         };
-        draw_bursts(rng, &mut plan, outage);
+        let variety = Variety::wide(rng, &plan);
+        draw_bursts(rng, &mut plan, &variety, outage);
         plan.ends_early = draw_early_end(rng);
         plan
     }
@@ -68,15 +71,20 @@ impl Plan {
 
 /// Returns the time of the last step of a procedure with an absent broker. Earlier bursts would keep
 /// the others from getting ahead of that one.
-fn end_of_procedure(plan: &Plan) -> Option<u64> {
-    let steps = || plan.faults.iter().filter(|it| matches!(it.what, Fault::Mistake(_)));
+pub(super) fn end_of_procedure(plan: &Plan) -> Option<u64> {
+    let is_step = |what: &Fault| match what {
+        Fault::Mistake(mistake) => !matches!(mistake, Mistake::TryBackup { .. }),
+        _ => false,
+    };
+    let steps = || plan.faults.iter().filter(|it| is_step(&it.what));
 
     steps().find(|it| matches!(it.what, Fault::Mistake(Mistake::Absence { .. })))?;
     steps().map(|it| it.at_ms).max()
 }
 
-fn draw_scope(rng: &mut Rng) -> Scope {
-    let course = Course { load_ms: between(rng, 6_000, 14_000), tides: Vec::new() };
+/// Draws one small topic.
+pub(super) fn draw_scope(rng: &mut Rng, load_ms: u64, allows: Allowed) -> Scope {
+    let course = Course { load_ms, tides: Vec::new() };
 
     let mut topics = draw_topics(rng, &course);
     topics.truncate(1);
@@ -84,7 +92,7 @@ fn draw_scope(rng: &mut Rng) -> Scope {
 
     // Few records must fill several segments.
     set(&mut topics[0].configs, "internal.segment.bytes", between(rng, 300, 30_000));
-    Scope { course, topics }
+    Scope { course, topics, allows }
 }
 
 /// Leaves out some kinds of clients, and keeps few of each other kind.
@@ -137,7 +145,7 @@ pub(super) fn lengthen_fetch_waits(plan: &mut Plan) {
 }
 
 /// Lets a cluster notice a brief fault, and recover before the next burst.
-fn shorten_timeouts(rng: &mut Rng, plan: &mut Plan) {
+pub(super) fn shorten_timeouts(rng: &mut Rng, plan: &mut Plan) {
     let session_ms = between(rng, 400, 1_600);
     let timeouts = [
         ("controller.quorum.election.timeout.ms", between(rng, 100, 400)),
@@ -155,18 +163,16 @@ fn shorten_timeouts(rng: &mut Rng, plan: &mut Plan) {
     }
 }
 
-/// Removes all damage but the last flipped bit.
-fn keep_one_flip(plan: &mut Plan) {
+/// Removes all damage but, in half of the plans, the last flipped bit.
+fn keep_one_flip_at_most(rng: &mut Rng, plan: &mut Plan) {
     let damage = plan.faults.extract_if(.., |fault| fault.what.damages());
     let last = damage.filter(|fault| matches!(fault.what, Fault::Flip { .. })).last();
 
-    plan.faults.extend(last);
+    plan.faults.extend(last.filter(|_| rng.percent(50)));
 }
 
 /// Keeps a single fault from taking up the whole load.
-fn shorten_faults(rng: &mut Rng, plan: &mut Plan) {
-    let may_last = rng.percent(LASTING_PERCENT);
-
+pub(super) fn shorten_faults(plan: &mut Plan, may_last: bool) {
     for fault in &mut plan.faults {
         let Some(ms) = fault.what.duration_mut() else { continue };
 

@@ -18,14 +18,58 @@ const BURST_MS: u64 = 300;
 /// The longest fault, in milliseconds. It exceeds the timeouts of a dense plan.
 const LONGEST_MS: u64 = 2_000;
 
+/// What the bursts of a plan are made of.
+pub(super) struct Variety {
+    kinds: Vec<u64>,
+    triggers: Vec<Trigger>,
+    /// The percentage of the faults that wait for a trigger.
+    triggered_percent: u64,
+    /// The percentage of those that stop their broker between two disk operations.
+    crash_percent: u64,
+    most_in_a_burst: u64,
+    /// The average time between two bursts, in milliseconds.
+    gap_ms: u64,
+    /// The factor by which clients are slower between the bursts.
+    ease: u64,
+}
+
+impl Variety {
+    /// Draws large bursts of many kinds.
+    pub(super) fn wide(rng: &mut Rng, plan: &Plan) -> Variety {
+        let kinds = between(rng, 4, 12);
+
+        Variety {
+            kinds: draw_kinds(rng, plan, kinds),
+            triggers: draw_triggers(rng, plan.servers.len() > 1),
+            triggered_percent: 40,
+            ease: between(rng, 4, 16),
+            gap_ms: between(rng, 500, 1_500),
+            crash_percent: rng.pick(&[0, 0, 50]),
+            most_in_a_burst: 16,
+        }
+    }
+
+    /// Draws small bursts that repeat a few kinds and triggers, so that one window is hit often.
+    pub(super) fn narrow(rng: &mut Rng, plan: &Plan) -> Variety {
+        let is_cluster = plan.servers.len() > 1;
+        let kinds = 1 + rng.below(3);
+        let triggers = draw_triggers(rng, is_cluster);
+
+        Variety {
+            kinds: draw_kinds(rng, plan, kinds),
+            triggers: vec![rng.pick(&triggers), rng.pick(&triggers)],
+            triggered_percent: 60,
+            ease: 1,
+            gap_ms: if is_cluster { between(rng, 300, 900) } else { between(rng, 50, 300) },
+            crash_percent: rng.pick(&[0, 50, 100]),
+            most_in_a_burst: 6,
+        }
+    }
+}
+
 /// Adds the bursts, and the changes of the load around them. No burst falls into the outage.
-pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan, outage: Range<u64>) {
-    let is_cluster = plan.servers.len() > 1;
-    let kinds = draw_kinds(rng, plan);
-    let triggers = draw_triggers(rng, is_cluster);
-    let ease = between(rng, 4, 16);
-    let gap_ms = between(rng, 500, 1_500);
-    let crash_percent = rng.pick(&[0, 0, 50]);
+pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan, variety: &Variety, outage: Range<u64>) {
+    let Variety { gap_ms, ease, .. } = *variety;
 
     let mut begins_ms = between(rng, 600, 1_500);
     plan.tides.push(Tide { at_ms: 0, ease });
@@ -39,13 +83,14 @@ pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan, outage: Range<u64>) {
         plan.tides.push(Tide { at_ms: begins_ms - LEAD_MS, ease: 1 });
         plan.tides.push(Tide { at_ms: begins_ms + LEAD_MS, ease });
 
-        for _ in 0..2 + rng.below(15) {
+        for _ in 0..2 + rng.below(variety.most_in_a_burst - 1) {
             let at_ms = begins_ms + rng.below(BURST_MS);
-            let trigger = rng.percent(40).then(|| rng.pick(&triggers));
+            let trigger =
+                rng.percent(variety.triggered_percent).then(|| rng.pick(&variety.triggers));
 
             // Only this kind stops a broker between the disk operations that follow a trigger.
-            let is_crash = trigger.is_some() && rng.percent(crash_percent);
-            let kind = if is_crash { CRASH_WRITING } else { rng.pick(&kinds) };
+            let is_crash = trigger.is_some() && rng.percent(variety.crash_percent);
+            let kind = if is_crash { CRASH_WRITING } else { rng.pick(&variety.kinds) };
 
             let fault = draw_brief_fault(rng, plan, kind, trigger, at_ms);
             plan.faults.push(fault);
@@ -59,7 +104,9 @@ pub(super) fn draw_bursts(rng: &mut Rng, plan: &mut Plan, outage: Range<u64>) {
 
 /// Adds a few faults that wait for one trigger.
 pub(super) fn draw_faults_on(rng: &mut Rng, plan: &mut Plan, trigger: Trigger) {
-    for kind in draw_kinds(rng, plan) {
+    let kinds = between(rng, 4, 12);
+
+    for kind in draw_kinds(rng, plan, kinds) {
         let at_ms = rng.below(plan.load_ms);
         let fault = draw_brief_fault(rng, plan, kind, Some(trigger), at_ms);
 
@@ -67,13 +114,12 @@ pub(super) fn draw_faults_on(rng: &mut Rng, plan: &mut Plan, trigger: Trigger) {
     }
 }
 
-/// Draws a few kinds of faults. Jumps of clocks are left out, because they add up.
-fn draw_kinds(rng: &mut Rng, plan: &Plan) -> Vec<u64> {
+/// Draws so many kinds of faults. Jumps of clocks are left out, because they add up.
+fn draw_kinds(rng: &mut Rng, plan: &Plan, wanted: u64) -> Vec<u64> {
     let all = if plan.servers.len() > 1 { ALL } else { ALONE };
-    let wanted = between(rng, 4, 12) as usize;
     let mut kinds = Vec::new();
 
-    while kinds.len() < wanted {
+    while kinds.len() < wanted as usize {
         let kind = rng.below(all);
         let example = draw_of_kind(rng, kind, plan.servers.len(), plan.users.len());
 

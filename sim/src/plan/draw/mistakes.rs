@@ -29,7 +29,7 @@ pub(super) fn draw_mistakes(
 
     let mistake = match rng.below(12) {
         0 if may_lose_voter => return vec![planned(at_ms, Mistake::ReplaceDisks { down_ms })],
-        1 | 2 if may_lose_voter => return lose_majority(rng, voters, at_ms, servers),
+        1 if may_lose_voter => return lose_majority(rng, voters, at_ms, servers),
         3 if may_lose_voter => return restore_beside_stale_voter(rng, voters, at_ms),
         4 if may_lose_data && voters != [server] => {
             set_on_all(servers, "quipu.directory.mark.interval.ms", 200 + rng.below(2_000));
@@ -96,7 +96,7 @@ fn lose_majority(
 
     set_on_all(servers, RECOVERY_WAIT, between(rng, 1_000, 3_000));
 
-    if rng.percent(60) {
+    if rng.percent(50) {
         return vec![planned(at_ms, mistake)];
     }
 

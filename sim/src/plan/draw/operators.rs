@@ -7,7 +7,7 @@ use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::features::RELEASED_LEVELS;
 use crate::plan::load_bursts::between;
-use crate::plan::mistake::Mistake;
+use crate::plan::mistake::{CopyKind, Mistake};
 use crate::plan::{Deeds, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;
@@ -16,6 +16,9 @@ use crate::world::address::peer_address;
 /// The percentage of plans in which one broker has `quipu.durability=none`. The others do not know
 /// it.
 const UNSYNCED_PERCENT: u64 = 10;
+
+/// The percentage of plans in which a backup is started beside its original.
+const DRILL_PERCENT: u64 = 15;
 
 /// Adds operators' actions. `voters` are the brokers that vote, and `load_ms` is the length of the
 /// load in milliseconds.
@@ -52,6 +55,13 @@ pub(super) fn draw_operators(
 
     if rng.percent(35) && !faults.iter().any(|fault| needs_the_voters(&fault.what)) {
         let_votes_change(&mut rng, voters, servers, users);
+    }
+    if rng.percent(DRILL_PERCENT) {
+        let server = rng.below(servers.len() as u64) as usize;
+        let kind = rng.pick(&[CopyKind::Snapshot, CopyKind::DeclaredSnapshot, CopyKind::Files]);
+        let what = Fault::Mistake(Mistake::TryBackup { server, kind });
+
+        faults.push(FaultPlan { at_ms: rng.below(load_ms), what });
     }
     if rng.percent(UNSYNCED_PERCENT) && may_lose_data && !has_mistake {
         let server = rng.below(servers.len() as u64) as usize;
@@ -110,7 +120,7 @@ fn draw_replacement(
 }
 
 /// Returns whether a fault counts on the first voters, to outvote a disk or a flag.
-fn needs_the_voters(fault: &Fault) -> bool {
+pub(super) fn needs_the_voters(fault: &Fault) -> bool {
     fault.loses_data()
         || matches!(
             fault,

@@ -26,7 +26,7 @@ pub(super) fn draw_outage(rng: &mut Rng, plan: &mut Plan) -> Range<u64> {
     plan.tides.push(Tide { at_ms, ease: between(rng, 2, 4) });
     hurry_operator(rng, plan);
 
-    if rng.percent(40) {
+    if rng.percent(50) {
         let hindrance = draw_hindrance(rng, plan.load_ms - returns_ms - 1);
 
         for server in (0..count).filter(|server| *server != absent) {
@@ -38,12 +38,12 @@ pub(super) fn draw_outage(rng: &mut Rng, plan: &mut Plan) -> Range<u64> {
 }
 
 fn draw_absence(rng: &mut Rng, server: usize, count: usize, ms: u64) -> Fault {
-    match rng.below(6) {
+    match rng.below(8) {
         0 => Fault::Stop { server, down_ms: ms },
-        1 => Fault::Kill { server, down_ms: ms },
-        2 => Fault::PowerLoss { server, down_ms: ms },
-        3 => Fault::Pause { server, ms },
-        4 => Fault::StrikeLeader { blow: rng.pick(&[Blow::Isolate, Blow::Mute, Blow::Deafen]), ms },
+        1 | 2 => Fault::Kill { server, down_ms: ms },
+        3 => Fault::PowerLoss { server, down_ms: ms },
+        4 => Fault::Pause { server, ms },
+        5 => Fault::StrikeLeader { blow: rng.pick(&[Blow::Isolate, Blow::Mute, Blow::Deafen]), ms },
         _ => isolate_a_leader(count, ms),
     }
 }
@@ -71,6 +71,6 @@ fn draw_hindrance(rng: &mut Rng, longest_ms: u64) -> Fault {
 /// Lets topics and replicas change several times during the outage.
 fn hurry_operator(rng: &mut Rng, plan: &mut Plan) {
     if let Some(Deeds::Operate(operator)) = plan.users.first_mut().map(|user| &mut user.does) {
-        operator.every_ms = operator.every_ms.min(between(rng, 200, 800));
+        operator.every_ms = between(rng, 200, 800);
     }
 }

@@ -1,10 +1,12 @@
 //! Switches the balancer on in clusters of three or five, beside whatever else their plans have.
 
 use super::super::{Deeds, Plan, UserPlan};
+use super::operators::needs_the_voters;
 use super::pair;
 use crate::plan::load_bursts::between;
 use crate::rng::Rng;
 use crate::workload::balancer_operator::{BalancerOperatorPlan, Task};
+use crate::workload::decommissioner::DecommissionPlan;
 
 /// The percentage of clusters with a balancer.
 const BALANCER_PERCENT: u64 = 45;
@@ -28,11 +30,51 @@ pub(crate) fn with_drawn_balancer(mut plan: Plan) -> Plan {
 
     plan.servers.iter_mut().for_each(|server| server.configs.extend(configs.clone()));
 
-    if rng.percent(50) {
-        draw_exclusion(&mut plan, rng);
+    // An operator who replaces a broker needs the new one.
+    if plan.has_user(|does| matches!(does, Deeds::Replace(_))) {
+        return plan;
     }
 
+    // Three brokers can seldom do without one.
+    let decommission_percent = if plan.servers.len() > 3 { 50 } else { 10 };
+    let keeps_voters = plan.faults.iter().any(|fault| needs_the_voters(&fault.what));
+
+    if rng.percent(decommission_percent) && !keeps_voters {
+        draw_decommission(&mut plan, rng);
+    } else if rng.percent(50) {
+        draw_exclusion(&mut plan, rng);
+    } else {
+        return plan;
+    }
+
+    spare_one_broker(&mut plan);
     plan
+}
+
+/// Lets the internal topics do without a drained broker. They wait for a configured factor.
+fn spare_one_broker(plan: &mut Plan) {
+    let others = plan.servers.len() - 1;
+
+    for (name, value) in plan.servers.iter_mut().flat_map(|server| &mut server.configs) {
+        if let Some(factor) = value.parse::<usize>().ok().filter(|_| name.ends_with(".factor")) {
+            *value = factor.min(others).to_string();
+        }
+    }
+}
+
+/// Adds an operator who takes a broker out of the cluster. The topics leave room for that.
+fn draw_decommission(plan: &mut Plan, rng: &mut Rng) {
+    let count = plan.servers.len();
+    let does = Deeds::Decommission(DecommissionPlan {
+        broker: 1 + rng.below(count as u64) as i32,
+        at_ms: between(rng, plan.load_ms / 10, plan.load_ms),
+        discards_disk: rng.percent(50) && !plan.faults.iter().any(|it| it.what.loses_data()),
+    });
+
+    for topic in plan.users.iter_mut().flat_map(UserPlan::topics_mut) {
+        topic.replicas = topic.replicas.map(|replicas| replicas.min(count as i16 - 1));
+    }
+    plan.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });
 }
 
 /// Adds an operator who begins to drain or maintain a broker, and may change their mind.

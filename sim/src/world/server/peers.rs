@@ -41,6 +41,11 @@ impl Server {
         self.process.as_ref().map_or(0, |process| process.streams.count())
     }
 
+    /// Returns whether its links would dial this address.
+    pub(in crate::world) fn calls(&self, address: &str) -> bool {
+        self.process.as_ref().is_some_and(|it| it.addresses.values().any(|known| known == address))
+    }
+
     /// Dials another broker after the pause.
     pub(super) fn dial(&mut self, around: &mut Around<'_>, to: usize, channel: Channel) {
         let Some(process) = &mut self.process else { return };
