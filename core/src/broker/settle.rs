@@ -1,6 +1,7 @@
 //! The end of a step: the work that the parts have queued for each other.
 
 use crate::broker::coordinators::share_state;
+use crate::broker::lifecycle::phase::Phase;
 use crate::broker::metadata::apply_metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::partitions::{disk_timing, on_commit};
@@ -37,7 +38,10 @@ fn settle_once(parts: &mut Parts, step: &mut StepContext) {
     loop {
         settle_queues(parts, step);
 
-        parts.metadata.publish_peer_addresses(step);
+        // Only the whole log shows whether its addresses are those of another cluster, the original.
+        if !matches!(parts.logs.phase, Phase::Replaying { .. }) {
+            parts.metadata.publish_peer_addresses(step);
+        }
         requests::answer_delayed_metadata(parts, step);
         if !parts.replication.is_idle() {
             replication::leader::serve_followers(parts, step);
