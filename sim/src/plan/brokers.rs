@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use super::Plan;
 use super::draw::default_configs::with_drawn_defaults;
+use super::draw::narrow::draw_narrow;
 use super::draw::small_balancer::with_drawn_balancer;
 use crate::rng::Rng;
 
@@ -74,7 +75,7 @@ impl Brokers {
             1 if is_large => Plan::draw(seed),
             _ if is_large => Plan::draw_cluster(seed, count),
             _ if draw < DENSE_PER_MILLE => Plan::draw_dense(seed, count),
-            _ => Plan::draw_narrow(seed, count),
+            _ => draw_narrow(seed, count),
         };
         let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
         let plan = Plan { salvages, ..with_drawn_defaults(with_drawn_balancer(plan)) };

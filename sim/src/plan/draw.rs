@@ -18,7 +18,7 @@ mod heartbeat_members;
 mod lasting_faults;
 mod logins;
 mod mistakes;
-mod narrow;
+pub(super) mod narrow;
 mod operators;
 mod outages;
 mod racks;

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quipu_core::cluster::features::FeatureLevel;
-
 use super::brokers::Brokers;
 use super::fault::Fault;
-use super::{Deeds, Plan};
+use super::{Deeds, Plan, RELEASED_LEVELS};
 
 /// The name of a feature, and whether a plan has it.
 type Feature = (&'static str, fn(&Plan) -> bool);
@@ -34,10 +32,6 @@ const FEATURES: [Feature; 17] = [
     ("from level 2", |plan| plan.first_level() == RELEASED_LEVELS[1]),
     ("from level 13", |plan| plan.first_level() == RELEASED_LEVELS[2]),
 ];
-
-/// The feature levels of the earlier releases.
-pub(super) const RELEASED_LEVELS: [FeatureLevel; 3] =
-    [FeatureLevel::FIRST, FeatureLevel::RUNS, FeatureLevel::REMOTE_STORAGE];
 
 /// The seeds of `mixed` in which pairs are counted.
 const SEEDS: u64 = 10_000;

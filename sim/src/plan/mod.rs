@@ -50,6 +50,10 @@ use limits::Limits;
 use load_bursts::Tide;
 use quipu_core::cluster::features::FeatureLevel;
 
+/// The feature levels of the earlier releases.
+const RELEASED_LEVELS: [FeatureLevel; 3] =
+    [FeatureLevel::FIRST, FeatureLevel::RUNS, FeatureLevel::REMOTE_STORAGE];
+
 /// Everything that a run will do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Plan {

@@ -24,22 +24,20 @@ const FLIP_PERCENT: u64 = 8;
 /// The shortest time between two writes of a producer, in milliseconds.
 const MIN_WRITE_GAP_MS: u64 = 60;
 
-impl Plan {
-    /// Draws the narrow plan of a seed for `count` brokers.
-    pub(crate) fn draw_narrow(seed: u64, count: usize) -> Plan {
-        let rng = &mut Rng::new(seed ^ 0x6e61_7272_6f77 ^ count as u64);
-        let allows = Allowed {
-            transactions: rng.percent(ALLOWED_PERCENT),
-            compaction: rng.percent(ALLOWED_PERCENT),
-            guests: rng.percent(ALLOWED_PERCENT),
-        };
+/// Draws the narrow plan of a seed for `count` brokers.
+pub(crate) fn draw_narrow(seed: u64, count: usize) -> Plan {
+    let rng = &mut Rng::new(seed ^ 0x6e61_7272_6f77 ^ count as u64);
+    let allows = Allowed {
+        transactions: rng.percent(ALLOWED_PERCENT),
+        compaction: rng.percent(ALLOWED_PERCENT),
+        guests: rng.percent(ALLOWED_PERCENT),
+    };
 
-        let plan = match count {
-            1 => draw_single(seed, rng, allows),
-            _ => draw_cluster(seed, rng, allows, count),
-        };
-        Plan { ends_early: true, ..plan }
-    }
+    let plan = match count {
+        1 => draw_single(seed, rng, allows),
+        _ => draw_cluster(seed, rng, allows, count),
+    };
+    Plan { ends_early: true, ..plan }
 }
 
 fn draw_single(seed: u64, rng: &mut Rng, allows: Allowed) -> Plan {
@@ -134,7 +132,7 @@ fn narrow_plans_have_fewer_clients_than_dense_ones() {
     let clients = |draw: fn(u64, usize) -> Plan| -> usize {
         (0..100).map(|seed| draw(seed, 3).users.len()).sum()
     };
-    let narrow = clients(Plan::draw_narrow);
+    let narrow = clients(draw_narrow);
     let dense = clients(Plan::draw_dense);
 
     assert!(3 * narrow < 2 * dense, "{narrow} and {dense}");

@@ -5,10 +5,9 @@
 use super::mistakes::draw_mistakes;
 use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
-use crate::plan::features::RELEASED_LEVELS;
 use crate::plan::load_bursts::between;
 use crate::plan::mistake::{CopyKind, Mistake};
-use crate::plan::{Deeds, ServerPlan, UserPlan};
+use crate::plan::{Deeds, RELEASED_LEVELS, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::broker_replacer::BrokerReplacerPlan;
 use crate::world::address::peer_address;
