@@ -53,12 +53,16 @@ fn attack_23_a_reader_of_one_byte_a_second() {
 fn attack_24_a_storm_of_connections() {
     let mut broker = TestBroker::of(Server::start(|limits| limits.connections_per_ip = 50));
     for _ in 0..10 {
+        let due = broker.server.counts().connections_refused + 150;
         let storm: Vec<_> = (0..200).map(|_| broker.attacker()).collect();
-        broker.server.wait_until("all have been looked at", |counts| counts.connections_open <= 50);
+
+        // A connection that is closed before the broker has looked at it makes room for the next.
+        broker.server.wait_until("the excess is refused", |it| it.connections_refused >= due);
+        assert!(broker.server.counts().connections_open <= 50);
+
         drop(storm);
         broker.serves_on("a storm");
     }
-    assert!(broker.server.counts().connections_refused >= 1_000);
 }
 
 #[test]
