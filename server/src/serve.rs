@@ -244,6 +244,15 @@ async fn run_until_stopped(
              elected a controller",
             voters.join(", ")
         );
+
+        let port = format!(":{}", at.port());
+        if let Some(called) = plan.config.peer_address.as_ref().filter(|it| !it.ends_with(&port)) {
+            info!(
+                broker = plan.config.node_id.0,
+                "other brokers call this one at {called}, which has another port. Unless that port \
+                 is forwarded, correct the address in --voters of all brokers, or --peer-advertise"
+            );
+        }
     }
 
     let mut was_ready = false;

@@ -298,6 +298,17 @@ fn quickstart_formats_and_starts_a_broker() {
 }
 
 #[test]
+fn variable_may_name_the_bootstrap_server() {
+    let broker = Broker::start();
+    broker.topics("--create --topic orders");
+
+    let mut list = quipu();
+    list.args(["kafka", "kafka-topics", "--list"]).env("QUIPU_BOOTSTRAP", &broker.bootstrap);
+
+    assert_eq!(list.output().unwrap().stdout, b"orders\n");
+}
+
+#[test]
 fn unsupported_flags_and_properties_are_refused() {
     let broker = Broker::start();
     let sasl = broker.file("security.protocol=SASL_SSL\n");

@@ -58,8 +58,13 @@ pub fn reassign(
     let ends_leadership = matches!(&record, Some(MetadataRecord::PartitionChanged { change, .. })
         if change.leader == Some(None) && state.leader.is_some());
     if nothing_left || ends_leadership {
-        let why = "None of the replicas that would remain is in sync and running.";
-        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
+        let remaining: Vec<String> = target.replicas.iter().map(ToString::to_string).collect();
+        let why = format!(
+            "None of the replicas that would remain is in sync and running. Try again once one of \
+             these brokers is: {}.",
+            remaining.join(", ")
+        );
+        return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     }
 
     // Until the logs are compared, any candidate may have the only intact copy of a record.

@@ -123,6 +123,9 @@ pub async fn cancel(
     cluster: &Connection,
     filter: &PartitionFilter,
 ) -> Result<Vec<Partition>, AdminError> {
+    // A misspelt topic must not pass for one without reassignments.
+    filter.chosen(&cluster.metadata(None).await?)?;
+
     let partitions: Vec<Partition> = list(cluster, filter).await?.into_keys().collect();
     call_off(cluster, &partitions).await?;
     Ok(partitions)

@@ -11,7 +11,7 @@ use crate::broker::waiting::state::DelayedRequests;
 use crate::caller::Client;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
-use crate::cluster::registered_broker::{Endpoint, Registration};
+use crate::cluster::registered_broker::{Endpoint, PeerAddress, Registration};
 use crate::ids::{BrokerId, Offset};
 use crate::time::Instant;
 
@@ -119,6 +119,23 @@ impl Metadata {
 
         for (id, address) in self.hello_addresses.clone() {
             self.note_hello(id, address);
+        }
+    }
+
+    /// Warns if this voter has left the address at which the others look for it.
+    pub(crate) fn warn_of_new_address(&self, step: &mut StepContext) {
+        let me = self.me;
+        let Some(listed) = self.config.voters.get(&me).filter(|_| self.moved_at.is_some()) else {
+            return;
+        };
+
+        // A single broker has registered without a port for other brokers.
+        let registered = self.draft().brokers().get(&me).and_then(|own| own.peer.as_ref());
+        if let Some(PeerAddress { host, port }) = registered.filter(|peer| peer.port != 0) {
+            step.warn(format!(
+                "the address of this voter has changed. Brokers that have {me}@{host}:{port} in \
+                 their --voters cannot reach it: restart them, one at a time, with {me}@{listed}"
+            ));
         }
     }
 

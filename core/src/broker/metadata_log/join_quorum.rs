@@ -31,6 +31,7 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
 
     // A snapshot may contain addresses of brokers.
     parts.metadata.check_own_address(parts.metadata_log.end_at_start);
+    parts.metadata.warn_of_new_address(step);
 
     let election = match election_found(&parts.metadata, &mut parts.metadata_log, &parts.logs, step)
     {

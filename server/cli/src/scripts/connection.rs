@@ -36,7 +36,7 @@ const WITHOUT_EFFECT: [&str; 14] = [
 pub(super) struct ConnectionFlags {
     /// The brokers to connect to first
     #[arg(short, long, alias = "broker-list", required = true, value_name = "HOST:PORT,...")]
-    #[arg(value_delimiter = ',', value_parser = address)]
+    #[arg(env = "QUIPU_BOOTSTRAP", value_delimiter = ',', value_parser = address)]
     bootstrap_server: Vec<Address>,
     /// A file with client properties
     #[arg(short, long, aliases = ["producer.config", "consumer.config"], value_name = "FILE")]

@@ -1,6 +1,6 @@
 //! A member of a running cluster is started without `--voters`, or with a list that lacks a voter.
 
-use super::{THREE, has, three, write};
+use super::{THREE, create, has, log_says, three, write};
 
 const TOPIC: &str = "orders";
 
@@ -47,4 +47,26 @@ fn broker_without_its_voters_flag_is_refused() {
         has(&all, TOPIC, 0..10);
     }
     cluster.healthy(&THREE);
+}
+
+#[test]
+fn voter_at_a_new_address_names_the_entry_that_the_others_need() {
+    let (mut cluster, _) = three(&[]);
+    create(&cluster, TOPIC, &THREE);
+    write(&cluster.bootstrap(&THREE), TOPIC, 0..10);
+
+    cluster.stop(3);
+    cluster.change_addresses(3);
+    let voters = cluster.voters(&THREE);
+    cluster.start(3, &["--voters", &voters]);
+
+    let remedy = format!("one at a time, with 3@{}", cluster.peer_address(3));
+    log_says(&mut cluster, 3, &remedy);
+
+    for id in [1, 2] {
+        cluster.stop(id);
+        cluster.start(id, &["--voters", &voters]);
+    }
+    cluster.in_sync(&THREE);
+    has(&cluster.bootstrap(&THREE), TOPIC, 0..10);
 }

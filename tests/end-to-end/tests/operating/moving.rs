@@ -87,6 +87,8 @@ fn replicas_are_added_and_a_stuck_reassignment_is_cancelled() {
     assert!(told.code == 1 && told.text.contains("nothing has moved for 3 s"), "{told:?}");
     let listed = done(&cluster, &["cluster", "reassign", "--list"]);
     assert!(listed.contains("ADDING") && listed.contains("orders"), "{listed}");
+    let misspelt = cluster.quipu(&[1, 2], &["cluster", "reassign", "--cancel", "-t", "order"]);
+    assert_eq!(misspelt.code, 1, "{misspelt:?}");
     let ended = done(&cluster, &["cluster", "reassign", "--cancel"]);
     assert!(ended.contains("cancelled: orders-0"), "{ended}");
     assert!(
