@@ -104,6 +104,15 @@ fn log_that_was_made_anew_has_not_lost_the_records_of_the_removed_one() {
 }
 
 #[test]
+fn log_that_was_just_removed_does_not_end_the_start() {
+    let disk = stopped(1);
+    run(&mut open(&disk).0, vec![StoreOp::Remove { log: LOG }]);
+
+    let (_, found) = salvage(&disk, "orders-3").expect("starts");
+    assert_eq!((found.logs.len(), found.lost_ends.get(&LOG)), (0, None));
+}
+
+#[test]
 fn log_without_segments_keeps_its_truncated_records() {
     let disk = stopped(1);
     disk.flip(&segment(0), 2 * batch_bytes() + 80, 0);

@@ -89,8 +89,7 @@ fn recover<D: Disk>(
     let is_copy = check_origin(&disk, &options)?;
 
     let gone = removed_since(&root, &point);
-    let entries: Vec<&LogPoint> = point.logs.iter().filter(|it| !gone.contains(&it.log)).collect();
-    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &entries)?;
+    let salvaged = salvage::named_logs(&options.salvage, &root.logs, &point, &gone)?;
 
     // Elections must compare a salvaged log with the other replicas, as after a crash.
     if !salvaged.is_empty() && point.ending == Ending::InOrder {

@@ -1,7 +1,7 @@
 //! The logs that an operator has named with `--salvage`. A start reads them without their recovery
 //! point, so that damage truncates them instead of taking them offline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 
@@ -9,7 +9,7 @@ use crate::disk::Disk;
 use crate::error::LogDamage;
 use crate::error::{Refusal, SalvageRefusal};
 use crate::files::names;
-use crate::files::recovery_point::{self, LogPoint};
+use crate::files::recovery_point::{self, RecoveryPoint};
 use crate::ops::SyncedEnd;
 
 /// A log to salvage.
@@ -59,27 +59,34 @@ impl Salvage {
 }
 
 /// Returns the logs of these partitions, each given as `topic-partition` or
-/// `topic-partition:offset`. `dirs` has the directories that exist, and `entries` what the recovery
-/// point says about the logs that were not removed since.
+/// `topic-partition:offset`. `dirs` has the directories that exist, and `removed` the logs that
+/// were removed after the recovery point. One that has not been made anew is left out: it may have
+/// moved to another disk.
 ///
 /// # Errors
 /// A name is not that of a partition with a log here.
 pub(crate) fn named_logs(
     partitions: &[String],
     dirs: &BTreeMap<LogId, String>,
-    entries: &[&LogPoint],
+    point: &RecoveryPoint,
+    removed: &BTreeSet<LogId>,
 ) -> Result<BTreeMap<LogId, Salvage>, Refusal> {
     let mut logs = BTreeMap::new();
 
     for argument in partitions {
         let (name, from) = parse(argument);
 
-        let mut known = dirs.iter().chain(entries.iter().map(|entry| (&entry.log, &entry.dir)));
+        let mut known = dirs.iter().chain(point.logs.iter().map(|entry| (&entry.log, &entry.dir)));
         let Some((log, _)) = known.find(|(log, dir)| is_named(name, **log, dir)) else {
             return Err(Refusal::UnknownSalvage { name: name.to_string() });
         };
 
-        let entry = entries.iter().find(|entry| entry.log == *log);
+        let is_removed = removed.contains(log);
+        if is_removed && !dirs.contains_key(log) {
+            continue;
+        }
+
+        let entry = point.logs.iter().find(|entry| entry.log == *log && !is_removed);
         let epoch =
             entry.and_then(|entry| entry.epochs.last()).map_or(LeaderEpoch(0), |last| last.epoch);
         let start = entry.map_or(Offset(0), |entry| entry.start);
