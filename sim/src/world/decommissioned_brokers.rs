@@ -1,4 +1,4 @@
-//! What becomes of a decommissioned broker: a supervisor starts it again, or its disk is discarded
+//! The return of a decommissioned broker: a supervisor starts it again, or its disk is discarded
 //! and its id is used again. That disk excuses nothing, since the cluster has said that it can do
 //! without it.
 

@@ -127,7 +127,7 @@ pub struct World {
     crashes: Vec<Option<(bool, u64)>>,
     /// How often each broker's disk has failed without a fault that planned it.
     deaths: Vec<u32>,
-    /// Whether a fault has damaged a file without which each broker may refuse to start.
+    /// For each broker, whether a fault has damaged a file that it needs to start.
     has_vital_damage: Vec<bool>,
     /// The first offset that a fault has damaged in each partition of a single broker.
     first_damage: BTreeMap<TopicPartition, i64>,

@@ -1,4 +1,4 @@
-//! What an operator does about partitions that stay offline.
+//! Unclean elections and salvages of partitions that stay offline.
 //!
 //! The only eligible replica may be offline and have records that no other one has, or have been on
 //! a replaced disk. No broker can know that its last records were never acknowledged, so an operator

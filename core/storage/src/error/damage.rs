@@ -54,7 +54,7 @@ pub enum LogDamage {
     /// The log would be truncated after this damage, but the disk has no room to keep the bytes.
     #[error(
         "{0}, and the disk has no room to set the later records aside. Free some space, and \
-             restart the broker"
+         restart the broker"
     )]
     NoRoomForTail(Box<LogDamage>),
     /// A segment does not begin where the previous one ends.

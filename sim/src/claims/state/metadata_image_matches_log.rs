@@ -338,8 +338,8 @@ fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     }
 }
 
-/// Returns the same state as a metadata image has it.
-/// Returns what an image says. Unregistered brokers keep their configs, so `expected` names them.
+/// Returns the same state as a metadata image has it. The configs of unregistered brokers are looked
+/// up by their owners in `expected`.
 fn of_image(image: &MetadataImage, expected: &Fold) -> Fold {
     let topic = |t: &quipu_core::cluster::image::Topic| Topic {
         name: t.name.clone(),

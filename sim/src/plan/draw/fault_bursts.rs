@@ -1,5 +1,6 @@
-//! Draws the bursts of brief faults in a dense plan. Clients are busy when a burst begins, and slow
-//! while the cluster recovers. Many of the faults wait for a trigger. None damages a disk.
+//! Draws the bursts of brief faults in narrow and dense plans. In a dense one, clients are busy when
+//! a burst begins, and slow while the cluster recovers. Many of the faults wait for a trigger. None
+//! damages a disk.
 
 use std::ops::Range;
 
@@ -18,7 +19,7 @@ const BURST_MS: u64 = 300;
 /// The longest fault, in milliseconds. It exceeds the timeouts of a dense plan.
 const LONGEST_MS: u64 = 2_000;
 
-/// What the bursts of a plan are made of.
+/// The kinds, triggers and sizes of a plan's bursts.
 pub(super) struct Variety {
     kinds: Vec<u64>,
     triggers: Vec<Trigger>,

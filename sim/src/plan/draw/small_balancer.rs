@@ -1,4 +1,5 @@
-//! Switches the balancer on in clusters of three or five, beside whatever else their plans have.
+//! Switches the balancer on in clusters of three or five, beside whatever else their plans have, and
+//! adds operators who drain, maintain or decommission a broker.
 
 use super::super::{Deeds, Plan, UserPlan};
 use super::operators::needs_the_voters;
