@@ -8,6 +8,12 @@ pub trait Answer<R> {
     fn into_answer(self) -> Option<R>;
 }
 
+impl Answer<Response> for Response {
+    fn into_answer(self) -> Option<Response> {
+        Some(self)
+    }
+}
+
 macro_rules! answers {
     ($($name:ident: $module:ident::$type:ident,)*) => {$(
         impl Answer<quipu_protocol::wire::messages::$module::$type> for Response {

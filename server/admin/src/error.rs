@@ -440,6 +440,10 @@ pub enum AdminError {
         count: usize,
     },
 
+    /// The answers of the coordinators do not count.
+    #[error("the brokers do not agree on the leaders of the partition and of {TRANSACTION_STATE}")]
+    LeadersChange,
+
     /// The leader has refused to describe the producers of a partition.
     #[error("producers of {partition}: {cause}")]
     Producers {

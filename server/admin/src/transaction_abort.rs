@@ -1,18 +1,23 @@
 //! Aborts a transaction in one partition, if no coordinator will end it (KIP-664).
 
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use quipu_client::hanging_check::{HangingCheck, Objection, abort_marker, describe_producers};
 use quipu_client::{Target, TopicPartition};
-use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
+    DescribeProducersResponse, ProducerState,
 };
-use quipu_protocol::wire::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
-};
+use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersResponse;
+use quipu_protocol::wire::{ErrorCode, Request, Response};
 
 use crate::connection::Connection;
-use crate::error::{AdminError, BrokerError, Missing, Partial};
+use crate::error::{AdminError, BrokerError, Missing};
 use crate::topics;
-use crate::transactions::{self, TransactionFilter};
+
+/// The pause before a check is repeated because leaders have changed.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Returns the producer whose open transaction begins at this offset. Otherwise, the error names
 /// the open transactions of the partition.
@@ -32,35 +37,71 @@ pub async fn find_open(
     chosen(of, &open(cluster, of).await?, start_offset)
 }
 
-/// Fails if a coordinator still runs the transaction, or if that cannot be found out.
+/// Fails if a coordinator still runs the transaction, if it has ended, or if that cannot be found out.
 pub async fn check_hanging(
     cluster: &Connection,
     of: &TopicPartition,
     by: &ProducerState,
 ) -> Result<(), AdminError> {
-    let filter = TransactionFilter { producer_ids: vec![by.producer_id], ..Default::default() };
-    let Partial { values: found, failures: mut wrong } =
-        transactions::list(cluster, filter).await?;
-    if !wrong.is_empty() {
-        wrong.push(AdminError::MayStillRun);
-        return Err(AdminError::Several(wrong));
-    }
+    let deadline = Instant::now() + cluster.timeout;
 
-    for (_, listed) in found {
-        let id = &listed.transactional_id;
-        let state = transactions::describe(cluster, id).await?;
-        if state.producer_id == by.producer_id
-            && transactions::partitions(&state).any(|p| p == (&*of.topic, of.partition))
-        {
-            return Err(AdminError::NotHanging {
-                timeout_s: f64::from(state.transaction_timeout_ms) / 1000.0,
-                id: id.to_string(),
-                partition: of.clone(),
-            });
+    let cause = loop {
+        match check_once(cluster, of, by).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(Objection::Runs { id, timeout_ms })) => {
+                let timeout_s = f64::from(timeout_ms) / 1000.0;
+                return Err(AdminError::NotHanging { timeout_s, id, partition: of.clone() });
+            }
+            Ok(Err(Objection::Ended)) => {
+                return Err(AdminError::TransactionEnded { partition: of.clone() });
+            }
+            Ok(Err(Objection::LeadersChange)) if Instant::now() < deadline => {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Ok(Err(Objection::LeadersChange)) => break AdminError::LeadersChange,
+            Ok(Err(Objection::NoCoordinator(count))) => {
+                break AdminError::TransactionsUnknown { count };
+            }
+            Ok(Err(Objection::Refused(broker, code))) => {
+                break at_broker(broker, BrokerError::new(code, None).into());
+            }
+            Err(error) => break error,
+        }
+    };
+
+    Err(AdminError::Several(vec![cause, AdminError::MayStillRun]))
+}
+
+/// Returns the verdict of one check, or the failure of a request.
+async fn check_once(
+    cluster: &Connection,
+    of: &TopicPartition,
+    by: &ProducerState,
+) -> Result<Result<(), Objection>, AdminError> {
+    let send = |(broker, request): (BrokerId, Request)| async move {
+        let response = cluster.send::<Response>(Target::Broker(broker), request).await;
+        response.map(|it| (broker, it)).map_err(|cause| at_broker(broker, cause))
+    };
+
+    let metadata = cluster.metadata(Some(&HangingCheck::topics(of))).await?;
+    let mut check = match HangingCheck::new(of.clone(), by.clone(), &metadata) {
+        Ok(check) => check,
+        Err(objection) => return Ok(Err(objection)),
+    };
+
+    while !check.hangs() {
+        let outcomes = join_all(check.requests().into_iter().map(send)).await;
+        let responses = outcomes.into_iter().collect::<Result<_, _>>()?;
+
+        if let Err(objection) = check.answered(responses) {
+            return Ok(Err(objection));
         }
     }
+    Ok(Ok(()))
+}
 
-    Ok(())
+fn at_broker(broker: BrokerId, cause: AdminError) -> AdminError {
+    AdminError::AtBroker { broker: broker.0, cause: Box::new(cause) }
 }
 
 /// Has the partition's leader write a marker that aborts the producer's transaction.
@@ -69,22 +110,8 @@ pub async fn abort(
     of: &TopicPartition,
     by: &ProducerState,
 ) -> Result<(), AdminError> {
-    let topic = WritableTxnMarkerTopic {
-        name: of.topic.to_string(),
-        partition_indexes: vec![of.partition],
-    };
-    let marker = WritableTxnMarker {
-        producer_id: by.producer_id,
-        producer_epoch: i16::try_from(by.producer_epoch)
-            .map_err(|_| AdminError::InvalidProducerEpoch { epoch: by.producer_epoch })?,
-        transaction_result: false,
-        topics: vec![topic],
-        // It is -1 if no coordinator has written a marker for this producer yet.
-        coordinator_epoch: by.coordinator_epoch.max(0),
-        ..Default::default()
-    };
-
-    let request = WriteTxnMarkersRequest { markers: vec![marker] };
+    let request = abort_marker(of, by)
+        .ok_or(AdminError::InvalidProducerEpoch { epoch: by.producer_epoch })?;
     let r: WriteTxnMarkersResponse = cluster.send(Target::Leader(of.clone()), request).await?;
     let partition = r.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).next();
 
@@ -107,8 +134,7 @@ pub async fn abort(
 
 /// Returns the producers that have an open transaction in the partition, by its leader.
 async fn open(cluster: &Connection, of: &TopicPartition) -> Result<Vec<ProducerState>, AdminError> {
-    let topic = TopicRequest { name: of.topic.to_string(), partition_indexes: vec![of.partition] };
-    let request = DescribeProducersRequest { topics: vec![topic] };
+    let request = describe_producers(of);
     let r: DescribeProducersResponse = cluster.send(Target::Leader(of.clone()), request).await?;
     let found = r.topics.into_iter().flat_map(|t| t.partitions).next();
     let found = found.ok_or_else(|| AdminError::Incomplete(Missing::Partition(of.clone())))?;
