@@ -63,6 +63,14 @@ struct Dialer<'a> {
     protocol: u16,
 }
 
+/// A connection whose handshake is complete.
+struct Established {
+    stream: Stream,
+    write: WriteSide,
+    /// The run of the broker that has answered.
+    incarnation: u64,
+}
+
 impl Dialer<'_> {
     fn outgoing(&self) -> &Outgoing {
         self.link.channel(self.channel)
@@ -72,9 +80,9 @@ impl Dialer<'_> {
         let mut failed = 0;
         loop {
             let down = match self.connect().await {
-                Ok((stream, write)) => {
+                Ok(Established { stream, write, incarnation }) => {
                     let since = self.shared.clock.mono();
-                    self.report_up();
+                    self.report_up(incarnation);
                     let why = self.exchange(stream, write).await;
                     self.shared.report_unlinked(self.link.to);
 
@@ -108,9 +116,9 @@ impl Dialer<'_> {
         older.is_some()
     }
 
-    fn report_up(&mut self) {
+    fn report_up(&mut self, incarnation: u64) {
         add(&self.shared.stats.linked, 1);
-        self.outgoing().set_up();
+        self.outgoing().set_up(incarnation);
         let Link { to, address, .. } = self.link;
 
         if self.outage.should_log_recovery() {
@@ -154,7 +162,7 @@ impl Dialer<'_> {
     }
 
     /// Connects and exchanges handshakes.
-    async fn connect(&self) -> Result<(Stream, WriteSide), Down> {
+    async fn connect(&self) -> Result<Established, Down> {
         let limits = &self.shared.limits;
         let (host, port) = split(&self.link.address).ok_or_else(|| {
             Down::Refused(format!("{:?} is not host:port: correct quipu.voters", self.link.address))
@@ -179,7 +187,7 @@ impl Dialer<'_> {
         &self,
         mut stream: Stream,
         mut write: WriteSide,
-    ) -> Result<(Stream, WriteSide), Down> {
+    ) -> Result<Established, Down> {
         let me = self.shared.me();
         let to = self.link.to;
         let hello = Hello { channel: self.channel, ..me.hello_in(self.protocol, to) };
@@ -202,10 +210,10 @@ impl Dialer<'_> {
                 validate_welcome(&welcome, &me, to)
                     .map_err(|why| Down::Refused(why.to_string()))?;
                 self.shared.report_handshake(welcome.speaker(self.protocol));
+                Ok(Established { stream, write, incarnation: welcome.incarnation })
             }
-            Reception::Refused(why) => return Err(Down::Refused(why)),
+            Reception::Refused(why) => Err(Down::Refused(why)),
         }
-        Ok((stream, write))
     }
 
     /// Writes messages and reads keep-alives until the link is lost. Returns the reason.

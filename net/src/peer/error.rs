@@ -91,10 +91,10 @@ pub(super) enum AdmitError {
     /// Its handshake is invalid, or not meant for this broker, for this reason.
     #[error("{0}")]
     Handshake(HandshakeError),
-    /// Another process with its id is connected, and answers at another address.
+    /// Another process with its id is connected, and answers at its address.
     #[error(
-        "broker {from} runs at {address}: a copy of its directory, or another broker with its \
-         node.id, cannot join while it does"
+        "another process of broker {from} runs at {address}: a copy of its directory, or a broker \
+         with its node.id, cannot join until that one has stopped or timed out"
     )]
     RunsElsewhere { from: BrokerId, address: String },
     /// It has no known address, and too many such brokers are connected.

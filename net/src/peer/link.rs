@@ -41,7 +41,8 @@ pub(super) struct Outgoing {
 #[derive(Debug)]
 struct State {
     queue: Queue,
-    is_up: bool,
+    /// The incarnation of the process that has answered, while the connection is up.
+    answered_by: Option<u64>,
     /// Whether the dialer is writing the messages that it has taken.
     is_writing: bool,
     last_error: Option<String>,
@@ -127,7 +128,8 @@ impl Link {
 
 impl Outgoing {
     fn new(queue: Queue) -> Outgoing {
-        let state = State { queue, is_up: false, is_writing: false, last_error: None, dropped: 0 };
+        let state =
+            State { queue, answered_by: None, is_writing: false, last_error: None, dropped: 0 };
         Outgoing { state: Mutex::new(state), queued: Notify::new() }
     }
 
@@ -159,7 +161,7 @@ impl Outgoing {
     /// written.
     fn is_busy(&self) -> bool {
         let state = self.state();
-        state.is_up && (state.is_writing || state.queue.waiting().0 > 0)
+        state.answered_by.is_some() && (state.is_writing || state.queue.waiting().0 > 0)
     }
 
     /// Takes the whole queue, for the link that replaces this one.
@@ -173,21 +175,26 @@ impl Outgoing {
         self.queued.notified().await;
     }
 
-    pub(super) fn set_up(&self) {
+    /// Returns the incarnation of the process at the other end, while the connection is up.
+    pub(super) fn answered_by(&self) -> Option<u64> {
+        self.state().answered_by
+    }
+
+    pub(super) fn set_up(&self, incarnation: u64) {
         let mut state = self.state();
-        (state.is_up, state.last_error) = (true, None);
+        (state.answered_by, state.last_error) = (Some(incarnation), None);
     }
 
     pub(super) fn set_down(&self, why: &str) {
         let mut state = self.state();
-        (state.is_up, state.last_error) = (false, Some(why.to_owned()));
+        (state.answered_by, state.last_error) = (None, Some(why.to_owned()));
     }
 
     pub(super) fn status(&self) -> LinkStatus {
         let state = self.state();
         let (waiting, waiting_bytes) = state.queue.waiting();
         LinkStatus {
-            is_up: state.is_up,
+            is_up: state.answered_by.is_some(),
             last_error: state.last_error.clone(),
             waiting,
             waiting_bytes,

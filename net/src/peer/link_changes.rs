@@ -131,12 +131,7 @@ pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnec
     let from = hello.from;
     let end = Arc::new(Notify::new());
     let incarnation = hello.incarnation;
-    let mut entry = InboundEntry {
-        end: Arc::clone(&end),
-        incarnation,
-        replaced: None,
-        address: hello.address.clone(),
-    };
+    let mut entry = InboundEntry { end: Arc::clone(&end), incarnation, replaced: None };
     let mut is_doubled = false;
     if let Some(older) = table.inbound.remove(&(from, hello.channel)) {
         older.end.notify_one();
@@ -162,24 +157,18 @@ pub(super) fn admit(shared: &Arc<Shared>, hello: &Hello) -> Result<InboundConnec
     })
 }
 
-/// Keeps a second process with a broker's id from displacing the one that runs.
+/// Keeps a second process with a broker's id from displacing the one that answers at its address.
 fn check_only_process(table: &PeerTable, hello: &Hello) -> Result<(), AdmitError> {
     let from = hello.from;
-    let is_other = |entry: &InboundEntry| {
-        entry.incarnation != hello.incarnation && entry.address != hello.address
-    };
-    let has_other = table.inbound.get(&(from, Channel::Control)).is_some_and(is_other);
+    let Some(link) = table.links.get(&from) else { return Ok(()) };
 
-    match table.links.get(&from) {
-        Some(link)
-            if has_other
-                && hello.address.as_ref() != Some(&link.address)
-                && link.channel(Channel::Control).status().is_up =>
-        {
-            Err(AdmitError::RunsElsewhere { from, address: link.address.clone() })
-        }
-        _ => Ok(()),
+    let answering = link.channel(Channel::Control).answered_by();
+    let connected = table.inbound.get(&(from, Channel::Control)).map(|entry| entry.incarnation);
+
+    if answering == connected && answering.is_some_and(|run| run != hello.incarnation) {
+        return Err(AdmitError::RunsElsewhere { from, address: link.address.clone() });
     }
+    Ok(())
 }
 
 /// Opens a link to a broker without a known address, at the address in its handshake. The link

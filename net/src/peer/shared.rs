@@ -60,8 +60,6 @@ pub(super) struct InboundEntry {
     /// The incarnation of the same broker whose connection was last replaced, by this connection or
     /// one before it.
     pub(super) replaced: Option<u64>,
-    /// The address in its hello.
-    pub(super) address: Option<String>,
 }
 
 /// A connection on which another broker may send messages. It ends when a newer connection of the

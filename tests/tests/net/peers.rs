@@ -233,6 +233,28 @@ fn two_brokers_with_one_node_id_are_reported() {
 }
 
 #[test]
+fn copy_does_not_displace_the_broker_that_answers() {
+    let original = Broker::start(1, "A");
+    let broker = Broker::start(2, "A");
+    introduce(&original, &broker);
+    broker.wait_until("both links are up", |it| it.link(original.id).is_up);
+    original.send(broker.id, numbered(1));
+    broker.hear();
+
+    for address in [original.address.to_string(), "127.0.0.1:1".to_owned()] {
+        let copy = Me { incarnation: 99, address: Some(address), ..me(1, "A") };
+        let mut stranger = Stranger::connect(broker.address);
+        stranger.say(&copy.hello(broker.id).to_bytes());
+
+        let Reception::Refused(why) = stranger.reception() else { panic!("the copy is welcome") };
+        assert!(why.contains("another process of broker 1 runs"), "{why}");
+    }
+
+    original.send(broker.id, numbered(2));
+    assert_eq!((number(&broker.hear().1), original.counts().linked), (2, 1));
+}
+
+#[test]
 fn damaged_frame_ends_the_connection_after_earlier_messages() {
     let (broker, _mute) = listening(|_| {});
     let mut damaged = bytes(&records(2, vec![batch(0, b"some value")])).to_vec();
