@@ -112,6 +112,9 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
             kept_records::list_kept(logs, step);
             return false;
         }
+        // A replica joins the ISR only once its log start is stored. It may have been trimmed while it
+        // led, or on a full disk.
+        PeriodicTask::Followers if logs.lanes.has_trims() => logs.tasks.checkpoints.ask_for_one(),
         PeriodicTask::Followers
         | PeriodicTask::Retention
         | PeriodicTask::ExpireProducers

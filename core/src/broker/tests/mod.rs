@@ -40,6 +40,7 @@ mod reading;
 mod refusals;
 mod replicas;
 mod samples;
+mod scrubbing;
 mod security;
 mod shares;
 mod snapshots;

@@ -23,14 +23,19 @@ fn ids(list: &[i32]) -> Vec<BrokerId> {
     list.iter().copied().map(BrokerId).collect()
 }
 
-fn ask(trio: &mut Trio, at: usize, request: impl Into<Request>) -> Response {
+pub(super) fn ask(trio: &mut Trio, at: usize, request: impl Into<Request>) -> Response {
     let to = trio.rigs[at].send(request);
     trio.run(1_000);
     trio.rigs[at].answer(to)
 }
 
 /// Creates a topic with one partition on these brokers.
-fn create(trio: &mut Trio, name: &str, replicas: &[i32], configs: &[(&str, &str)]) -> LogId {
+pub(super) fn create(
+    trio: &mut Trio,
+    name: &str,
+    replicas: &[i32],
+    configs: &[(&str, &str)],
+) -> LogId {
     let on = CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
     let set = |(name, value): &(&str, &str)| CreatableTopicConfig {
         name: (*name).into(),
@@ -49,7 +54,7 @@ fn create(trio: &mut Trio, name: &str, replicas: &[i32], configs: &[(&str, &str)
     trio.rigs[0].log(name, 0)
 }
 
-fn state(trio: &Trio, at: usize, log: LogId) -> PartitionState {
+pub(super) fn state(trio: &Trio, at: usize, log: LogId) -> PartitionState {
     trio.rigs[at].broker.image().partition(log).expect("there is such a partition").clone()
 }
 
@@ -67,7 +72,10 @@ fn elected(response: Response) -> (ErrorCode, Vec<ErrorCode>) {
     (told.error_code, codes.map(|p| p.error_code).collect())
 }
 
-fn moves(topic: &str, moved: &[(i32, Option<&[i32]>)]) -> AlterPartitionReassignmentsRequest {
+pub(super) fn moves(
+    topic: &str,
+    moved: &[(i32, Option<&[i32]>)],
+) -> AlterPartitionReassignmentsRequest {
     let to = |(partition_index, replicas): &(i32, Option<&[i32]>)| ReassignablePartition {
         partition_index: *partition_index,
         replicas: replicas.map(<[i32]>::to_vec),
