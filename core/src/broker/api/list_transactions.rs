@@ -1,5 +1,6 @@
 //! ListTransactions: the transactions that this broker coordinates (KIP-664).
 
+use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::coordinators::transaction_requests;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
@@ -18,23 +19,34 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: ListTr
 }
 
 /// Tools take a producer that no coordinator lists for one whose transaction hangs, and abort it. So
-/// a client that may abort gets an error where ACLs would hide a coordinator or a transaction.
+/// they get an error while a shard of this broker cannot be read. A client that may abort also gets
+/// one where ACLs would hide a coordinator or a transaction.
 fn why_incomplete(
     context: &RequestContext,
-    parts: &Parts,
+    parts: &mut Parts,
     request: &ListTransactionsRequest,
 ) -> Option<ErrorCode> {
-    let access = parts.metadata.access(context.client);
+    if request.producer_id_filters.is_empty() {
+        return None;
+    }
+
+    let Parts { metadata, coordinators, .. } = parts;
+    let shards = &metadata.image().topic(TRANSACTION_STATE)?.partitions;
+    let mut own = (0..).zip(shards).filter(|(_, it)| it.leader == Some(metadata.me()));
+    if own.any(|(shard, _)| coordinators.check_shard(StateTopic::Transactions, shard).is_err()) {
+        return Some(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    }
+
+    let access = metadata.access(context.client);
     let may_abort = || {
         access.allows_on_cluster(Operation::Alter)
             || access.allows_on_cluster(Operation::ClusterAction)
     };
-    if request.producer_id_filters.is_empty() || !may_abort() {
+    if !may_abort() {
         return None;
     }
 
     let is_hidden = |resource, name: &str| !access.allows(Operation::Describe, resource, name);
-    let shards = &parts.metadata.image().topic(TRANSACTION_STATE)?.partitions;
     if is_hidden(ResourceType::Topic, TRANSACTION_STATE)
         && shards.iter().any(|it| it.leader.is_none())
     {
@@ -42,7 +54,7 @@ fn why_incomplete(
     }
 
     let producers = request.producer_id_filters.iter().copied().collect();
-    let mut running = parts.coordinators.transactions.running_ids(&producers);
+    let mut running = coordinators.transactions.running_ids(&producers);
     running
         .any(|id| is_hidden(ResourceType::TransactionalId, id))
         .then_some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)

@@ -6,18 +6,17 @@ use super::replicas::{create, ends, leader_of};
 use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::controller::decide::decide;
 use crate::broker::coordinators::shard_loading::reload_shard;
 use crate::broker::interface::{Input, Note};
 use crate::broker::lifecycle::heartbeats::begin_new_run;
 use crate::broker::partitions::disk_errors::take_offline;
 use crate::broker::partitions::roles::take_role;
 use crate::cluster::features::FeatureLevel;
-use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::storage::ops::LogFailure;
-use crate::wire::ErrorCode;
+use crate::wire::messages::list_transactions::ListTransactionsRequest;
 use crate::wire::messages::metadata::MetadataRequest;
+use crate::wire::{ErrorCode, Response};
 
 fn has_warned(rig: &Rig, part: &str) -> bool {
     rig.notes.iter().any(|note| matches!(note, Note::Warn(line) if line.contains(part)))
@@ -105,6 +104,30 @@ fn failed_load_of_each_coordinator_is_retried() {
         rig.pass_ms(2_000);
         assert_eq!(rig.broker.summary().failing_logs, 0, "{topic} is loaded");
     }
+}
+
+#[test]
+fn unreadable_coordinator_does_not_hide_a_producer() {
+    let mut rig = Rig::new(&[]);
+    rig.create("__transaction_state", 1, &[]);
+    let shard = rig.log("__transaction_state", 0);
+    rig.disk.insert(shard, vec![batch(&["a"])]);
+
+    let list = |rig: &mut Rig| {
+        let request =
+            ListTransactionsRequest { producer_id_filters: vec![7], ..Default::default() };
+        let Response::ListTransactions(listed) = rig.ask(request) else { panic!("not a list") };
+        listed.error_code
+    };
+
+    let mut rig = restart(rig);
+    rig.unreadable = Some((shard, 0));
+    rig.wake();
+    assert_eq!(list(&mut rig), ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+
+    rig.unreadable = None;
+    rig.pass_ms(100);
+    assert_eq!(list(&mut rig), ErrorCode::NONE);
 }
 
 #[test]
@@ -307,11 +330,7 @@ fn broker_that_stalls_while_it_starts_holds_no_requests() {
 /// Returns three brokers at a feature level that has hand-overs, and reports of full followers.
 fn upgraded(settings: &[(&'static str, &'static str)]) -> Trio {
     let mut trio = Trio::with(settings);
-    trio.act(trio.leader(), |parts, step| {
-        let raised = MetadataRecord::FeatureLevelRaised { level: FeatureLevel::FULL_FOLLOWERS };
-        decide(&mut parts.metadata, &mut parts.logs, step, vec![raised]);
-    });
-    trio.run(1_000);
+    trio.raise_level(FeatureLevel::FULL_FOLLOWERS);
     trio
 }
 

@@ -10,6 +10,7 @@ use crate::broker::metadata_log::snapshots::keep_own_snapshot;
 use crate::broker::parts::Parts;
 use crate::broker::settle::settle;
 use crate::broker::step_context::StepContext;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LogId};
 use crate::peer::frame;
@@ -243,6 +244,15 @@ impl Trio {
         self.act(at, |parts, step| {
             keep_own_snapshot(&parts.metadata, &mut parts.metadata_log, &mut parts.logs, step)
         });
+    }
+
+    /// Raises the feature level, which is 1 at the start.
+    pub(super) fn raise_level(&mut self, level: FeatureLevel) {
+        self.act(self.leader(), |parts, step| {
+            let raised = MetadataRecord::FeatureLevelRaised { level };
+            decide(&mut parts.metadata, &mut parts.logs, step, vec![raised]);
+        });
+        self.run(1_000);
     }
 
     pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Parts, &mut StepContext)) {
