@@ -15,7 +15,8 @@ use crate::wire::error::ErrorCode;
 /// configs cordon it. Only that broker sets it, and clients do not see it.
 pub(crate) const STATIC_CORDON: &str = "quipu.cordoned.at.start";
 
-/// The same for the number of a broker's log directories, if it has several.
+/// The same for the number of a broker's log directories, if it has several. Those that only its
+/// cordon still names count too.
 pub(crate) const LOG_DIR_COUNT: &str = "quipu.log.dirs.at.start";
 
 /// The configs that brokers report about themselves.
@@ -72,11 +73,17 @@ impl MetadataImage {
     }
 
     /// Returns the registered brokers that are not cordoned. Those in maintenance count as fenced, so
-    /// that they get replicas last and lead none.
+    /// that they get replicas last and lead none, unless no other broker can lead.
     pub(super) fn uncordoned_brokers(&self) -> BTreeMap<BrokerId, Registration> {
         let open = self.brokers.iter().filter(|(id, _)| !self.is_cordoned(**id));
+        let can_lead = |(id, known): (&BrokerId, &Registration)| {
+            !(known.fenced || known.stopping || known.is_controller_only())
+                && !self.is_in_maintenance(*id)
+        };
+        let has_other_leader = open.clone().any(can_lead);
+
         let placed = |(id, known): (&BrokerId, &Registration)| {
-            let fenced = known.fenced || self.is_in_maintenance(*id);
+            let fenced = known.fenced || has_other_leader && self.is_in_maintenance(*id);
             (*id, Registration { fenced, ..known.clone() })
         };
 
@@ -102,14 +109,18 @@ impl MetadataImage {
         Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
     }
 
-    fn config_of(&self, broker: BrokerId, name: &str) -> Option<&str> {
+    /// Returns a dynamic config of a broker, or one that it has reported.
+    pub(crate) fn config_of(&self, broker: BrokerId, name: &str) -> Option<&str> {
         self.broker_configs(ConfigOwner::Broker(broker))?.get(name).map(String::as_str)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+    use crate::cluster::balancer::state::BalancerRecord;
     use crate::cluster::reassign::{Reassignment, reassign};
     use crate::cluster::tests::{Stage, code};
     use crate::cluster::topics::{NewTopic, create, grow};
@@ -163,6 +174,29 @@ mod tests {
 
         let (code, why) = created(&stage, 3, &[]).unwrap_err();
         assert!(code == ErrorCode::INVALID_REPLICATION_FACTOR && why.contains("cordoned"), "{why}");
+    }
+
+    #[test]
+    fn broker_in_maintenance_leads_a_new_topic_only_if_no_other_can() {
+        let maintain = |id| {
+            MetadataRecord::Balancer(BalancerRecord::ExclusionSet(
+                BrokerId(id),
+                Some(Exclusion::Maintenance),
+            ))
+        };
+        let leaders = |stage: &Stage| match created(stage, 2, &[]) {
+            Ok(MetadataRecord::TopicCreated { replicas, .. }) => {
+                BTreeSet::from_iter(replicas.iter().map(|it| it[0].0))
+            }
+            other => panic!("{other:?}"),
+        };
+
+        let mut stage = stage();
+        stage.fold([maintain(1)]);
+        assert_eq!(leaders(&stage), [2].into());
+
+        stage.fold([maintain(2)]);
+        assert_eq!(leaders(&stage), [1, 2].into());
     }
 
     #[test]

@@ -15,9 +15,13 @@ const ALL: &str = "*";
 
 /// Returns true if a checked value cordons all of so many directories.
 pub fn cordons(value: &str, dirs: usize) -> bool {
-    let named: BTreeSet<&str> = words(value).map(|path| path.trim_end_matches('/')).collect();
+    let named = named_dirs(value);
 
     named.contains(ALL) || named.len() >= dirs
+}
+
+fn named_dirs(value: &str) -> BTreeSet<&str> {
+    words(value).map(|path| path.trim_end_matches('/')).collect()
 }
 
 impl Settings {
@@ -29,6 +33,15 @@ impl Settings {
     /// Returns the value of `cordoned.log.dirs` in the file, the environment or a flag.
     pub fn static_cordon(&self) -> &str {
         self.fixed().find(|(name, _)| *name == CORDONED_LOG_DIRS).map_or("", |(_, value)| value)
+    }
+
+    /// Returns the number of directories that [`cordons`] needs for a stored value. It may still name
+    /// some that have left `log.dirs`, and those must not count for the others.
+    pub fn dirs_to_cordon(&self, value: &str) -> usize {
+        let own = self.log_dirs();
+        let has_left = |path: &&str| *path != ALL && !own.iter().any(|own| is_same_dir(own, path));
+
+        own.len() + named_dirs(value).into_iter().filter(has_left).count()
     }
 
     /// Checks a value of `cordoned.log.dirs` for this broker.
@@ -58,6 +71,18 @@ mod tests {
         assert!(!cordons("/a,/a/", 2));
         assert!(cordons("/a,/b", 2));
         assert!(cordons("*", 2));
+    }
+
+    #[test]
+    fn cordon_of_a_removed_directory_does_not_cordon_the_broker() {
+        let mut settings = Settings::new();
+        settings.set("log.dirs", "/a").unwrap();
+        let is_cordoned = |value| cordons(value, settings.dirs_to_cordon(value));
+
+        assert_eq!(
+            ["/removed", "/a,/removed", "/a", "*"].map(is_cordoned),
+            [false, true, true, true]
+        );
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::log_line::Subject;
+use crate::broker::metadata::cordon_checks;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::logs::Logs;
@@ -83,7 +84,8 @@ pub(crate) fn factor_on_first_use(
     Err((ErrorCode::LEADER_NOT_AVAILABLE, why))
 }
 
-/// Adds replicas to the internal topics if these decided records may have lifted a cordon.
+/// Follows a change of a cordon in these decided records: a single broker counts its directories
+/// again, and internal topics may get more replicas.
 pub(crate) fn extend_after_cordon(
     metadata: &mut Metadata,
     controller: &mut ActiveController,
@@ -93,6 +95,11 @@ pub(crate) fn extend_after_cordon(
 ) {
     let is_cordon = |record: &MetadataRecord| matches!(record, MetadataRecord::ConfigSet { name, .. } if name == CORDONED_LOG_DIRS);
     if controller.is_active() && records.iter().any(is_cordon) {
+        let reports = cordon_checks::own_reports(metadata);
+        if metadata.is_alone() && !reports.is_empty() {
+            decide(metadata, logs, step, reports);
+        }
+
         extend_internal_topics(metadata, controller, logs, step);
     }
 }

@@ -1,14 +1,12 @@
 //! This broker's static cordon (KIP-1066), which it reports to the active controller.
 
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::cordon_checks;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::peers::forwarding;
 use crate::broker::peers::forwards::Forwards;
 use crate::broker::step_context::StepContext;
-use crate::cluster::cordon::{LOG_DIR_COUNT, STATIC_CORDON};
-use crate::cluster::records::MetadataRecord;
-use crate::config::cordon::cordons;
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::BROKER;
 
@@ -17,15 +15,7 @@ const SET: i8 = 0;
 
 const DELETE: i8 = 1;
 
-/// Returns the records that a single broker decides at its start, if its static cordon or the number
-/// of its directories has changed.
-pub(crate) fn own_static_cordon(metadata: &Metadata) -> Vec<MetadataRecord> {
-    let record = |(name, value)| metadata.draft().record_reported(metadata.me(), name, value);
-
-    reported(metadata).into_iter().filter_map(record).collect()
-}
-
-/// Asks the active controller to record them, if the metadata says otherwise. The request is one
+/// Asks the active controller to record what this broker reports, if the metadata says otherwise. The request is one
 /// that a controller of any release reads. It follows the registration and precedes each heartbeat,
 /// so the cordon is recorded before the broker is unfenced.
 pub(crate) fn report_static_cordon(
@@ -35,7 +25,7 @@ pub(crate) fn report_static_cordon(
     forwards: &mut Forwards,
     step: &mut StepContext,
 ) {
-    for (name, value) in reported(metadata) {
+    for (name, value) in cordon_checks::reported(metadata) {
         if metadata.image().record_reported(metadata.me(), name, value.clone()).is_none() {
             continue;
         }
@@ -57,14 +47,4 @@ pub(crate) fn report_static_cordon(
 
         forwarding::forward_own(metadata, metadata_log, lifecycle, forwards, step, &request.into());
     }
-}
-
-fn reported(metadata: &Metadata) -> [(&'static str, Option<String>); 2] {
-    let settings = metadata.config().settings();
-    let dirs = settings.log_dirs().len();
-
-    [
-        (LOG_DIR_COUNT, (dirs > 1).then(|| dirs.to_string())),
-        (STATIC_CORDON, cordons(settings.static_cordon(), dirs).then(|| "true".into())),
-    ]
 }

@@ -7,9 +7,9 @@
 
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::security_changes;
-use crate::broker::lifecycle::cordon;
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
+use crate::broker::metadata::cordon_checks;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
@@ -32,7 +32,7 @@ pub(crate) fn register(
     lifecycle.run = Incarnation(incarnation);
 
     let mut records = security_changes::initial_user_records(metadata, step);
-    records.extend(cordon::own_static_cordon(metadata));
+    records.extend(cordon_checks::own_reports(metadata));
     records.push(MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation });
     decide(metadata, logs, step, records);
 

@@ -1,15 +1,36 @@
-//! Checks of the paths that clients name in a cordon (KIP-1066): only this broker knows its data
-//! directory.
+//! Checks of the paths in a cordon (KIP-1066), and what the controller must know of them: only this
+//! broker knows its directories.
 
 use crate::broker::metadata::state::Metadata;
 use crate::broker::step_context::StepContext;
 use crate::caller::ReplyTo;
 use crate::cluster::cordon::{LOG_DIR_COUNT, STATIC_CORDON};
+use crate::cluster::records::MetadataRecord;
 use crate::config::AlterOp;
-use crate::config::cordon::CORDONED_LOG_DIRS;
+use crate::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use crate::wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
 use crate::wire::resource_type::BROKER;
 use crate::wire::{ErrorCode, Request as Api};
+
+/// Returns the configs that this broker reports about itself.
+pub(crate) fn reported(metadata: &Metadata) -> [(&'static str, Option<String>); 2] {
+    let settings = metadata.config().settings();
+    let stored = metadata.draft().config_of(metadata.me(), CORDONED_LOG_DIRS);
+    let dirs = settings.dirs_to_cordon(stored.unwrap_or_default());
+    let is_cordoned = cordons(settings.static_cordon(), settings.log_dirs().len());
+
+    [
+        (LOG_DIR_COUNT, (dirs > 1).then(|| dirs.to_string())),
+        (STATIC_CORDON, is_cordoned.then(|| "true".into())),
+    ]
+}
+
+/// Returns the records with which a single broker stores them, if they have changed.
+pub(crate) fn own_reports(metadata: &Metadata) -> Vec<MetadataRecord> {
+    let record = |(name, value)| metadata.draft().record_reported(metadata.me(), name, value);
+
+    reported(metadata).into_iter().filter_map(record).collect()
+}
 
 /// Refuses the resources of a request whose cordon is wrong, before the rest goes to the active
 /// controller (Kafka: `ConfigAdminManager.preprocess`).
