@@ -38,7 +38,7 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     let lowest = producer_ids::lowest_producer_id(&parts.metadata_log, step);
     parts.logs.forgotten.missed_history(parts.metadata.image().next_producer_id().max(lowest));
 
-    log_placement::open_dirs(&parts.metadata, &mut parts.logs, step);
+    log_placement::open_dirs(&parts.metadata, &mut parts.logs, step, &logs);
     parts.remote.begin(&parts.metadata, step.now.mono);
     open_partitions(parts, step, logs);
     log_placement::partitions_opened(&mut parts.logs, step);

@@ -23,9 +23,9 @@ pub(crate) enum Deletion {
     CopiedAnew,
     /// They are an unfinished copy from the leader.
     UnfinishedCopy,
-    /// Another directory has the log.
+    /// Another directory has the log, without known damage.
     InOtherDirectory,
-    /// They are an unfinished copy from another directory.
+    /// They are an unfinished copy of a log in another directory, which has no known damage.
     UnfinishedMove,
     /// An operator has declared their disk as replaced.
     DiskReplaced,

@@ -53,8 +53,12 @@ pub(crate) fn other_kept(logs: &Logs, image: &MetadataImage) -> Vec<String> {
 }
 
 fn is_unclaimed(logs: &Logs, image: &MetadataImage, kept: &KeptRecords) -> bool {
-    let is_claimed =
-        |log: LogId| logs.partitions.contains_key(&log) || image.safeguards().is_deleted(log.topic);
+    let is_replicated = |log: LogId| {
+        logs.partitions.contains_key(&log)
+            && image.partition(log).is_some_and(|state| state.replicas.len() > 1)
+    };
+    let is_claimed = |log: LogId| is_replicated(log) || image.safeguards().is_deleted(log.topic);
+
     kept.is_whole_log && !kept.log.is_some_and(is_claimed)
 }
 

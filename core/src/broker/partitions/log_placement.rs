@@ -1,6 +1,8 @@
 //! Placing new logs in one of several directories, and storing the placements (Kafka:
 //! `LogManager.nextLogDirs`).
 
+use std::collections::BTreeMap;
+
 use crate::broker::interface::Effect;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -11,7 +13,7 @@ use crate::broker::partitions::moves;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogDirId, LogId};
 use crate::storage::lanes::METADATA_DIR;
-use crate::storage::ops::StoreOp;
+use crate::storage::ops::{RecoveredLog, StoreOp};
 
 /// Puts a new log into the online directory with the fewest logs. It avoids those that are cordoned
 /// or nearly full.
@@ -56,8 +58,13 @@ pub(crate) fn store_placements(logs: &mut Logs, step: &mut StepContext) {
 }
 
 /// Prepares the directories before the partitions are opened: readers learn the placements, and
-/// what moves have left behind is removed.
-pub(crate) fn open_dirs(metadata: &Metadata, logs: &mut Logs, step: &mut StepContext) {
+/// what moves have left behind is removed. `found` has the logs that the start has recovered.
+pub(crate) fn open_dirs(
+    metadata: &Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    found: &BTreeMap<LogId, RecoveredLog>,
+) {
     if !logs.dirs.are_several() {
         return;
     }
@@ -69,15 +76,30 @@ pub(crate) fn open_dirs(metadata: &Metadata, logs: &mut Logs, step: &mut StepCon
         step.emit(Effect::Placed { log, dir: Some(placement.dir) });
     }
     for (log, dir) in std::mem::take(&mut logs.dirs.duplicates) {
-        remove_duplicate(logs, step, log, dir);
+        remove_duplicate(logs, step, log, dir, found.get(&log));
     }
 }
 
-/// Removes files of a log that is placed elsewhere. They are kept unless a move has left them.
-fn remove_duplicate(logs: &mut Logs, step: &mut StepContext, log: LogId, dir: LogDirId) {
+/// Removes files of a log that is placed elsewhere, where the start has `found` it. They are kept
+/// unless a move has left them, and that log is intact.
+fn remove_duplicate(
+    logs: &mut Logs,
+    step: &mut StepContext,
+    log: LogId,
+    dir: LogDirId,
+    found: Option<&RecoveredLog>,
+) {
     let placement = logs.lanes.placements.get(log);
+
     if placement.is_some_and(|placed| [placed.target, placed.former].contains(&Some(dir))) {
-        logs.lanes.store_copy(step, log, dir, Deletion::InOtherDirectory.of(log));
+        let is_damaged =
+            found.is_some_and(|it| it.damage.is_some()) || logs.truncations.lost_end(log).is_some();
+
+        if is_damaged || !logs.dir_of(log).is_online() {
+            moves::keep_copy(logs, step, log, dir);
+        } else {
+            logs.lanes.store_copy(step, log, dir, Deletion::InOtherDirectory.of(log));
+        }
         return;
     }
 

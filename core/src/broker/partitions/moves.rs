@@ -63,15 +63,34 @@ pub(super) fn cancel(logs: &mut Logs, step: &mut StepContext, log: LogId) {
     }
 }
 
-/// Removes the copy, and resumes the log in its old directory with this target. Returns the move.
+/// Gives up the copy, and resumes the log in its old directory with this target. Returns the move.
 fn abandon(logs: &mut Logs, step: &mut StepContext, target: Option<LogDirId>) -> Option<Move> {
     let current = logs.moves.current.take()?;
     let Move { log, from, to, .. } = current;
 
     logs.lanes.placements.set(log, Placement { dir: from, target, former: Some(to) });
-    logs.lanes.store_copy(step, log, to, Deletion::UnfinishedMove.of(log));
+
+    // A log that is being removed has left its partition already.
+    let is_damaged = logs.partitions.contains_key(&log) && !logs.seems_intact(log);
+    if is_damaged || !logs.dirs.get(from).is_online() {
+        keep_copy(logs, step, log, to);
+    } else {
+        logs.lanes.store_copy(step, log, to, Deletion::UnfinishedMove.of(log));
+    }
+
     logs.lanes.end_move(step);
     Some(current)
+}
+
+/// Sets aside what a move has left in a directory, because the log itself cannot be read.
+pub(super) fn keep_copy(logs: &mut Logs, step: &mut StepContext, log: LogId, dir: LogDirId) {
+    step.warn(Subject::log(log).line(format!(
+        "the log {log:?} in {} cannot be read, so the records that its move has left in {} are set \
+         aside: see `quipu log list`",
+        logs.dir_of(log).path,
+        logs.dirs.get(dir).path
+    )));
+    logs.lanes.store_copy(step, log, dir, StoreOp::SetAside { log });
 }
 
 /// Begins the next move, if its log can be copied now.

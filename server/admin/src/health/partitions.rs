@@ -137,6 +137,8 @@ fn without_leader(
     let partition = (topic.to_string(), p.partition_index);
     let is_damaged =
         |id: &i32| view.reports.get(id).is_some_and(|broker| broker.damaged.contains(&partition));
+    let has_offline_dir =
+        |id: &i32| view.reports.get(id).is_some_and(|broker| !broker.offline_dirs.is_empty());
 
     let mut absent: Vec<i32> =
         p.replica_nodes.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
@@ -152,6 +154,10 @@ fn without_leader(
         _ if p.replica_nodes.iter().all(is_damaged) => {
             Some(format!("no leader, since the logs of all replicas are damaged: {all}"))
         }
+        _ if absent.is_empty() && p.replica_nodes.iter().any(has_offline_dir) => Some(format!(
+            "no leader, although its brokers {all} run. Bring their offline log directories back, \
+             or declare them replaced"
+        )),
         _ if isr.is_empty() => Some(format!(
             "no leader. Start its brokers {to_start}: one that has all records leads it. If those \
              are lost for good, `quipu cluster elect --unclean -t {topic}` or \

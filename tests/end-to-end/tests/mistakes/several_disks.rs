@@ -9,7 +9,7 @@ use quipu_core::wire::messages::alter_replica_log_dirs::{
 };
 use quipu_core::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 use quipu_core::wire::{ErrorCode, Request, Response};
-use quipu_end_to_end::kafka::{Admin, until};
+use quipu_end_to_end::kafka::{Admin, Record, send_all, until};
 use quipu_end_to_end::line::Line;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
@@ -47,14 +47,28 @@ fn is_in(cluster: &mut ManualCluster, topic: &str, dir: &Path) -> bool {
 
 fn move_to(cluster: &mut ManualCluster, topic: &str, number: u32) {
     let dir = disk(cluster, number);
+
+    begin_move(cluster, topic, number);
+    until("the replica has moved", PATIENCE, || is_in(cluster, topic, &dir));
+}
+
+fn begin_move(cluster: &mut ManualCluster, topic: &str, number: u32) {
+    let dir = disk(cluster, number);
     let topics = vec![AlterReplicaLogDirTopic { name: topic.into(), partitions: vec![0] }];
     let dirs = vec![AlterReplicaLogDir { path: dir.display().to_string(), topics }];
 
     let response = ask(cluster, AlterReplicaLogDirsRequest { dirs });
     let Response::AlterReplicaLogDirs(altered) = response else { panic!("{response:?}") };
     assert_eq!(altered.results[0].partitions[0].error_code, ErrorCode::NONE);
+}
 
-    until("the replica has moved", PATIENCE, || is_in(cluster, topic, &dir));
+/// Returns the directory of the topic `orders` on the first disk, once it has records.
+fn copy_on_first_disk(cluster: &ManualCluster) -> Option<PathBuf> {
+    let mut dirs = fs::read_dir(disk(cluster, 1)).unwrap().flatten();
+    let dir = dirs.find(|it| it.file_name().to_string_lossy().starts_with("orders-0"))?.path();
+    let segment = fs::metadata(dir.join("00000000000000000000.log")).ok()?;
+
+    (segment.len() > 0).then_some(dir)
 }
 
 /// Takes the second disk from the running broker. Returns where it is now, and the flag that health
@@ -136,4 +150,38 @@ fn replica_on_a_replaced_disk_is_copied_again() {
     cluster.healthy(&THREE);
     cluster.stop(2);
     has(&cluster.bootstrap(&[ID]), "orders", 0..20);
+}
+
+#[test]
+fn unfinished_move_is_kept_when_its_source_fails() {
+    for is_running in [true, false] {
+        let slow = "replica.alter.log.dirs.io.max.bytes.per.second=10000";
+        let mut cluster = ManualCluster::new(1, &["quipu.disk.timeout.ms=1000", slow]);
+        start(&mut cluster, &[]);
+        cluster.healthy(&[ID]);
+
+        let all = cluster.bootstrap(&[ID]);
+        Admin::new(&all).create_placed("orders", &[&[ID]], &[]).unwrap();
+        move_to(&mut cluster, "orders", 2);
+        write(&all, "orders", 0..10);
+        send_all(&all, "orders", &[], &vec![Record::of(0, "x".repeat(100_000)); 100]);
+
+        begin_move(&mut cluster, "orders", 1);
+        until("some records are copied", PATIENCE, || copy_on_first_disk(&cluster).is_some());
+
+        if is_running {
+            pull_out(&cluster);
+        } else {
+            cluster.process(ID).kill();
+            fs::remove_dir_all(disk(&cluster, 2)).unwrap();
+            start(&mut cluster, &[]);
+        }
+
+        until("health names the copy", PATIENCE, || {
+            cluster.quipu(&[ID], &["cluster", "health"]).text.contains("may be the only copy")
+        });
+        let kept = copy_on_first_disk(&cluster).expect("the copy is kept");
+        let segment = fs::read(kept.join("00000000000000000000.log")).unwrap();
+        assert!(String::from_utf8_lossy(&segment).contains("record 0"), "{kept:?}");
+    }
 }
