@@ -270,6 +270,11 @@ impl Segments {
         self.segments.splice(from..to, [segment]);
     }
 
+    /// Returns the greatest timestamp of all records, or -1.
+    pub fn max_timestamp(&self) -> Timestamp {
+        self.segments.iter().map(|segment| segment.span.max_timestamp).fold(NONE, Ord::max)
+    }
+
     /// Returns the total size of all segments in bytes.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|s| s.span.bytes).sum()

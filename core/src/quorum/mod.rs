@@ -199,7 +199,7 @@ impl Quorum {
 
     /// Returns whether this node must not take part in forming a quorum, because one exists
     /// already.
-    fn must_not_form(&self) -> bool {
+    pub fn must_not_form(&self) -> bool {
         self.knows_cluster && matches!(self.voters, Voters::Forming(_))
     }
 

@@ -31,10 +31,19 @@ impl Lifecycle {
         })
     }
 
+    /// Takes the later of this clock and the newest metadata as the cluster's time, until a majority
+    /// of the clocks agrees.
+    pub(crate) fn guess_time(&mut self, now: Now, newest_metadata: Timestamp) {
+        self.agreed.get_or_insert(Now { wall: now.wall.max(newest_metadata), ..now });
+    }
+
     /// Returns the time of the other brokers, if this clock is behind it by more than the limit.
     #[inline]
     pub(crate) fn corrected_wall(&self, metadata: &Metadata, now: Now) -> Option<Timestamp> {
-        let agreed = self.clock.as_ref()?.agreed_time(now)?;
+        let then = self.agreed?;
+        let passed_ms = now.mono.since(then.mono).as_millis() as i64;
+
+        let agreed = Timestamp(then.wall.0.saturating_add(passed_ms));
         let behind_ms = agreed.0.saturating_sub(now.wall.0);
 
         (behind_ms > metadata.config().cluster.clock_offset_ms).then_some(agreed)
@@ -60,6 +69,12 @@ pub(crate) fn take_verdict(
 ) {
     let before = lifecycle.clock.map(|received| received.verdict);
     lifecycle.clock = Some(ReceivedVerdict { verdict, at: Now { wall: clock, ..step.now } });
+
+    if let ClockVerdict::Right { ahead_ms } | ClockVerdict::Wrong { ahead_ms } = verdict {
+        let wall = Timestamp(clock.0.saturating_sub(ahead_ms));
+        lifecycle.agreed = Some(Now { wall, ..step.now });
+    }
+
     let changed =
         before.map(|v| std::mem::discriminant(&v)) != Some(std::mem::discriminant(&verdict));
 

@@ -1,7 +1,7 @@
 //! The active controller's latest verdict on this broker's wall clock.
 
 use crate::cluster::clock_check::ClockVerdict;
-use crate::time::{Now, Timestamp};
+use crate::time::Now;
 
 /// The latest verdict on this broker's clock: when it arrived by the monotonic clock, and what the
 /// wall clock showed when the broker reported it. A verdict from before a jump therefore proves
@@ -13,17 +13,6 @@ pub(crate) struct ReceivedVerdict {
 }
 
 impl ReceivedVerdict {
-    /// Returns the time on which most brokers agree, by the monotonic clock since the verdict.
-    pub(super) fn agreed_time(&self, now: Now) -> Option<Timestamp> {
-        let (ClockVerdict::Right { ahead_ms } | ClockVerdict::Wrong { ahead_ms }) = self.verdict
-        else {
-            return None;
-        };
-        let passed = now.mono.since(self.at.mono).as_millis() as i64;
-
-        Some(Timestamp(self.at.wall.0.saturating_sub(ahead_ms).saturating_add(passed)))
-    }
-
     /// Returns whether the wall clock has moved against the monotonic clock since the verdict, as
     /// after a jump.
     pub(super) fn has_jumped(&self, now: Now, most_ms: i64) -> bool {

@@ -180,10 +180,12 @@ fn validate_handshake(
         step.warn(Subject::broker(broker).line(format!(
             "broker {broker} was started on an older copy of its data directory: it neither votes \
              nor leads until it has caught up. If the newer directory still exists, stop broker \
-             {broker} and start it there"
+             {broker} and start it there. If it runs twice, stop the process on the copy"
         )));
         report_later_run(metadata, lifecycle, step, broker);
-    } else if let Some(quorum) = metadata_log.quorum_mut() {
+    } else if !awaits_handshakes(metadata, metadata_log, lifecycle)
+        && let Some(quorum) = metadata_log.quorum_mut()
+    {
         quorum.handshake_completed(step.now.mono);
     }
 
@@ -198,4 +200,16 @@ fn validate_handshake(
             &cluster,
         );
     }
+}
+
+/// Returns whether this node may run on a copy, and a registered node has yet to connect.
+fn awaits_handshakes(
+    metadata: &Metadata,
+    metadata_log: &MetadataLog,
+    lifecycle: &Lifecycle,
+) -> bool {
+    let is_unheard =
+        |id: &BrokerId| *id != metadata.me() && !lifecycle.peers.newest.contains_key(id);
+
+    metadata_log.is_surveying() && metadata.draft().brokers().keys().any(is_unheard)
 }

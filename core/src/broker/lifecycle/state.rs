@@ -17,7 +17,7 @@ use crate::mix::mix;
 use crate::quorum::ElectionState;
 use crate::replica::messages::Incarnation;
 use crate::storage::ops::{Identity, Recovered};
-use crate::time::Instant;
+use crate::time::{Instant, Now};
 
 /// The state of this broker's membership in its cluster.
 #[derive(Debug)]
@@ -60,6 +60,9 @@ pub(crate) struct Lifecycle {
     pub(super) next_hand_over: Instant,
     /// The latest verdict on this broker's wall clock.
     pub(super) clock: Option<ReceivedVerdict>,
+    /// The time on which most brokers last agreed, or the best guess at the start. A standalone
+    /// broker has none.
+    pub(super) agreed: Option<Now>,
 
     pub(super) peers: PeerIdentities,
     /// The brokers whose addresses refuse connections and that have sent nothing since.
@@ -105,6 +108,7 @@ impl Lifecycle {
             has_withdrawn: false,
             next_hand_over: Instant::default(),
             clock: None,
+            agreed: None,
             peers: PeerIdentities::default(),
             absent: BTreeSet::new(),
             led_by: None,

@@ -134,7 +134,8 @@ impl Metadata {
         if let Some(PeerAddress { host, port }) = registered.filter(|peer| peer.port != 0) {
             step.warn(format!(
                 "the address of this voter has changed. Brokers that have {me}@{host}:{port} in \
-                 their --voters cannot reach it: restart them, one at a time, with {me}@{listed}"
+                 their --voters cannot reach it: restart them, one at a time, with {me}@{listed}. \
+                 If this is a copy beside its original, change nothing"
             ));
         }
     }

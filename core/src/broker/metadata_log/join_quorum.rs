@@ -52,9 +52,19 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
     let known = metadata.position().0;
     logs.metadata_log().raise_high(known);
 
+    if !metadata.is_alone() {
+        lifecycle.guess_time(step.now, logs.metadata_log().segments().max_timestamp());
+    }
+
     let voters = voters(metadata, metadata_log, lifecycle);
-    let leads_after =
-        if has_no_others(metadata, metadata_log, &voters) { Duration::ZERO } else { LEADS_AFTER };
+    let leads_after = if has_no_others(metadata, metadata_log, &voters) {
+        Duration::ZERO
+    } else if logs.reports.is_copy() {
+        // The other nodes may be restored too, and one of them may know a newer run.
+        metadata.config().cluster.recovery_wait.max(LEADS_AFTER)
+    } else {
+        LEADS_AFTER
+    };
 
     let listed = metadata.config().voters.keys().copied().collect();
     let me = Voter { id: metadata.me(), directory: lifecycle.identity().directory_id };

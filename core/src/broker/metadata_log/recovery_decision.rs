@@ -57,6 +57,7 @@ pub(super) fn begin(
     quorum: &mut Quorum,
 ) {
     let wait = metadata.config().cluster.recovery_wait;
+    let has_other_nodes = metadata.draft().brokers().keys().any(|id| *id != metadata.me());
 
     if metadata_log.options.recover_quorum {
         step.warn(format!(
@@ -64,11 +65,10 @@ pub(super) fn begin(
              metadata. Start all other nodes that are left now",
             wait.as_secs()
         ));
-        let has_observers = metadata.draft().brokers().keys().any(|id| *id != metadata.me());
-        if quorum.voters().ids() == [metadata.me()] && has_observers {
+        if quorum.voters().ids() == [metadata.me()] && has_other_nodes {
             quorum.abstain();
         }
-    } else if !logs.reports.is_copy() || !metadata.has_other_voters() {
+    } else if !(logs.reports.is_copy() && (has_other_nodes || metadata.has_other_voters())) {
         return;
     }
 
@@ -172,7 +172,7 @@ pub(super) fn quorum_works(
 ) {
     metadata_log.offered = None;
 
-    if matches!(metadata_log.recovery, Recovery::Surveying(_)) && !is_registered {
+    if metadata_log.is_surveying() && !is_registered {
         return;
     }
 

@@ -71,8 +71,9 @@ pub(super) fn may_recover(
     if let Some(node) = first(|it| it.has_leader) {
         return Err(Obstacle::Leader(node));
     }
-    // The only voter may be an older copy, so its own vote proves nothing.
-    if voters.ids() != [me] && voters.are_majority(voters.nodes().filter(can_vote).count()) {
+    // An operator may know that the only voter is an older copy, so its own vote is no obstacle then.
+    let is_told_alone = voters.ids() == [me] && first(|it| it.is_told_to_recover) == Some(me);
+    if !is_told_alone && voters.are_majority(voters.nodes().filter(can_vote).count()) {
         return Err(Obstacle::Majority);
     }
     first(|it| it.log_end.end > Offset(0)).ok_or(Obstacle::NoMetadata)?;
@@ -128,6 +129,15 @@ mod tests {
             check(1, &[TOLD, NodeState { has_leader: true, ..WIPED }]),
             Err(Obstacle::Leader(BrokerId(2)))
         );
+    }
+
+    #[test]
+    fn copy_of_the_only_voter_recovers_only_without_its_vote() {
+        let voters = Voters::Formed([(BrokerId(1), [1; 16])].into());
+        let check = |node| may_recover(BrokerId(1), &voters, &[(BrokerId(1), node)].into());
+
+        assert_eq!(check(NodeState { is_copy: true, ..VOTER }), Err(Obstacle::Majority));
+        assert_eq!([OLDER_COPY, TOLD].map(check), [Ok(()), Ok(())]);
     }
 
     #[test]

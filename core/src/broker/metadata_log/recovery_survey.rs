@@ -25,7 +25,7 @@ const PIECE_BYTES: usize = 1 << 20;
 
 /// Asks the other nodes again, and goes on once they had their time. Each heartbeat calls this.
 pub(crate) fn advance(parts: &mut Parts, step: &mut StepContext) {
-    if !matches!(parts.metadata_log.recovery, Recovery::Surveying(_)) {
+    if !parts.metadata_log.is_surveying() {
         return;
     }
     let Some(own) = describe(parts) else { return };
@@ -116,7 +116,6 @@ fn describe(parts: &Parts) -> Option<NodeState> {
     let Parts { metadata_log, lifecycle, logs, .. } = parts;
     let quorum = metadata_log.quorum()?;
     let would_vote = quorum.has_wait_limit() || quorum.awaited_voters().is_empty();
-    let is_surveying = matches!(metadata_log.recovery, Recovery::Surveying(_));
 
     Some(NodeState {
         epoch: quorum.epoch(),
@@ -124,7 +123,7 @@ fn describe(parts: &Parts) -> Option<NodeState> {
         newest_leader_epoch: newest_leader_epoch(logs),
         votes_with: would_vote.then_some(lifecycle.identity().directory_id),
         has_leader: quorum.has_leader() || matches!(metadata_log.recovery, Recovery::Decided(_)),
-        is_told_to_recover: is_surveying && metadata_log.options.recover_quorum,
+        is_told_to_recover: metadata_log.is_surveying() && metadata_log.options.recover_quorum,
         is_copy: logs.reports.is_copy(),
     })
 }

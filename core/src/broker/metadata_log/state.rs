@@ -50,6 +50,11 @@ impl MetadataLog {
         }
     }
 
+    /// Returns whether this node looks at the others, because it may have to recover the quorum.
+    pub(crate) fn is_surveying(&self) -> bool {
+        matches!(self.recovery, Recovery::Surveying(_))
+    }
+
     /// Sets the operator's options, before the first step.
     pub(crate) fn set_options(&mut self, options: StartOptions) {
         self.options = options;

@@ -35,8 +35,11 @@ pub(crate) fn check_votes(
     let withheld_vote = || {
         why_vote_is_withheld(metadata, metadata_log, logs).map(|report| (report, CRASH_PATIENCE_MS))
     };
+    let absent_cluster =
+        || why_no_cluster_forms(metadata_log).map(|report| (report, CRASH_PATIENCE_MS));
 
-    let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote) else {
+    let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote).or_else(absent_cluster)
+    else {
         metadata_log.lost_votes.since = None;
         metadata_log.lost_votes.report = None;
         return;
@@ -52,6 +55,18 @@ pub(crate) fn check_votes(
         metadata_log.lost_votes.report = Some(report);
         metadata_log.lost_votes.was_reported = true;
     }
+}
+
+/// Explains why one of several voters with an empty log forms no cluster, if it knows of one.
+fn why_no_cluster_forms(metadata_log: &MetadataLog) -> Option<String> {
+    let quorum = metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
+
+    (quorum.must_not_form() && quorum.voters().nodes().count() > 1).then(|| {
+        "this broker has no metadata, and forms no new cluster, because another one has belonged \
+         to a cluster. Start the voters that have its metadata. If no disk has it any more, restart \
+         all brokers"
+            .to_owned()
+    })
 }
 
 /// Explains which voters this broker waits for after its crash, if it does.

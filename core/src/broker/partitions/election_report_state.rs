@@ -18,7 +18,7 @@ pub(crate) struct LogReports {
     /// The logs that were recovered after that crash, and that may still be elected without being
     /// in sync.
     pub(super) unverified: BTreeMap<LogId, Condition>,
-    /// The replicated partitions without a leader.
+    /// The partitions without a leader whose logs are reported.
     pub(super) leaderless: BTreeSet<LogId>,
 }
 

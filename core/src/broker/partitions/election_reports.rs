@@ -38,7 +38,8 @@ impl Logs {
             }
         }
 
-        if state.replicas.len() == 1 {
+        // After a recovery of the quorum, a sole replica on an older copy leads only by its report.
+        if state.replicas.len() == 1 && !self.reports.is_copy() {
             self.reports.leaderless.remove(&log);
         } else if state.leader.is_none() {
             self.reports.leaderless.insert(log);

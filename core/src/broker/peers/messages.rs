@@ -145,6 +145,11 @@ pub(crate) fn receive(
     let counts = matches!(message, PeerMessage::Recovery(_))
         || !parts.lifecycle.is_older_copy(&parts.metadata, from);
 
+    // Metadata that has arrived since the handshake may be what reveals the copy.
+    if !counts && matches!(message, PeerMessage::Quorum(Message { body: Body::Question(_), .. })) {
+        handshakes::report_later_run(&parts.metadata, &parts.lifecycle, step, from);
+    }
+
     if !parts.logs.has_ended() && counts {
         parts.lifecycle.mark_present(from);
         dispatch(parts, step, from, message);

@@ -10,6 +10,8 @@ use super::forgetful_disks::health_says;
 use super::{SHORT_RECOVERY, THREE, create, done, has, log_says, three, write};
 
 const TOPIC: &str = "orders";
+/// A topic whose only replica is on the broker with the oldest backup.
+const SOLE: &str = "sole";
 
 /// Starts a cluster whose topic prefers the broker with the oldest backup as its leader.
 fn start_cluster() -> (ManualCluster, String) {
@@ -61,6 +63,7 @@ fn rolling_backups_go_on_with_the_newest_records() {
 
     restore(&mut cluster, &voters);
 
+    has(&cluster.bootstrap(&THREE), SOLE, 0..5);
     assert_older_backups_catch_up(&mut cluster);
 }
 
@@ -95,6 +98,10 @@ fn with_rolling_backups() -> (ManualCluster, String) {
     let (mut cluster, voters) = start_cluster();
     let bootstrap = cluster.bootstrap(&THREE);
     let flags = ["--voters", voters.as_str()];
+
+    create(&cluster, SOLE, &[1]);
+    write(&bootstrap, SOLE, 0..5);
+
     for (turn, id) in THREE.into_iter().enumerate() {
         write(&bootstrap, TOPIC, turn * 10..turn * 10 + 10);
         cluster.in_sync(&THREE);
