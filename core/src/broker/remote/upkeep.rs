@@ -131,7 +131,9 @@ impl Remote {
             // highest number counts. The next sweep proposes it again.
             self.proposals.manifest_ahead = Some(id.number);
         } else {
-            return Some(&id) < self.upkeep.manifests.front();
+            // Another broker may have stored one between those of this broker.
+            let own = &self.upkeep.manifests;
+            return Some(&id) < own.back() && !own.contains(&id);
         }
 
         self.upkeep.strays.holds_objects = true;
