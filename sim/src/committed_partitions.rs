@@ -8,6 +8,7 @@ use quipu_core::cluster::partition::PartitionState;
 use quipu_core::ids::{BrokerId, LogId, Offset};
 use quipu_core::storage::ops::StoreOp;
 
+use crate::backups::Backups;
 use crate::batch::Written;
 use crate::intact_replicas::IntactReplicas;
 use crate::log_model::BrokerModel;
@@ -72,6 +73,7 @@ pub struct CommittedPartitions {
     pub forgot: bool,
     /// The intact replicas of each partition.
     pub replicas: IntactReplicas,
+    pub(crate) backups: Backups,
 }
 
 impl CommittedPartitions {
@@ -86,6 +88,7 @@ impl CommittedPartitions {
             runs: vec![BTreeSet::new(); servers],
             forgot: false,
             replicas: IntactReplicas::default(),
+            backups: Backups::default(),
         }
     }
 
@@ -141,6 +144,13 @@ impl CommittedPartitions {
         }
     }
 
+    /// Records that a broker's directory is backed up.
+    pub(crate) fn backed_up(&mut self, server: usize) {
+        let states = self.by_log.iter().filter_map(|(log, it)| Some((*log, it.state.as_ref()?)));
+
+        self.backups.taken(states, |log| self.replicas.held(log, server));
+    }
+
     /// Records that an operator has requested an unclean election. Committed records may be lost.
     pub fn let_go(&mut self, log: LogId) {
         self.by_log.entry(log).or_default().lost = true;
@@ -182,8 +192,12 @@ impl CommittedPartitions {
         }
 
         let isr = scene.broker.image().partition(*of).into_iter().flat_map(|state| &state.isr);
+
+        // The leader may be the last to learn that a reassignment has removed some of them.
+        let newest = self.by_log.get(of).and_then(|partition| partition.state.as_ref());
+        let assigned = isr.filter(|b| newest.is_none_or(|state| state.replicas.contains(b)));
         let holders: Vec<usize> =
-            isr.map(|b| place(*b)).filter(|at| !self.means_emptied(scene, *at)).collect();
+            assigned.map(|b| place(*b)).filter(|at| !self.means_emptied(scene, *at)).collect();
         self.replicas.committed(*of, high.0, holders.into_iter());
         if self.replicas.is_damaged(*of, scene.server) {
             return;
@@ -252,6 +266,7 @@ impl CommittedPartitions {
                 partition.lost_with_disks |= moved;
                 partition.lost |= moved;
                 self.lost_with_disks.extend(moved.then_some(log));
+                self.backups.changed(log, state);
                 partition.state = Some(state.clone());
                 trace.add(|| {
                     format!("committed: {}-{index}: {}", topic.name, partition_state(state))

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 98] = [
+pub const NAMES: [&str; 103] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -71,7 +71,12 @@ pub const NAMES: [&str; 98] = [
     "log: the group's cut back",
     "log: the metadata's cut back",
     "log: trimmed to its end",
+    "operators: a broker in maintenance is safe to stop",
     "operators: a broker is decommissioned",
+    "operators: a disk is emptied",
+    "operators: a restored partition must be served",
+    "operators: a transaction to abort has just ended",
+    "operators: a transaction to abort still runs",
     "operators: the last replica is salvaged",
     "quorum: a candidate loses",
     "quorum: a leader gives up",

@@ -2,6 +2,7 @@
 //! other evidence.
 
 mod losses;
+pub mod restarts;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,9 +88,11 @@ pub struct History {
     pub lost_metadata: bool,
     /// Whether the clock of a minority of the brokers was wrong by days for a while.
     pub has_wrong_clock: bool,
-    /// Whether the load has ended before every broker was upgraded from the first release, which has
-    /// only the classic group protocol.
-    pub stays_on_first_release: bool,
+    /// After a restore of all backups, the partitions that were not moved since the first backup. Each
+    /// has the offset below which its newest backup has the committed records.
+    pub backed_up: BTreeMap<TopicPartition, i64>,
+    /// The restarts that operators have asked for, until the world takes them.
+    pub restarts: Vec<restarts::Restart>,
     /// The broker that was removed permanently.
     pub retired: Option<i32>,
     /// The broker that an operator has decommissioned, once the last step has been requested.

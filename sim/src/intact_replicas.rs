@@ -147,6 +147,11 @@ impl IntactReplicas {
         }
     }
 
+    /// Returns the offset below which a broker holds all committed records of a partition.
+    pub(crate) fn held(&self, log: LogId, server: usize) -> i64 {
+        self.by_log.get(&log).and_then(|holdings| holdings.held.get(&server)).copied().unwrap_or(0)
+    }
+
     /// Returns whether a replica's log is damaged.
     pub fn is_damaged(&self, log: LogId, server: usize) -> bool {
         self.by_log.get(&log).is_some_and(|holdings| holdings.damaged.contains(&server))

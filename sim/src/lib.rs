@@ -3,6 +3,7 @@
 
 pub mod accounts;
 pub mod attacks;
+mod backups;
 pub mod batch;
 pub mod broker_coverage;
 pub mod bucket;

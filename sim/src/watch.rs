@@ -180,6 +180,8 @@ impl Watch {
         if let Some(dirs) = &found.log_dirs {
             let placed = dirs.placements.iter().map(|(log, placement)| (log, &placement.dir));
             placed.chain(&dirs.unplaced).for_each(|(log, dir)| disk.place(*log, dir.0));
+        } else {
+            disk.place_all_first();
         }
 
         let damaged = self.damaged_anywhere[server];
@@ -224,6 +226,7 @@ impl Watch {
             }
         }
         self.broker_coverage.asking(server, input);
+        self.last_copies.asking(input);
         self.catalog.iter_mut().for_each(|catalog| catalog.asking(input));
         self.claims.iter_mut().for_each(|c| c.asking(server, broker, input));
     }

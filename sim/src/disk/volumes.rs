@@ -32,6 +32,11 @@ impl SimDisk {
         self.lock().trouble = trouble;
     }
 
+    /// Returns the volume that has trouble.
+    pub fn troubled_volume(&self) -> Option<u32> {
+        self.lock().trouble.map(|(volume, _)| volume)
+    }
+
     /// Empties a volume, while no process runs.
     pub fn wipe_volume(&self, volume: u32) {
         self.lock().dirs.insert(root_of(volume), DirNode::default());
@@ -40,6 +45,23 @@ impl SimDisk {
     /// Shows a log as this volume has it.
     pub fn place(&self, log: LogId, volume: u32) {
         self.lock().homes.insert(format!("-{}-{}", log.partition, log.topic), volume);
+    }
+
+    /// Returns whether a path of [`SimDisk::all_files`] is in a log that is placed on another volume.
+    pub(crate) fn is_elsewhere(&self, path: &str) -> bool {
+        let mut names = path.split('/');
+        let (Some(volume), Some(dir)) = (names.next(), names.next()) else { return false };
+        let world = self.lock();
+
+        world
+            .homes
+            .iter()
+            .any(|(ending, home)| dir.ends_with(ending) && volume != format!("@{home}"))
+    }
+
+    /// Shows all logs as the first volume has them.
+    pub fn place_all_first(&self) {
+        self.lock().homes.clear();
     }
 
     /// Returns the path that leads to the volume of this handle.

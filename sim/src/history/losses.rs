@@ -29,7 +29,12 @@ impl History {
         self.lost_metadata || self.impaired.contains(partition)
     }
 
-    /// Returns the same for any partition of a topic.
+    /// Returns whether a partition must be readable to its end.
+    pub fn must_be_served(&self, partition: &TopicPartition) -> bool {
+        !self.is_impaired(partition) || self.backed_up.contains_key(partition)
+    }
+
+    /// Returns whether any partition of a topic is impaired.
     pub fn is_topic_impaired(&self, topic: &str) -> bool {
         self.lost_metadata || self.impaired.iter().any(|partition| &*partition.topic == topic)
     }
@@ -50,8 +55,10 @@ impl History {
         observed.map(|trim| trim.offset).max().unwrap_or(0)
     }
 
-    /// Records that the records of a partition may be lost from an offset on.
+    /// Records that the records of a partition may be lost from an offset on, unless a restored
+    /// backup has them.
     pub fn excuse_from(&mut self, partition: TopicPartition, from: i64) {
+        let from = from.max(self.backed_up.get(&partition).copied().unwrap_or(0));
         self.impaired.insert(partition.clone());
 
         let excused = self.excused.entry(partition).or_insert(from);

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use super::Plan;
 use super::draw::default_configs::with_drawn_defaults;
 use super::draw::narrow::draw_narrow;
+use super::draw::procedures::with_drawn_procedures;
 use super::draw::small_balancer::with_drawn_balancer;
 use crate::rng::Rng;
 
@@ -79,8 +80,9 @@ impl Brokers {
         };
         let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
         let plan = Plan { salvages, ..with_drawn_defaults(with_drawn_balancer(plan)) };
+        let is_tiered = self == Brokers::Tiered || has_bucket(seed);
 
-        if self == Brokers::Tiered || has_bucket(seed) { plan.with_tiering() } else { plan }
+        with_drawn_procedures(if is_tiered { plan.with_tiering() } else { plan })
     }
 
     fn large_per_mille(self, count: usize) -> u64 {

@@ -21,6 +21,7 @@ mod mistakes;
 pub(super) mod narrow;
 mod operators;
 mod outages;
+pub(super) mod procedures;
 mod racks;
 mod roles;
 mod share_workers;

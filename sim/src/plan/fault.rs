@@ -112,7 +112,7 @@ pub enum Fault {
     /// must be right.
     Wipe { server: usize, down_ms: u64 },
     /// One of a broker's further disks has a fault, for `ms`. If that takes its directory offline, an
-    /// operator restarts the broker some time later.
+    /// operator restarts the broker some time later. The first disk, 0, can only be replaced.
     Volume { server: usize, volume: u32, how: VolumeFault, ms: u64 },
     /// No packets pass between a client and a broker, in one direction or both.
     Cut { user: usize, server: usize, up: bool, down: bool, ms: u64 },

@@ -37,7 +37,7 @@ pub enum Mistake {
     Absence { server: usize, ms: u64 },
     /// A broker is killed, and its directory is copied.
     BackUp { server: usize, down_ms: u64 },
-    /// All brokers are started on those copies. Anything that is newer than the oldest may be lost.
+    /// All brokers are started on those copies. What none of them has is lost.
     RestoreBackups { kind: CopyKind },
     /// A copy of a broker's directory is started beside the cluster, with other addresses.
     TryBackup { server: usize, kind: CopyKind },

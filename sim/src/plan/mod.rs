@@ -27,11 +27,13 @@ use crate::workload::bulk_producer::{BulkProducer, BulkProducerPlan};
 use crate::workload::committed_reader::{CommittedReader, CommittedReaderPlan};
 use crate::workload::config_operator::{ConfigOperator, ConfigOperatorPlan};
 use crate::workload::decommissioner::{DecommissionPlan, Decommissioner};
+use crate::workload::disk_operator::{DiskOperator, DiskOperatorPlan};
 use crate::workload::fenced_producer::{FencedProducer, FencedProducerPlan};
 use crate::workload::group_member::{GroupMember, MemberPlan};
 use crate::workload::guest::{Guest, GuestPlan};
 use crate::workload::heartbeat_members::{HeartbeatMembers, HeartbeatMembersPlan};
 use crate::workload::hostile_client::{HostileClient, HostileClientPlan};
+use crate::workload::maintainer::{Maintainer, MaintainerPlan};
 use crate::workload::offset_auditor::{OffsetAuditor, OffsetAuditorPlan};
 use crate::workload::producer::{Producer, ProducerPlan};
 use crate::workload::replica_mover::{ReplicaMover, ReplicaMoverPlan};
@@ -39,6 +41,7 @@ use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan}
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
 use crate::workload::topic_plan::TopicPlan;
+use crate::workload::transaction_aborter::{TransactionAborter, TransactionAborterPlan};
 use crate::workload::transactional_processor::{
     TransactionalProcessor, TransactionalProcessorPlan,
 };
@@ -280,6 +283,12 @@ pub enum Deeds {
     Balance(BalancerOperatorPlan),
     /// Takes a broker out of the cluster.
     Decommission(DecommissionPlan),
+    /// Restarts brokers in turn, each once it is safe to stop.
+    Maintain(MaintainerPlan),
+    /// Adds and removes a disk of a broker.
+    ChangeDisks(DiskOperatorPlan),
+    /// Tries to abort open transactions.
+    Abort(TransactionAborterPlan),
 }
 
 impl Deeds {
@@ -295,7 +304,11 @@ impl Deeds {
             Deeds::Join(plan) => {
                 topic.starts_with("__") || plan.topics.iter().any(|own| own == topic)
             }
-            Deeds::Secure(_) | Deeds::Balance(_) | Deeds::Decommission(_) => false,
+            Deeds::Secure(_)
+            | Deeds::Balance(_)
+            | Deeds::Decommission(_)
+            | Deeds::Maintain(_)
+            | Deeds::ChangeDisks(_) => false,
             _ => true,
         }
     }
@@ -321,6 +334,9 @@ impl Deeds {
             Deeds::Move(plan) => Box::new(ReplicaMover::new(plan)),
             Deeds::Balance(plan) => Box::new(BalancerOperator::new(plan)),
             Deeds::Decommission(plan) => Box::new(Decommissioner::new(plan)),
+            Deeds::Maintain(plan) => Box::new(Maintainer::new(plan)),
+            Deeds::ChangeDisks(plan) => Box::new(DiskOperator::new(plan)),
+            Deeds::Abort(plan) => Box::new(TransactionAborter::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

@@ -29,6 +29,19 @@ impl Watch {
         self.last_copies.forget_destroyed(&before, &self.disks, stays);
     }
 
+    /// Records that a broker's directory is backed up.
+    pub(crate) fn backed_up(&mut self, server: usize) {
+        self.partitions.backed_up(server);
+    }
+
+    /// Returns the partitions of the load that a restore of all backups must serve, each with the end
+    /// of the records that it owes.
+    pub(crate) fn owed_by_backups(&self) -> impl Iterator<Item = (TopicPartition, i64)> + '_ {
+        let owed = self.partitions.backups.owed();
+
+        owed.filter_map(|(log, end)| Some((self.last_copies.partition_of_load(log)?, end)))
+    }
+
     /// Records that any data on a broker's disk may be damaged.
     pub fn damage(&mut self, server: usize) {
         self.damaged[server] = true;

@@ -6,22 +6,14 @@ use std::collections::VecDeque;
 use quipu_client::{CallError, Event, Target};
 use quipu_core::cluster::balancer::command::BalancerCommand;
 use quipu_core::cluster::balancer::decommission::{Member, Step, VoterChanges, are_empty};
-use quipu_core::cluster::balancer::status::{BalancerStatus, STATUS};
-use quipu_core::cluster::topic_names::CLUSTER_METADATA;
 use quipu_core::ids::BrokerId;
 use quipu_core::wire::messages::describe_cluster::DescribeClusterRequest;
-use quipu_core::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource,
-};
-use quipu_core::wire::messages::describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
-};
 use quipu_core::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use quipu_core::wire::resource_type::BROKER;
 use quipu_core::wire::{ErrorCode, Request, Response};
 use serde::{Deserialize, Serialize};
 
 use super::balancer_operator::{Task, error_of};
+use super::cluster_queries::{balancer_status, describe_balancer, describe_quorum, quorum_state};
 use super::pending_requests::PendingRequests;
 use super::{Env, Workload};
 use crate::coverage::sometimes;
@@ -99,10 +91,8 @@ impl Decommissioner {
 
         match (std::mem::replace(&mut self.stage, Stage::Done), result.ok()?) {
             (Stage::Drain, _) if code == Some(ErrorCode::NONE) => Some(Stage::AwaitMoves),
-            (Stage::AwaitMoves, Response::DescribeConfigs(response)) => {
-                let configs = response.results.first()?.configs.iter();
-                let status = BalancerStatus::decode(configs.filter_map(|it| it.value.as_deref()))?;
-                let is_empty = are_empty(&status, &leaving).ok()?;
+            (Stage::AwaitMoves, response) => {
+                let is_empty = are_empty(&balancer_status(&response)?, &leaving).ok()?;
 
                 Some(if is_empty { Stage::ListBrokers } else { Stage::AwaitMoves })
             }
@@ -114,9 +104,8 @@ impl Decommissioner {
                 });
                 Some(Stage::ListVoters(members.collect()))
             }
-            (Stage::ListVoters(members), Response::DescribeQuorum(response)) => {
-                let quorum = response.topics.first()?.partitions.first();
-                let voters = &quorum.filter(|it| it.error_code.is_none())?.current_voters;
+            (Stage::ListVoters(members), response) => {
+                let voters = &quorum_state(&response)?.current_voters;
                 let voters: Vec<i32> = voters.iter().map(|it| it.replica_id).collect();
                 let changes = VoterChanges::plan(&members, &voters, &leaving).ok()?;
 
@@ -133,25 +122,6 @@ impl Decommissioner {
     fn is_over(&self) -> bool {
         matches!(self.stage, Stage::Done) || self.late_requests == LATE_REQUESTS
     }
-}
-
-fn describe_balancer() -> Request {
-    let resource = DescribeConfigsResource {
-        resource_type: BROKER,
-        resource_name: String::new(),
-        configuration_keys: Some(vec![STATUS.into()]),
-    };
-
-    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }.into()
-}
-
-fn describe_quorum() -> Request {
-    let topic = DescribeQuorumRequestTopic {
-        topic_name: CLUSTER_METADATA.into(),
-        partitions: vec![DescribeQuorumRequestPartition { partition_index: 0 }],
-    };
-
-    DescribeQuorumRequest { topics: vec![topic] }.into()
 }
 
 impl Workload for Decommissioner {

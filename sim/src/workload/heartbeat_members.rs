@@ -185,10 +185,6 @@ impl Workload for HeartbeatMembers {
         if self.is_at_rest() {
             return;
         }
-        if env.history.stays_on_first_release {
-            self.calm = usize::MAX;
-            return;
-        }
         if self.plan.visits.is_some() && (!env.loading || env.rng.percent(5)) {
             // The visitors fall silent, and their sessions end.
             self.calm = if env.loading { 0 } else { usize::MAX };

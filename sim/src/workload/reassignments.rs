@@ -19,6 +19,9 @@ pub struct ReassignmentsPlan {
     pub percent: u64,
     /// The percentage of moves that concern the partitions of `__consumer_offsets`.
     pub others_percent: u64,
+    /// The broker that most reassignments leave with the only replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub favourite: Option<i32>,
 }
 
 impl ReassignmentsPlan {
@@ -36,6 +39,9 @@ impl ReassignmentsPlan {
             0 => elect(None),
             1..=3 => elect(Some(TopicPartitions { topic: name, partitions: vec![partition] })),
             4 => reassign(name, partition, None),
+            5..=7 if self.favourite.is_some() => {
+                reassign(name, partition, Some(Vec::from_iter(self.favourite)))
+            }
             _ => {
                 let same = rng.percent(30);
                 let count = if same {
@@ -76,7 +82,8 @@ mod tests {
     fn reassignments_name_existing_brokers_once() {
         let topic =
             TopicPlan { name: "t".into(), partitions: 2, configs: Vec::new(), replicas: Some(2) };
-        let plan = ReassignmentsPlan { brokers: 3, percent: 100, others_percent: 20 };
+        let plan =
+            ReassignmentsPlan { brokers: 3, percent: 100, others_percent: 20, favourite: None };
         let mut rng = Rng::new(7);
         let (mut moved, mut called_off) = (0, 0);
         for _ in 0..500 {

@@ -205,10 +205,6 @@ impl Workload for ShareWorker {
         if self.is_busy {
             return;
         }
-        if self.stage == Stage::Configures && env.history.stays_on_first_release {
-            self.stage = Stage::Rests;
-            return;
-        }
         if let Some((target, request)) = self.next_request(env) {
             (self.tags, self.is_busy) = (self.tags + 1, true);
             env.commands.push(Command::Call { tag: self.tags, target, request, timeout_ms: 6_000 });

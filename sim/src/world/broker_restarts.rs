@@ -7,13 +7,18 @@ use super::address::Place;
 use super::decommissioned_brokers::Return;
 use super::event::Event;
 use super::server::crash_in_load::CrashInLoad;
-use super::server::{Around, Started};
+use super::server::{Around, Server, Started};
 use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::disk::SimDisk;
+use crate::history::restarts::{DiskChange, Restart};
 
 /// How often a damaged disk may fail its broker before the broker is given up.
 const MAX_DEATHS: u32 = 10;
+
+/// The configs that protect data, and that plans give to single brokers.
+const DIFFERING_CONFIGS: [&str; 3] =
+    ["min.insync.replicas", "log.retention.ms", "log.retention.bytes"];
 
 impl World {
     /// Ends a broker's process if its machine has crashed, its disk has failed, or it has stopped
@@ -43,20 +48,51 @@ impl World {
             // A disk that has failed is not trusted until it was checked, so the machine is
             // switched off.
             self.end_server(id, true, down_ms);
-        } else if std::mem::take(&mut self.servers[id].must_inherit) {
-            self.drop_own_min_in_sync(id);
+        } else if let Some(why) = self.servers[id].not_registered.take() {
+            self.drop_refused_configs(id, &why);
         } else {
             self.plan_repair(id);
         }
     }
 
-    /// Restarts a broker that may not join, without the config that its refusal names.
-    fn drop_own_min_in_sync(&mut self, id: usize) {
-        let own =
-            self.servers[id].configs.extract_if(.., |(name, _)| name == "min.insync.replicas");
+    /// Restarts a broker that may not join, without the configs that its refusal names.
+    fn drop_refused_configs(&mut self, id: usize, why: &str) {
+        let is_named = |name: &str| DIFFERING_CONFIGS.contains(&name) && why.contains(name);
+        let own = self.servers[id].configs.extract_if(.., |(name, _)| is_named(name));
 
         if own.count() > 0 {
             self.kill(id, false, 100);
+        }
+    }
+
+    /// Stops a broker in order, and starts it again.
+    pub(super) fn stop(&mut self, id: usize, down_ms: u64) {
+        if self.servers[id].is_up() {
+            self.crashes[id] = Some((false, down_ms));
+            self.with_server(id, |server, around| server.stop(around));
+        }
+    }
+
+    /// Carries out an operator's restart, while the load lasts.
+    pub(super) fn restart(&mut self, restart: Restart) {
+        if self.phase != Phase::Load {
+            return;
+        }
+
+        let id = place(BrokerId(restart.broker));
+        if let Some(change) = restart.change {
+            self.servers[id].volumes.leaves_out_last = change == DiskChange::Remove;
+        }
+        self.stop(id, restart.down_ms);
+    }
+
+    /// Upgrades the brokers whose turn has not come during the load.
+    pub(super) fn finish_upgrade(&mut self) {
+        for id in 0..self.servers.len() {
+            if self.queue.now() < self.servers[id].upgraded_at_ms * 1000 {
+                self.servers[id].upgraded_at_ms = 0;
+                self.stop(id, 100);
+            }
         }
     }
 
@@ -136,8 +172,8 @@ impl World {
     }
 
     /// Handles a broker that refuses to start. This is allowed if a fault has damaged its metadata
-    /// or a file that all logs depend on, if a disk operation failed during the start, or for a
-    /// wrong `--salvage`, which the operator then drops.
+    /// or a file that all logs depend on, if a disk operation failed during the start, if a new
+    /// directory cannot be created, or for a wrong `--salvage`, which the operator then drops.
     fn refused(&mut self, id: usize, why: &str) {
         self.look_for_betrayal(id);
         let salvage = &mut self.servers[id].flags.salvage;
@@ -145,8 +181,11 @@ impl World {
             .extract_if(.., |name| why.starts_with("--salvage") && why.contains(&**name))
             .count()
             > 0;
-        let failing = self.crashes[id].take().is_some() || drops_flag;
-        let disk = &self.servers[id].disk;
+        let Server { disk, volumes, .. } = &self.servers[id];
+        let is_unknown = |volume| volumes.is_new(volume) || self.watch.damaged_anywhere[id];
+        let lacks_new_dir = disk.troubled_volume().is_some_and(is_unknown);
+        let failing = self.crashes[id].take().is_some() || drops_flag || lacks_new_dir;
+
         if failing || disk.is_full() || disk.has_failed_reads() || disk.refuses_opens() {
             self.servers[id].disk.restart();
             let after = self.servers[id].life;
@@ -180,8 +219,14 @@ impl World {
 
     /// Empties a broker's disk.
     pub(super) fn wipe(&mut self, id: usize) {
-        self.watch.destroy(id, SimDisk::wipe);
+        self.lose_identity(id, SimDisk::wipe);
+    }
+
+    /// Lets a fault destroy a broker's first directory, and what else it likes.
+    pub(super) fn lose_identity(&mut self, id: usize, fault: impl FnOnce(&SimDisk)) {
+        self.watch.destroy(id, fault);
         self.has_vital_damage[id] = false;
+        self.servers[id].volumes.ids.clear();
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
         self.watch.wiped(id);
     }

@@ -44,15 +44,17 @@ impl World {
                 self.network.set_slow(Place::Server(from), Place::Server(to), by_us);
                 self.end_fault_in(index, ms);
             }
-            Fault::AllDown { power, down_ms } => {
-                for server in 0..self.servers.len() {
-                    // The brokers do not come back at the same time: the first one finds no other.
-                    let more = self.rng.below(down_ms + 1);
-                    self.kill(server, power, down_ms + more);
-                }
-            }
+            Fault::AllDown { power, down_ms } => self.strike_all(power, down_ms),
             Fault::StrikeLeader { blow, ms } => self.strike_leader(index, blow, ms),
             _ => {}
+        }
+    }
+
+    /// Ends all brokers. They do not come back at the same time: the first one finds no other.
+    pub(super) fn strike_all(&mut self, power: bool, down_ms: u64) {
+        for server in 0..self.servers.len() {
+            let more = self.rng.below(down_ms + 1);
+            self.kill(server, power, down_ms + more);
         }
     }
 

@@ -12,6 +12,7 @@ use quipu_core::storage::remote::store::RemoteResult;
 
 use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
+use crate::history::restarts::Restart;
 
 /// An event. Events for one life of a process are ignored in the next one.
 #[derive(Debug)]
@@ -86,6 +87,8 @@ pub enum Event {
         /// How long the broker is down for that, in milliseconds.
         down_ms: u64,
     },
+    /// An operator among the clients restarts a broker.
+    Restart(Restart),
     /// An operator restarts a broker that runs with an offline directory.
     Repair {
         /// The broker.

@@ -265,6 +265,17 @@ impl World {
         }
     }
 
+    /// Records that the log in a directory is gone with its volume.
+    pub(super) fn lose_log(&mut self, server: usize, dir: &str) {
+        let Some((log, partition)) = log_of(dir).zip(partition_of(dir)) else { return };
+
+        self.watch.damage_within(server, log);
+        self.damage_log(server, dir);
+        if self.servers.len() == 1 {
+            self.history.excuse_from(partition, 0);
+        }
+    }
+
     fn damage_all_logs(&mut self, server: usize) {
         for path in self.servers[server].disk.paths().keys() {
             if let Some((dir, _)) = path.split_once('/') {
@@ -347,7 +358,7 @@ impl World {
             from = if end > at { batch.base } else { batch.next };
             end > at
         });
-        let first = self.first_damage.entry(partition.clone()).or_insert(from);
+        let first = self.first_damage.entry(path.to_owned()).or_insert(from);
         *first = from.min(*first);
 
         let vouched = self.vouched(server, dir);

@@ -180,10 +180,7 @@ impl World {
     /// Injects a fault that leaves a broker running, but impairs it.
     fn hamper_server(&mut self, index: usize, fault: &Fault) {
         match *fault {
-            Fault::Stop { server, down_ms } if self.servers[server].is_up() => {
-                self.crashes[server] = Some((false, down_ms));
-                self.with_server(server, |server, around| server.stop(around));
-            }
+            Fault::Stop { server, down_ms } => self.stop(server, down_ms),
             Fault::Pause { server, ms } => {
                 self.servers[server].paused_until = self.queue.now() + ms * 1000;
             }

@@ -47,11 +47,10 @@ mod volumes;
 use std::collections::BTreeMap;
 
 use quipu_client::TopicPartition;
-use quipu_core::cluster::features::FeatureLevel;
 
 use crate::history::{Fate, History, Trim};
-use crate::plan::Plan;
 use crate::plan::brokers::BALANCED_FROM;
+use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
@@ -129,9 +128,11 @@ pub struct World {
     deaths: Vec<u32>,
     /// For each broker, whether a fault has damaged a file that it needs to start.
     has_vital_damage: Vec<bool>,
-    /// The first offset that a fault has damaged in each partition of a single broker.
-    first_damage: BTreeMap<TopicPartition, i64>,
+    /// The first offset that a fault has damaged in each segment of a single broker, by its path.
+    first_damage: BTreeMap<String, i64>,
     decommissioned: Decommissioned,
+    /// Whether an operator has restarted all brokers, so that they form a cluster.
+    has_begun_anew: bool,
     /// The committed offsets at the time when the image of each broker's disk was saved.
     images: Vec<Vec<(TopicPartition, i64)>>,
     rng: Rng,
@@ -178,6 +179,7 @@ impl World {
             has_vital_damage: vec![false; servers.len()],
             first_damage: BTreeMap::new(),
             decommissioned: Decommissioned::default(),
+            has_begun_anew: false,
             images: vec![Vec::new(); servers.len()],
             watch,
             servers: Servers::new(servers),
@@ -287,6 +289,11 @@ impl World {
         self.load_checks = LoadChecks::begin(&self.plan, &mut self.servers, &mut self.watch);
         tiering::begin(&self.plan, &mut self.servers, &mut self.watch, &mut self.queue);
 
+        for user in &self.plan.users {
+            if let Deeds::ChangeDisks(plan) = &user.does {
+                self.servers[plan.broker as usize - 1].volumes.leaves_out_last = plan.is_new;
+            }
+        }
         for server in 0..self.servers.len() {
             let at_ms = self.plan.servers[server].starts_at_ms;
             self.queue.plan(at_ms * 1000, Event::ServerStarts { server, after: 0 });
@@ -341,6 +348,7 @@ impl World {
             }
             Event::Repair { .. } => {}
             Event::Retire { server } => self.retire(server),
+            Event::Restart(restart) => self.restart(restart),
             Event::Flap { fault, stands, until } => self.flap(fault, stands, until),
             Event::Fault(index) if self.phase == Phase::Load => self.strike(index),
             Event::FaultEnds(index) if self.is_kept(index) => {}
@@ -436,7 +444,12 @@ impl World {
             ease: self.ease,
             servers: self.servers.len(),
         };
-        deed(&mut self.users[user], &mut outside)
+        let done = deed(&mut self.users[user], &mut outside);
+
+        for restart in self.history.restarts.drain(..) {
+            self.queue.plan_in(0, Event::Restart(restart));
+        }
+        done
     }
 
     fn with_server<R>(
@@ -468,10 +481,7 @@ impl World {
         }
 
         self.look_for_betrayal(server);
-        if self.servers[server].runs_apart() {
-            let story = format!("broker {} runs, and its list lacks a voter", server + 1);
-            self.watch.breaks("P12", "no broker runs apart from its cluster", story);
-        }
+        self.check_voter_list(server);
 
         self.after(server);
         done
@@ -486,10 +496,6 @@ impl World {
         if let Some(checks) = self.load_checks.take() {
             checks.end(&self.plan, &mut self.servers, &self.history, &mut self.watch);
         }
-
-        self.history.stays_on_first_release = self.plan.servers.iter().any(|server| {
-            server.first_level() == FeatureLevel::FIRST && now < server.upgraded_at_ms * 1000
-        });
 
         self.phase = Phase::Rest;
         self.since = now;
@@ -512,6 +518,7 @@ impl World {
             self.repair(server);
         }
         self.crashes.iter_mut().for_each(|c| *c = None);
+        self.finish_upgrade();
 
         self.begin_trials();
         self.queue.plan_in(LOOK, Event::Look);

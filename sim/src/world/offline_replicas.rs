@@ -15,6 +15,7 @@ use quipu_core::ids::{BrokerId, LogId};
 use super::client_process::User;
 use super::clock::Clock;
 use super::log_directory::log_of;
+use super::operator_mistakes::OPERATOR_WAITS;
 use super::{Phase, World};
 use crate::committed_partitions::place;
 use crate::coverage::sometimes;
@@ -29,7 +30,7 @@ impl World {
         for (topic, index, state) in newest.image().partitions() {
             let log = LogId { topic: topic.id, partition: index };
 
-            if self.waits_for_offline_replica(log, state) {
+            if self.waits_for_offline_replica(log, state) || self.waits_since_recovery(state) {
                 waiting.push((
                     log,
                     TopicPartition::new(topic.name.as_str(), index),
@@ -64,6 +65,15 @@ impl World {
 
         self.struck.contains_key("one disk is replaced")
             && state.is_some_and(|state| self.waits_for_offline_replica(log, state))
+    }
+
+    /// Returns whether recovered metadata has left no replica eligible. It has also taken changes of
+    /// the ISR that were never committed.
+    fn waits_since_recovery(&self, state: &PartitionState) -> bool {
+        self.struck.contains_key("majority lost")
+            && self.queue.now() > self.since.max(self.last_start) + OPERATOR_WAITS
+            && state.leader.is_none()
+            && state.elr.is_empty()
     }
 
     fn waits_for_offline_replica(&self, log: LogId, state: &PartitionState) -> bool {
@@ -121,14 +131,22 @@ impl World {
             for partition in damaged {
                 self.servers[server].flags.salvage.push(partition.to_string());
 
-                if let Some(from) = self.first_damage.get(partition) {
-                    self.history.excuse_from(partition.clone(), *from);
+                if let Some(from) = self.first_damaged_offset(server, partition) {
+                    self.history.excuse_from(partition.clone(), from);
                 }
             }
 
             sometimes("operators: the last replica is salvaged");
             self.kill(server, false, 100);
         }
+    }
+
+    /// Returns the first damaged offset in the segments that a single broker still has.
+    fn first_damaged_offset(&self, server: usize, partition: &TopicPartition) -> Option<i64> {
+        let beginning = format!("{partition}-");
+        let paths = self.servers[server].disk.paths_in(|dir| dir.starts_with(&beginning));
+
+        paths.keys().filter_map(|path| self.first_damage.get(path)).min().copied()
     }
 
     fn has_damaged_log(&self, server: usize, partition: &TopicPartition) -> bool {

@@ -1,5 +1,5 @@
-//! Carries out the mistakes of operators. They excuse what the disks lose by them. After a restore
-//! of all backups or a recovery on a stale voter, records must be kept (S39), but need not be served.
+//! Carries out the mistakes of operators. They excuse what the disks lose by them. Records that
+//! lost metadata has moved or never known must be kept (S39), but need not be served.
 
 use quipu_client::TopicPartition;
 use quipu_core::broker::Broker;
@@ -12,6 +12,7 @@ use super::replica_convergence::out_of_sync;
 use super::server::Server;
 use super::{Phase, World};
 use crate::committed_partitions::{id, place};
+use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::plan::mistake::{CopyKind, Mistake};
 
@@ -21,6 +22,10 @@ const LOOKS_EVERY: u64 = 500_000;
 /// How long a healed cluster may still be moving replicas away from a removed broker, in
 /// microseconds.
 const REPLACED_IN: u64 = 30_000_000;
+
+/// How long an operator watches a healed cluster before following the advice of its log, in
+/// microseconds.
+pub(super) const OPERATOR_WAITS: u64 = 15_000_000;
 
 impl World {
     /// Carries out an action of an operator.
@@ -57,6 +62,7 @@ impl World {
             Mistake::BackUp { server, down_ms } => {
                 self.kill(server, false, down_ms);
                 self.servers[server].disk.keep_image();
+                self.watch.backed_up(server);
             }
             Mistake::RestoreBackups { kind } => self.restore_backups(kind),
             Mistake::TryBackup { server, kind } => {
@@ -117,6 +123,11 @@ impl World {
     }
 
     fn restore_backups(&mut self, kind: CopyKind) {
+        self.history.backed_up = self.watch.owed_by_backups().collect();
+        if self.history.backed_up.values().any(|end| *end > 0) {
+            sometimes("operators: a restored partition must be served");
+        }
+
         for server in 0..self.servers.len() {
             let down_ms = 10 + self.rng.below(2_000);
 
@@ -137,6 +148,30 @@ impl World {
 
         ["majority lost", "backups restored"].iter().any(|name| self.struck.contains_key(name))
             && !self.servers.iter().all(serves)
+    }
+
+    /// Follows the advice of a cluster that has lost data, and has had no controller since the healing.
+    pub(super) fn help_quorum(&mut self) {
+        let has_waited = self.queue.now() > self.since.max(self.last_start) + OPERATOR_WAITS;
+        if !has_waited || self.quorum_leader().is_some() || !self.watch.damaged.contains(&true) {
+            return;
+        }
+
+        let voters: Vec<usize> =
+            self.servers.iter().filter(|it| it.is_listed()).map(|it| it.id).collect();
+
+        // A node that knows a newer run of the only voter has come after that one's wait.
+        if let [only] = voters[..]
+            && self.struck.contains_key("backups restored")
+            && !std::mem::replace(&mut self.servers[only].flags.recover_quorum, true)
+        {
+            self.stop(only, 100);
+        }
+
+        // The first leader has lost its disk before it committed anything.
+        if self.watch.metadata.end() == 0 && !std::mem::replace(&mut self.has_begun_anew, true) {
+            self.strike_all(false, 100);
+        }
     }
 
     fn lose_majority(&mut self, lost: &[usize], recovering: usize, down_ms: u64) {
@@ -193,6 +228,21 @@ impl World {
         if self.servers[server].broker().is_some_and(knows) {
             self.servers[server].leaves_out = Some(lacks);
             self.kill(server, false, down_ms);
+        }
+    }
+
+    /// Checks claim P12. A broker that has lost its metadata learns only from its cluster that its list
+    /// is too short, and the operator corrects it then.
+    pub(super) fn check_voter_list(&mut self, server: usize) {
+        if !self.servers[server].runs_apart() {
+            return;
+        }
+
+        if self.watch.damaged_anywhere[server] {
+            self.kill(server, false, 100);
+        } else {
+            let story = format!("broker {} runs, and its list lacks a voter", server + 1);
+            self.watch.breaks("P12", "no broker runs apart from its cluster", story);
         }
     }
 

@@ -120,14 +120,11 @@ impl PeerStreams {
         later.filter(|other| self.sender(*other) == self.sender(link)).collect()
     }
 
-    /// Returns the connections of the streams to other brokers.
-    pub(super) fn own_links(&self) -> impl Iterator<Item = LinkId> + '_ {
-        self.own.values().filter_map(|stream| stream.link.map(|(link, _)| link))
-    }
+    /// Returns the connections of the streams in both directions.
+    pub(super) fn links(&self) -> impl Iterator<Item = LinkId> + '_ {
+        let own = self.own.values().filter_map(|stream| stream.link.map(|(link, _)| link));
 
-    /// Returns the number of streams in both directions.
-    pub(super) fn count(&self) -> usize {
-        self.own_links().count() + self.heard.len()
+        own.chain(self.heard.keys().copied())
     }
 
     /// Returns the broker that sends on an accepted stream.

@@ -78,12 +78,12 @@ pub struct Server {
     pub rescans: bool,
     /// Whether it was ever started on a copy that it can notice.
     pub(super) was_copied: bool,
-    /// Whether it was refused for its own `min.insync.replicas`.
-    pub(super) must_inherit: bool,
+    /// The reason why the cluster has just refused to register it.
+    pub(super) not_registered: Option<String>,
     /// Its other flags.
     pub(super) flags: start::Flags,
     /// The time until which its process is of the previous release.
-    upgraded_at_ms: u64,
+    pub(super) upgraded_at_ms: u64,
     /// The feature level of that release.
     first_level: FeatureLevel,
     strict_limits: Option<StrictLimits>,
@@ -183,7 +183,7 @@ impl Server {
             is_synced: true,
             rescans: false,
             was_copied: false,
-            must_inherit: false,
+            not_registered: None,
             flags: start::Flags::default(),
             upgraded_at_ms: plan.upgraded_at_ms,
             first_level: plan.first_level(),
@@ -463,7 +463,7 @@ impl Server {
             Effect::Identity { directory, incarnation, runs } => {
                 process.greeting =
                     PeerIdentity { directory, incarnation, runs, ..process.greeting.clone() };
-                process.streams.own_links().for_each(|link| {
+                process.streams.links().for_each(|link| {
                     around.network.reset(around.queue, link, (true, true));
                 });
             }

@@ -30,6 +30,7 @@ impl World {
         self.excuse_what_is_lost();
         self.give_up_on_retired_replicas();
         self.bring_back_decommissioned_broker();
+        self.help_quorum();
         self.elect_instead_of_offline_replicas();
         self.look_at_progress();
         if self.faults_last() {

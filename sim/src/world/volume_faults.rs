@@ -1,10 +1,11 @@
-//! Faults of one of a broker's further disks, and the operator who repairs them. Checks claim L9.
+//! Faults of one of a broker's disks, and the operator who repairs them. Checks claim L9.
+
+use std::collections::BTreeSet;
 
 use quipu_core::ids::{LogDirId, LogId};
 
 use super::event::Event;
 use super::event_queue::Moment;
-use super::log_directory::log_of;
 use super::{Phase, World};
 use crate::coverage::sometimes;
 use crate::disk::Trouble;
@@ -35,13 +36,17 @@ impl World {
         how: VolumeFault,
         ms: u64,
     ) {
+        if volume == 0 {
+            return self.replace_first_volume(id, ms);
+        }
+
         // Most operators do not give up a disk that has the only copy of some records.
         let is_kept =
             how == VolumeFault::Replaced && !ms.is_multiple_of(8) && self.has_only_copy(id, volume);
         let how = if is_kept { VolumeFault::Unmounted } else { how };
 
         let server = &mut self.servers[id];
-        if !server.is_up() || server.has_offline_dir() || volume >= server.disk.volumes() {
+        if !server.is_up() || server.has_offline_dir() || volume >= server.volumes.listed {
             return;
         }
 
@@ -77,13 +82,14 @@ impl World {
             .any(|log| broker.placement(log).dir.0 == volume && is_alone(log))
     }
 
-    /// Ends the trouble of a broker's volumes.
+    /// Ends the trouble of a broker's volumes. Its next start has all of them.
     pub(super) fn relieve_volumes(&mut self, id: usize) {
         let server = &mut self.servers[id];
 
         server.disk.set_trouble(None);
         server.volumes.hung = None;
         server.volumes.unmounted = None;
+        server.volumes.leaves_out_last = false;
     }
 
     /// Empties a volume, and restarts its broker with the flag that says so.
@@ -97,15 +103,23 @@ impl World {
         let after = disk.paths();
 
         let lost = before.keys().filter(|path| !after.contains_key(*path));
-        let lost: Vec<LogId> = lost.filter_map(|path| log_of(path.split_once('/')?.0)).collect();
-        for log in lost {
-            self.watch.damage_within(id, log);
-            self.watch.damage_log(id, log);
+        for dir in BTreeSet::from_iter(lost.filter_map(|path| Some(path.split_once('/')?.0))) {
+            self.lose_log(id, dir);
         }
 
         let volumes = &mut self.servers[id].volumes;
         volumes.replaced.extend(volumes.ids.get(volume as usize).cloned());
         volumes.ids.clear();
+    }
+
+    /// Does the same with the volume that has the metadata. The other ones keep their logs.
+    fn replace_first_volume(&mut self, id: usize, down_ms: u64) {
+        let Some(dir) = self.servers[id].volumes.ids.first().cloned() else { return };
+
+        self.kill(id, true, down_ms);
+        self.relieve_volumes(id);
+        self.servers[id].volumes.replaced.push(dir);
+        self.lose_identity(id, |disk| disk.wipe_volume(0));
     }
 
     /// Plans the restart of a broker that runs with an offline directory.

@@ -17,6 +17,10 @@ pub(crate) struct Volumes {
     pub(super) replaced: Vec<String>,
     /// The volume that the next start finds empty, because it is not mounted.
     pub(super) unmounted: Option<u32>,
+    /// Whether the next start lacks the last directory in `log.dirs`.
+    pub(super) leaves_out_last: bool,
+    /// The number of directories in `log.dirs` at the last start.
+    pub(super) listed: u32,
     /// The volume that completes no write.
     pub(super) hung: Option<u32>,
     /// The life of the process for which an operator has planned a restart.
@@ -32,6 +36,8 @@ impl Volumes {
             ids: Vec::new(),
             replaced: Vec::new(),
             unmounted: None,
+            leaves_out_last: false,
+            listed: 0,
             hung: None,
             repair_for: None,
             repairs: 0,
@@ -41,6 +47,20 @@ impl Volumes {
 
     pub(super) fn hangs(&self, dir: LogDirId) -> bool {
         self.hung == Some(dir.0)
+    }
+
+    /// Returns whether the broker does not know the directory on a volume.
+    pub(super) fn is_new(&self, volume: u32) -> bool {
+        self.ids.len() <= volume as usize
+    }
+
+    /// Takes the last directory out of the configs of a start, if the operator leaves it out.
+    pub(super) fn edit(&self, configs: &mut [(String, String)]) {
+        let listed = configs.iter_mut().filter(|(name, _)| name == "log.dirs");
+
+        for (_, paths) in listed.filter(|_| self.leaves_out_last) {
+            paths.truncate(paths.rfind(',').expect("the plan has several directories"));
+        }
     }
 
     /// Returns the lanes of a start. Sometimes they are fewer than the configs say, so that a start
@@ -58,13 +78,17 @@ impl Volumes {
         mut new_id: [u8; 16],
     ) -> (SimDisk, Vec<ListedDir<SimDisk>>) {
         new_id[1] = self.replaced.len() as u8;
-        let (first, mut further) = log_dirs::listed(disk, count, new_id);
+        let mounted = count + u32::from(self.leaves_out_last);
+        let (first, mut further) = log_dirs::listed(disk, mounted, new_id);
 
         // An empty directory is rightly taken for a new one until the broker has recorded it.
         let is_known = disk.contents("log-dirs").is_some() && !self.ids.is_empty();
         if let Some(volume) = self.unmounted.take().filter(|_| is_known) {
             further[volume as usize - 1].disk = Ok(SimDisk::new(0));
         }
+
+        further.truncate(count as usize - 1);
+        self.listed = count;
         (first, further)
     }
 

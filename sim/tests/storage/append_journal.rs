@@ -270,3 +270,24 @@ fn replay_does_not_hide_that_a_segment_was_truncated() {
         disk.paths().keys().any(|path| disk.contents(path).is_some_and(|bytes| bytes == journaled))
     );
 }
+
+#[test]
+fn journal_stays_if_a_full_disk_cannot_keep_its_appends() {
+    let disk = SimDisk::new(12);
+    let mut store = journaled(&disk);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: false }]);
+    append_to_all(&mut store, 2);
+    drop(store);
+    disk.restart();
+
+    // The segment loses its first record, and the disk has room only for the replay.
+    let file = disk.open(FIRST).expect("it is there");
+    let replayed_bytes = disk.used();
+    disk.set_len(&file, 0).expect("the disk works");
+    disk.set_room(Some(replayed_bytes));
+    drop(open(&disk));
+
+    let record = batch(2, &[2], 100).to_bytes();
+    let kept = disk.contents("append-journal.damaged").expect("the journal is set aside");
+    assert!(kept.windows(record.len()).any(|bytes| bytes == &record[..]));
+}

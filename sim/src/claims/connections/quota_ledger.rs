@@ -32,6 +32,13 @@ pub(super) struct Use {
     pub(super) bytes: usize,
 }
 
+impl Account {
+    /// Returns whether this is still the quota of a client.
+    pub(super) fn applies(&self, spot: &Spot<'_>, client: &Client) -> bool {
+        account(spot, self.kind, client).as_ref() == Some(self)
+    }
+}
+
 impl Ledger {
     pub(super) fn new(window_ms: u64) -> Ledger {
         Ledger { window_ms, uses: BTreeMap::new() }

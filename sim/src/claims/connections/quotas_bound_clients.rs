@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use quipu_core::caller::Client;
 use quipu_core::ids::ConnId;
 use quipu_core::time::Instant;
 
@@ -19,6 +20,7 @@ pub(super) struct QuotasBoundClients {
 
 /// A request that was read and has not reached the machine. Its use has no bytes until then.
 struct Waiting {
+    client: Client,
     account: Account,
     index: usize,
     bytes: usize,
@@ -30,7 +32,7 @@ impl QuotasBoundClients {
     }
 
     fn admitted(&mut self, now: Instant, request: Waiting) -> Result<Finding, String> {
-        let Waiting { account, index, bytes } = request;
+        let Waiting { account, index, bytes, .. } = request;
         let excess_ms = self.ledger.excess_ms(&account, index, now);
         if excess_ms > quota_ledger::rounding_ms(index) {
             return Err(format!(
@@ -53,15 +55,20 @@ impl ConnectionClaim for QuotasBoundClients {
         let usage = quota_ledger::usage(spot, traffic).filter(|_| spot.is_ready);
 
         match (traffic, usage) {
-            (Traffic::Read { .. }, Some((account, bytes))) => {
+            (Traffic::Read { client, .. }, Some((account, bytes))) => {
                 let index = self.ledger.add(&account, Use { at: spot.now, bytes: 0 });
-                self.waiting.insert(spot.conn, Waiting { account, index, bytes });
+                let client = Client::clone(client);
+
+                self.waiting.insert(spot.conn, Waiting { client, account, index, bytes });
             }
             (Traffic::Sent { .. }, Some((account, bytes))) => {
                 self.ledger.add(&account, Use { at: spot.now, bytes });
             }
             (Traffic::Admitted, _) => {
-                if let Some(request) = self.waiting.remove(&spot.conn) {
+                // An operator may have changed the quota while the request waited.
+                let waiting = self.waiting.remove(&spot.conn);
+
+                if let Some(request) = waiting.filter(|it| it.account.applies(spot, &it.client)) {
                     return self.admitted(spot.now, request);
                 }
             }

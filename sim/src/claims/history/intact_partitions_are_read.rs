@@ -5,7 +5,7 @@ use crate::history::History;
 
 /// Checks the claim.
 pub fn check(history: &History) -> Verdict {
-    let mut promised = history.logs.iter().filter(|(of, _)| !history.is_impaired(of));
+    let mut promised = history.logs.iter().filter(|(of, _)| history.must_be_served(of));
 
     match promised.find_map(|(of, log)| Some((of, log.unreadable.as_ref()?))) {
         Some((of, why)) => Err(format!("{of} has an intact replica, but cannot be read: {why}")),

@@ -1,23 +1,31 @@
 //! S39: no broker destroys the last intact copy of a committed record.
 //!
 //! No damage ends it. It searches the bytes of all disks before each fault that destroys data,
-//! and at the end. Any file counts, also one that is set aside. S23, S28 and T1 judge retention,
-//! compaction and uploads.
+//! and at the end. Any file counts, also one that is set aside. A batch may go only if DeleteRecords
+//! or its topic's configs ask for that. S23, S28 and T1 judge these deletions more exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use memchr::memmem;
-use quipu_core::broker::interface::{Effect, Note};
+use quipu_client::TopicPartition;
+use quipu_core::broker::interface::{Effect, Input, Note, Request};
+use quipu_core::cluster::features::FeatureLevel;
+use quipu_core::cluster::image::Topic;
+use quipu_core::cluster::topic_names::SHARE_STATE;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;
+use quipu_core::wire;
 
+use super::retention_and_delete_records::{Keep, note_request};
 use crate::batch::{self, Written};
 use crate::claims::Verdict;
 use crate::claims::load::Named;
+use crate::claims::tiering::is_tiered;
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
+use crate::world::log_directory::log_of;
 
 pub(crate) const CLAIM: Named =
     ("S39", "no broker destroys the last intact copy of a committed record");
@@ -28,6 +36,10 @@ pub(crate) struct LastCopiesStay {
     /// The topics of the load.
     pub(crate) topics: BTreeSet<String>,
     logs: BTreeMap<LogId, Ledger>,
+    /// The offset below which DeleteRecords requests asked to remove the records of each partition.
+    asked: BTreeMap<(String, i32), i64>,
+    /// Whether a fault has destroyed any data.
+    has_met_fault: bool,
 }
 
 /// The batches of a partition, by their hashes.
@@ -36,15 +48,14 @@ struct Ledger {
     topic: String,
     appended: BTreeMap<u64, Written>,
     committed: BTreeMap<u64, Written>,
-    /// The offset below which retention, compaction or DeleteRecords has been at work.
-    floor: i64,
 }
 
 /// The files of one disk.
 pub(crate) struct Census {
-    files: Vec<Arc<Vec<u8>>>,
+    /// Each file, with the log whose directory it is in. Two logs may have equal markers.
+    files: Vec<(Option<LogId>, Arc<Vec<u8>>)>,
     /// The batches with which segments begin. The others need a search.
-    hashes: BTreeSet<u64>,
+    hashes: BTreeSet<(LogId, u64)>,
 }
 
 impl Census {
@@ -52,42 +63,67 @@ impl Census {
         Census::of_files(disk.all_files())
     }
 
-    /// Leaves out the files whose removal is decided already: journals, and removed logs.
+    /// Leaves out the files that a broker needs only for a while: journals, removed logs, and the
+    /// unfinished copies of the cleaner and of moves between disks.
     pub(crate) fn of_lasting(disk: &SimDisk) -> Census {
         let mut files = disk.all_files();
         let is_journal =
             |path: &str| path.contains("/append-journal") && !path.ends_with(".damaged");
+        let is_unfinished = |path: &str| path.contains(".cleaned") || disk.is_elsewhere(path);
 
-        files.retain(|(path, _)| !is_journal(path) && !path.contains(".deleted/"));
+        files.retain(|(path, _)| {
+            !is_journal(path) && !is_unfinished(path) && !path.contains(".deleted/")
+        });
         Census::of_files(files)
     }
 
     fn of_files(files: Vec<(String, Arc<Vec<u8>>)>) -> Census {
-        let segments = files.iter().filter(|(path, _)| path.ends_with(".log"));
-        let hashes =
-            segments.flat_map(|(_, bytes)| batch::read_all(bytes)).map(|it| it.hash).collect();
+        let mut census = Census { files: Vec::new(), hashes: BTreeSet::new() };
 
-        Census { files: files.into_iter().map(|(_, bytes)| bytes).collect(), hashes }
+        for (path, bytes) in files {
+            let log = path.split('/').nth(1).and_then(log_of);
+
+            if let Some(log) = log.filter(|_| path.ends_with(".log")) {
+                census.hashes.extend(batch::read_all(&bytes).iter().map(|it| (log, it.hash)));
+            }
+            census.files.push((log, bytes));
+        }
+        census
     }
 
-    fn search(&self, batch: &Written) -> bool {
+    fn search(&self, log: LogId, batch: &Written) -> bool {
         let beginning =
             [&batch.base.to_be_bytes()[..], &(batch.size as u32 - 12).to_be_bytes()].concat();
         let is_batch =
             |bytes: &[u8]| batch::read(bytes).is_some_and(|found| found.hash == batch.hash);
 
-        self.files
-            .iter()
-            .any(|file| memmem::find_iter(file, &beginning).any(|at| is_batch(&file[at..])))
+        let mut files = self.files.iter().filter(|(of, _)| of.is_none_or(|of| of == log));
+        files.any(|(_, file)| memmem::find_iter(file, &beginning).any(|at| is_batch(&file[at..])))
     }
 }
 
-fn has_copy(disks: &[&Census], batch: &Written) -> bool {
-    disks.iter().any(|disk| disk.hashes.contains(&batch.hash))
-        || disks.iter().any(|disk| disk.search(batch))
+fn has_copy(disks: &[&Census], log: LogId, batch: &Written) -> bool {
+    disks.iter().any(|disk| disk.hashes.contains(&(log, batch.hash)))
+        || disks.iter().any(|disk| disk.search(log, batch))
 }
 
 impl LastCopiesStay {
+    /// Records an input of a broker.
+    pub(crate) fn asking(&mut self, input: &Input) {
+        if let Input::Request { request: Request::Api(wire::Request::DeleteRecords(it)), .. } =
+            input
+        {
+            note_request(&mut self.asked, it);
+        }
+    }
+
+    /// Returns the name of a log, if it is one of the load that has had records.
+    pub(crate) fn partition_of_load(&self, log: LogId) -> Option<TopicPartition> {
+        let topic = self.topics.get(&self.logs.get(&log)?.topic)?;
+
+        Some(TopicPartition::new(topic.as_str(), log.partition))
+    }
+
     /// Records an effect of a broker. `before` does not include it yet.
     pub(crate) fn told(&mut self, scene: &Scene<'_>, before: &BrokerModel, effect: &Effect) {
         match effect {
@@ -106,9 +142,29 @@ impl LastCopiesStay {
 
                 ledger.appended.extend(scene.written.iter().map(|batch| (batch.hash, *batch)));
             }
-            Effect::Store { op: StoreOp::Trim { log, start }, .. } => self.release(*log, start.0),
+            Effect::Store { op: StoreOp::Trim { log, start }, .. } => {
+                let Some(topic) = scene.broker.image().topic_by_id(log.topic) else { return };
+                let asked = self.asked.get(&(topic.name.clone(), log.partition)).copied();
+                let may_go = |batch: &Written| {
+                    Some(batch.base) < asked || has_expired(topic, scene.now.wall.0, batch)
+                };
+
+                self.release(*log, |batch| batch.base < start.0 && may_go(batch));
+            }
             Effect::Store { op: StoreOp::Replace { log, with }, .. } => {
-                self.release(*log, with.end.0)
+                let topic = scene.broker.image().topic_by_id(log.topic);
+                let policy = topic.and_then(|topic| topic.configs.get("cleanup.policy"));
+
+                if policy.is_some_and(|policy| policy.contains("compact")) {
+                    self.release(*log, |batch| batch.base < with.end.0);
+                }
+            }
+            // Earlier releases lower a factor without a look at the replicas that stay.
+            Effect::Store { op: StoreOp::Remove { log }, .. }
+                if self.has_met_fault
+                    && scene.broker.image().level() < FeatureLevel::SAFEGUARDS =>
+            {
+                self.release(*log, |_| true);
             }
             Effect::Note(Note::Committed { log, high }) if scene.broker.leads(*log) => {
                 let Some((ledger, model)) = self.logs.get_mut(log).zip(before.logs.get(log)) else {
@@ -124,9 +180,10 @@ impl LastCopiesStay {
         }
     }
 
-    fn release(&mut self, log: LogId, below: i64) {
+    fn release(&mut self, log: LogId, may_go: impl Fn(&Written) -> bool) {
         if let Some(ledger) = self.logs.get_mut(&log) {
-            ledger.floor = ledger.floor.max(below);
+            ledger.appended.retain(|_, batch| !may_go(batch));
+            ledger.committed.retain(|_, batch| !may_go(batch));
         }
     }
 
@@ -137,9 +194,8 @@ impl LastCopiesStay {
         let disks: Vec<Census> = disks.iter().map(Census::of).collect();
         let all: Vec<&Census> = disks.iter().collect();
 
-        for (log, Ledger { topic, committed, floor, .. }) in &self.logs {
-            let gone =
-                committed.values().filter(|batch| batch.base >= *floor && !has_copy(&all, batch));
+        for (log, Ledger { topic, committed, .. }) in &self.logs {
+            let gone = committed.values().filter(|batch| !has_copy(&all, *log, batch));
 
             if let Some(first) = gone.min_by_key(|batch| batch.base) {
                 return Some(Err(format!(
@@ -161,23 +217,33 @@ impl LastCopiesStay {
         disks: &[SimDisk],
         stays: impl Fn(LogId, usize) -> bool,
     ) {
+        self.has_met_fault = true;
+
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
+        let before = Vec::from_iter(before);
 
-        for (log, Ledger { appended, committed, floor, .. }) in &mut self.logs {
-            let [before, all, lasting] = [before, &all, &lasting].map(|disks| {
+        for (log, Ledger { appended, committed, .. }) in &mut self.logs {
+            let [all, lasting] = [&all, &lasting].map(|disks| {
                 let staying = disks.iter().enumerate().filter(|(server, _)| stays(*log, *server));
                 Vec::from_iter(staying.map(|(_, disk)| disk))
             });
             let has_survived = |batch: &Written| {
-                has_copy(&lasting, batch) || !has_copy(&before, batch) && has_copy(&all, batch)
+                has_copy(&lasting, *log, batch)
+                    || !has_copy(&before, *log, batch) && has_copy(&all, *log, batch)
             };
 
             for batches in [appended, committed] {
-                batches.retain(|_, batch| batch.base >= *floor && has_survived(batch));
+                batches.retain(|_, batch| has_survived(batch));
             }
         }
     }
+}
+
+/// Returns whether a topic's configs let a disk give up a batch at the start of its log. The share
+/// coordinator prunes its own log.
+fn has_expired(topic: &Topic, now_ms: i64, batch: &Written) -> bool {
+    topic.name == SHARE_STATE || is_tiered(topic) || Keep::of(topic).may_remove(now_ms, batch)
 }
 
 #[test]

@@ -67,6 +67,9 @@ impl Claim for LogsStayOnTheirDisk {
         for (log, placement) in &dirs.placements {
             self.homes[server].entry(*log).and_modify(|home| *home = placement.dir);
         }
+
+        // The broker forgets a directory that was removed without logs.
+        self.homes[server].retain(|_, home| (home.0 as usize) < dirs.dirs.len());
         Ok(())
     }
 

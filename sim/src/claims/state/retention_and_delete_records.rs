@@ -52,6 +52,15 @@ impl Keep {
             bytes: number("retention.bytes").and_then(|bytes| u64::try_from(bytes).ok()),
         }
     }
+
+    /// Returns whether retention may remove a batch from a log of some size.
+    pub(crate) fn may_remove(self, now: i64, batch: &Written) -> bool {
+        self.bytes.is_some() || self.is_old(now, batch)
+    }
+
+    fn is_old(self, now: i64, batch: &Written) -> bool {
+        self.age_ms.is_some_and(|ms| now - batch.max_timestamp > ms)
+    }
 }
 
 impl RetentionAndDeleteRecords {
@@ -159,8 +168,7 @@ pub(crate) fn removed(keep: Keep, now: i64, log: &[Written], start: i64) -> Verd
     let mut left: u64 = log.iter().map(|b| b.size).sum();
     for gone in log.iter().filter(|b| b.next <= start) {
         left -= gone.size;
-        let old = keep.age_ms.is_some_and(|ms| now - gone.max_timestamp > ms);
-        if !old && keep.bytes.is_none_or(|bytes| left < bytes) {
+        if !keep.is_old(now, gone) && keep.bytes.is_none_or(|bytes| left < bytes) {
             return Err(format!(
                 "{gone:?} is removed at {now}, with {left} bytes after it; {keep:?}"
             ));

@@ -61,8 +61,9 @@ pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
     })
 }
 
-/// Describes an object that nobody needs.
-pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
+/// Describes an object that nobody needs. `is_stranded` tells whether a partition waits for a broker
+/// that is gone for good.
+pub(crate) fn leak(catalog: &Catalog, is_stranded: impl Fn(LogId) -> bool) -> Option<String> {
     let mut manifests = 0;
     let mut keys = catalog.bucket.keys().into_iter().rev().filter(|key| !key.starts_with(OWNERS));
 
@@ -73,7 +74,8 @@ pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
         }
         Some(Key::Segment(log, name)) => catalog.newest.log(log).is_none_or(|remote| {
             // It may be the only copy of records that the partition has lost.
-            let is_beyond = name.end > remote.end && catalog.impaired.contains(&log);
+            let is_beyond =
+                name.end > remote.end && (catalog.impaired.contains(&log) || is_stranded(log));
             let mut segments = remote.segments.after(remote.start.max(name.id.base));
 
             !is_beyond && !segments.any(|segment| segment.name() == name)

@@ -280,5 +280,10 @@ fn move_by_hand(rng: &mut Rng, plan: &mut Plan) {
     };
 
     operator.every_ms = 500 + rng.below(3_000);
-    operator.moves = Some(ReassignmentsPlan { brokers: BY_HAND, percent: 70, others_percent: 0 });
+    operator.moves = Some(ReassignmentsPlan {
+        brokers: BY_HAND,
+        percent: 70,
+        others_percent: 0,
+        favourite: None,
+    });
 }

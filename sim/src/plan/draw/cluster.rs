@@ -139,6 +139,7 @@ fn draw_moves(seed: u64, count: usize, users: &mut [UserPlan]) {
         brokers: count,
         percent: 10 + rng.below(80),
         others_percent: if rng.percent(50) { 20 } else { 0 },
+        favourite: None,
     };
     let every_ms = 100 + rng.below(1_500);
     if rng.percent(50) {

@@ -15,7 +15,7 @@ const SURVIVES_PERCENT: u64 = 90;
 const DAMAGED_RECORD_PERCENT: u64 = 15;
 /// The percentage of the remaining plans in which several replicas lose their last records.
 const LOST_TAILS_PERCENT: u64 = 25;
-/// The percentage of plans with a recovery on a stale voter in which single replicas move often.
+/// The percentage of plans with a restore, or a recovery on a stale voter, that have single replicas.
 const FEW_REPLICAS_PERCENT: u64 = 60;
 /// The percentage of plans with a damaged record in which replication factors change often.
 const MOVED_DAMAGE_PERCENT: u64 = 15;
@@ -37,12 +37,17 @@ pub(super) fn draw_damage(
     }
 
     // Metadata that is older than the logs matters most where replicas are few, and have moved.
-    if forgets_moves(faults) && rng.percent(FEW_REPLICAS_PERCENT) {
+    let restores = has_fault(faults, "backups restored");
+    if (restores || forgets_moves(faults)) && rng.percent(FEW_REPLICAS_PERCENT) {
         for topic in users.iter_mut().flat_map(UserPlan::topics_mut) {
             topic.replicas = Some(1);
             topic.configs.retain(|(name, _)| name != "min.insync.replicas");
         }
-        move_often(servers.len(), users);
+
+        // A restore owes only the partitions that have stayed.
+        if !restores {
+            move_often(servers.len(), None, users);
+        }
     }
 
     let mut crashes = Vec::new();
@@ -61,7 +66,7 @@ pub(super) fn draw_damage(
 
 /// Damages a record that consumers will read, in some plans whose disks lose nothing else. Other
 /// flips seldom hit one. In half of them it is a recent record, and all brokers crash at once. In
-/// some, one disk keeps damaging records while an operator changes replication factors.
+/// some, one disk keeps damaging records while an operator keeps lowering factors to its replica.
 pub(super) fn draw_damaged_record(
     seed: u64,
     load_ms: u64,
@@ -88,7 +93,7 @@ pub(super) fn draw_damaged_record(
             let what = Fault::FlipRecord { server, draw: rng.bits(), all_down_ms: None };
             faults.push(FaultPlan { at_ms: rng.below(load_ms), what });
         }
-        move_often(servers.len(), users);
+        move_often(servers.len(), Some(server as i32 + 1), users);
     }
     faults.sort_by_key(|fault| fault.at_ms);
 }
@@ -114,17 +119,20 @@ pub(super) fn draw_lost_tails(
 
 /// Returns whether the quorum is recovered while brokers with newer metadata are kept away.
 fn forgets_moves(faults: &[FaultPlan]) -> bool {
-    let has = |name| faults.iter().any(|fault| fault.what.name() == name);
+    has_fault(faults, "majority lost") && has_fault(faults, "broker kept away")
+}
 
-    has("majority lost") && has("broker kept away")
+fn has_fault(faults: &[FaultPlan], name: &str) -> bool {
+    faults.iter().any(|fault| fault.what.name() == name)
 }
 
 /// Lets the operator do nothing but move replicas.
-fn move_often(brokers: usize, users: &mut [UserPlan]) {
+fn move_often(brokers: usize, favourite: Option<i32>, users: &mut [UserPlan]) {
     for user in users {
         if let Deeds::Operate(plan) = &mut user.does {
             plan.every_ms = 200;
-            plan.moves = Some(ReassignmentsPlan { brokers, percent: 100, others_percent: 0 });
+            plan.moves =
+                Some(ReassignmentsPlan { brokers, percent: 100, others_percent: 0, favourite });
         }
     }
 }

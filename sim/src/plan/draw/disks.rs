@@ -28,6 +28,7 @@ impl Plan {
             let dirs = 2 + rng.below(2) as u32;
             self.add_dirs(&mut rng, dirs);
             self.add_volume_faults(&mut rng, dirs);
+            self.spare_further_disks(&mut rng);
         }
         self
     }
@@ -52,6 +53,21 @@ impl Plan {
                 every_ms: between(rng, 30, 1_000),
             });
             self.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });
+        }
+    }
+
+    /// Lets most wipes in a cluster take only the disk with the metadata.
+    fn spare_further_disks(&mut self, rng: &mut Rng) {
+        let is_cluster = self.servers.len() > 1;
+
+        for fault in &mut self.faults {
+            if let Fault::Wipe { server, down_ms } = fault.what
+                && is_cluster
+                && rng.percent(70)
+            {
+                fault.what =
+                    Fault::Volume { server, volume: 0, how: VolumeFault::Replaced, ms: down_ms };
+            }
         }
     }
 

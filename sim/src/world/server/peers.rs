@@ -38,7 +38,7 @@ impl Server {
 
     /// Returns the number of its streams to and from other brokers.
     pub(in crate::world) fn connections(&self) -> usize {
-        self.process.as_ref().map_or(0, |process| process.streams.count())
+        self.process.as_ref().map_or(0, |process| process.streams.links().count())
     }
 
     /// Returns whether its links would dial this address.
@@ -118,7 +118,7 @@ impl Server {
             .trace
             .say(now, || format!("broker {me} receives from {}: {}", from + 1, words(&message)));
         if let PeerMessage::FromController(FromController::NotRegistered(why)) = &message {
-            self.must_inherit |= why.contains("min.insync.replicas");
+            self.not_registered = Some(why.clone());
         }
 
         self.step(around, [Input::Peer { from: BrokerId(from as i32 + 1), message }]);

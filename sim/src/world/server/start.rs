@@ -51,6 +51,8 @@ impl Server {
             configs.extend(strict.configs.iter().cloned());
         }
 
+        self.volumes.edit(&mut configs);
+
         let config = BrokerConfig::new(settings(&configs));
         let supports = match around.queue.now() < self.upgraded_at_ms * 1000 {
             true => self.first_level,
