@@ -1,6 +1,6 @@
 //! Adds operators who follow a procedure of the manual: maintenance, changes of disks, and the abort
-//! of a transaction. They are drawn last and from their own random numbers, so the rest of the plan
-//! is the same with and without them.
+//! of a transaction. They are drawn last and from their own random numbers, so the other clients
+//! and the faults are the same with and without them.
 
 use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, Plan, UserPlan};
@@ -15,6 +15,10 @@ const MAINTENANCE_PERCENT: u64 = 25;
 const DISKS_PERCENT: u64 = 20;
 /// The percentage of plans with transactions in which an operator tries to abort them.
 const ABORT_PERCENT: u64 = 30;
+/// The percentage of the short ones among them in which transactions are as quick as the command.
+const ABORT_RACE_PERCENT: u64 = 50;
+/// The longest load of such a plan, in milliseconds.
+const ABORT_RACE_LOAD_MS: u64 = 6_000;
 
 /// Returns the plan with the operators that its features allow.
 pub(crate) fn with_drawn_procedures(mut plan: Plan) -> Plan {
@@ -28,7 +32,23 @@ pub(crate) fn with_drawn_procedures(mut plan: Plan) -> Plan {
     for does in operators.into_iter().flatten() {
         plan.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });
     }
+
+    let has_aborts = plan.has_user(|does| matches!(does, Deeds::Abort(_)));
+    if has_aborts && plan.load_ms <= ABORT_RACE_LOAD_MS && rng.percent(ABORT_RACE_PERCENT) {
+        race_aborts(&mut plan, between(rng, 3, 10));
+    }
     plan
+}
+
+/// Lets one transaction end and the next begin while the operator asks their coordinator.
+fn race_aborts(plan: &mut Plan, every_ms: u64) {
+    for user in &mut plan.users {
+        match &mut user.does {
+            Deeds::Process(processor) => processor.every_ms = every_ms,
+            Deeds::Abort(aborter) => aborter.every_ms = every_ms,
+            _ => {}
+        }
+    }
 }
 
 fn draw_maintenance(plan: &Plan, rng: &mut Rng) -> Option<Deeds> {
