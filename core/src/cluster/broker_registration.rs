@@ -47,7 +47,7 @@ pub struct RegistrationRequest {
 /// If another run with the same id is alive, the request is refused, unless both have the same data
 /// directory and the same address. Two processes cannot share those, so in that case the older run
 /// has ended and there is no need to wait for its session (Kafka waits). At another address, the
-/// directory may be a copy that runs beside its original.
+/// directory may be a copy that runs beside its original, unless that has announced its stop.
 pub fn register(
     view: &ControllerView<'_>,
     liveness: &mut Liveness,
@@ -65,8 +65,8 @@ pub fn register(
 
         let other_disk = before.directory.is_some_and(|d| d != request.directory);
         let other_address = before.peer.as_ref().is_some_and(|peer| *peer != request.peer);
-        if (other_disk || other_address) && liveness.lives(request.broker, before.incarnation, now)
-        {
+        let may_be_copy = other_address && !before.stopping;
+        if (other_disk || may_be_copy) && liveness.lives(request.broker, before.incarnation, now) {
             let why = format!(
                 "Another broker is registered with id {} and is alive. If this one was given a \
                  new data directory or address, try again when the session of the other one has \

@@ -164,6 +164,19 @@ fn copy_at_another_address_does_not_replace_its_running_original() {
 }
 
 #[test]
+fn broker_that_has_stopped_returns_at_another_address_at_once() {
+    let mut stage = Stage::new(&[1, 2]);
+    let broker = BrokerId(1);
+    let incarnation = stage.view().image.brokers()[&broker].incarnation;
+    stage.fold([MetadataRecord::BrokerStopping { broker, incarnation }]);
+
+    let peer = PeerAddress { host: "elsewhere".into(), port: 9093 };
+    let moved = RegistrationRequest { peer, ..request(1, 2, 1) };
+
+    assert_eq!(stage.register(moved), ErrorCode::NONE);
+}
+
+#[test]
 fn last_broker_with_the_longest_retention_is_not_unregistered() {
     const RETENTION: &str = "log.retention.ms";
 
