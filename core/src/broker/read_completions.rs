@@ -70,7 +70,14 @@ pub(crate) fn loaded(
 
     match purpose {
         LoadPurpose::Replay(upto) => replay::replay_loaded(parts, step, log, upto, result),
-        LoadPurpose::Serve(serving) => fetches::metadata_read(step, serving, result),
+        LoadPurpose::Serve(serving) => fetches::metadata_read(
+            &parts.metadata,
+            &mut parts.metadata_log,
+            &mut parts.logs,
+            step,
+            serving,
+            result,
+        ),
         LoadPurpose::OldRecords(of, from) => old_records::old_records_read(
             &parts.metadata,
             &mut parts.logs,

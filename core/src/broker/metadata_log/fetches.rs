@@ -3,6 +3,7 @@
 use crate::broker::interface::Effect;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::metadata_log::snapshots;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::log_loads::{LoadPurpose, Loads};
 use crate::broker::partitions::logs::Logs;
@@ -45,17 +46,43 @@ pub(crate) fn answer_metadata_fetch(
 /// Answers another node's fetch with records from disk. If this broker does not lead any more,
 /// the epoch shows it.
 pub(crate) fn metadata_read(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &mut Logs,
     step: &mut StepContext,
     serving: ServingRecords,
     result: Result<Vec<Batch>, ReadError>,
 ) {
-    match result {
-        Ok(batches) => serve(step, serving, batches),
-        Err(why) => step.warn(
-            Subject::broker(serving.to)
-                .line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
-        ),
+    let why = match result {
+        Ok(batches) => return serve(step, serving, batches),
+        Err(why) => why,
+    };
+
+    step.warn(
+        Subject::broker(serving.to)
+            .line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
+    );
+
+    if matches!(why, ReadError::Damaged(_)) {
+        serve_snapshot_instead(metadata, metadata_log, logs, step, serving);
     }
+}
+
+/// Gets a node past damaged records with a snapshot. If none is new enough, this stores one for the
+/// next fetch.
+fn serve_snapshot_instead(
+    metadata: &Metadata,
+    metadata_log: &mut MetadataLog,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    serving: ServingRecords,
+) {
+    let Some(of) = metadata_log.snapshots.newest().filter(|of| of.end > serving.from) else {
+        return snapshots::keep_own_snapshot(metadata, metadata_log, logs, step);
+    };
+
+    let ServingRecords { to, correlation, epoch, .. } = serving;
+    send(step, to, Message { correlation, epoch, body: Body::Answer(QuorumAnswer::Snapshot(of)) });
 }
 
 pub(crate) fn send(step: &mut StepContext, to: BrokerId, message: Message) {
