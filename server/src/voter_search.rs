@@ -115,7 +115,8 @@ impl VoterSearch {
                 warn!(
                     broker = self.node.0,
                     "waiting for {why}. --join needs the address at which a running member listens \
-                     for other brokers: its entry in --voters, or its --peer-listen"
+                     for other brokers: its entry in --voters, or its --peer-listen. It also needs \
+                     their quipu.peer.tls"
                 );
             }
             tokio::time::sleep(PAUSE).await;

@@ -143,7 +143,10 @@ fn without_leader(
     let mut absent: Vec<i32> =
         p.replica_nodes.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
     absent.sort_unstable();
-    let to_start = if absent.is_empty() { format!("{all} if any is down") } else { list(&absent) };
+    let unclean = format!(
+        "`quipu cluster elect --unclean -t {topic}` or `kafka-leader-election --election-type \
+         unclean` lets the undamaged replica with the most records lead without them"
+    );
 
     match p.leader_id {
         leader @ 0.. if dead.contains(&leader) => Some(format!(
@@ -158,11 +161,15 @@ fn without_leader(
             "no leader, although its brokers {all} run. Bring their offline log directories back, \
              or declare them replaced"
         )),
+        _ if isr.is_empty() && absent.is_empty() => Some(format!(
+            "no leader, although its brokers {all} run: none is known to have all records. If they \
+             run on empty or older directories, start them on the newest ones. If those are lost \
+             for good, {unclean}"
+        )),
         _ if isr.is_empty() => Some(format!(
-            "no leader. Start its brokers {to_start}: one that has all records leads it. If those \
-             are lost for good, `quipu cluster elect --unclean -t {topic}` or \
-             `kafka-leader-election --election-type unclean` lets the undamaged replica with the \
-             most records lead without them"
+            "no leader. Start its brokers {}: one that has all records leads it. If those are lost \
+             for good, {unclean}",
+            list(&absent)
         )),
         _ => Some(format!(
             "no leader. Start its brokers {isr}: the first that is back leads it; replicas: {all}"
