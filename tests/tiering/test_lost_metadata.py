@@ -39,6 +39,36 @@ def test_a_recovered_quorum_finds_the_objects_that_it_has_forgotten(tmp_path, cl
     assert len(list((tmp_path / "bucket").glob("*/segments/*/0/00000000000000000000-*"))) == 2
 
 
+def test_objects_of_lost_records_stay_while_cleanup_is_paused(tmp_path, clusters):
+    bucket = tmp_path / "bucket"
+    cluster = clusters(3, f"file://{bucket}").start()
+    cluster.create("t", TIERED)
+    cluster.quipu("topic", "alter", "t", "--config=min.insync.replicas=1")
+    cluster.fill("t", range(300))
+    until(lambda: cluster.local_start("t") > 190)
+
+    cluster.kill(3)
+    known = keys(bucket)
+    cluster.fill("t", range(300, 900))
+    until(lambda: cluster.local_start("t") > 790)
+
+    cluster.lose_disk(1)
+    cluster.lose_disk(2)
+    forgotten = keys(bucket) - known
+    cluster.start(3, more=["--recover-quorum", "--set=quipu.quorum.recovery.wait.ms=1000"])
+    cluster.attempt("cluster", "elect", "--unclean", "--all")
+    cluster.start(1, 2)
+
+    cluster.fill("t", range(1000, 2000))
+    until(lambda: cluster.local_start("t", node=3) > 1000)
+    until(lambda: "They stay while quipu.cleanup.paused is set" in cluster.health())
+    assert forgotten <= keys(bucket)
+
+    defaults = ["--entity-type=brokers", "--entity-default"]
+    cluster.quipu("kafka", "kafka-configs", *defaults, "--alter", "--delete-config=quipu.cleanup.paused")
+    until(lambda: not forgotten <= keys(bucket) and "They stay while" not in cluster.health())
+
+
 def test_a_backup_uploads_again_what_was_merged_after_it(tmp_path, clusters):
     cluster = clusters(1, f"file://{tmp_path}/bucket", "quipu.remote.upload.interval.ms=1000").start()
     cluster.create("t", TIERED)

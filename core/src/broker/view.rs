@@ -90,6 +90,11 @@ impl Broker {
         self.parts.metadata.config().remote
     }
 
+    /// Returns whether `quipu.cleanup.paused` applies to a log.
+    pub fn is_cleanup_paused(&self, log: LogId) -> bool {
+        self.parts.metadata.is_cleanup_paused(log.topic)
+    }
+
     /// Returns the directory of a log, and the one that it is to move to.
     pub fn placement(&self, id: LogId) -> Placement {
         self.parts.logs.lanes.placements.get(id).unwrap_or(Placement::at(METADATA_DIR))

@@ -103,7 +103,9 @@ impl BucketChecks<'_> {
             self.history.retired.is_some()
                 && partition.is_some_and(|it| self.history.impaired.contains(&it))
         };
-        let findings = [(CATCHES_UP, missing), (NO_LEAKS, outcome::leak(catalog, is_stranded))];
+        let is_paused = |log| self.servers.newest().is_some_and(|it| it.is_cleanup_paused(log));
+        let leak = outcome::leak(catalog, is_stranded, is_paused);
+        let findings = [(CATCHES_UP, missing), (NO_LEAKS, leak)];
 
         let is_in_order = findings.iter().all(|(_, problem)| problem.is_none());
         if is_in_order || now > since + patience(self.plan, self.watch) {

@@ -1,5 +1,5 @@
 //! The objects from lost metadata that the sweeps find. They are kept, and reported until an operator
-//! has deleted them.
+//! has deleted them or given them up.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,8 @@ pub(super) struct Strays {
     pub(super) holds_objects: bool,
     manifests: BTreeSet<String>,
     segments: BTreeSet<String>,
+    /// The directories with objects that stay only while cleanup is paused.
+    held: BTreeSet<String>,
     /// The newest metadata that an uploader of an unknown partition had: in this sweep, and in the last.
     ahead: Offset,
     was_ahead: Offset,
@@ -29,6 +31,10 @@ impl Strays {
     /// Notes the key of a segment, or the directory of many.
     pub(super) fn add_segments(&mut self, place: String) {
         self.segments.extend((self.segments.len() < MOST_NAMED).then_some(place));
+    }
+
+    pub(super) fn add_held(&mut self, directory: String) {
+        self.held.extend((self.held.len() < MOST_NAMED).then_some(directory));
     }
 
     /// Notes an object whose uploader had the metadata up to `seen`, which is more than this broker
@@ -59,6 +65,14 @@ impl Strays {
                  storage: {places}. They are kept until you delete them"
             )
         });
-        of_manifests.into_iter().chain(of_segments).collect()
+        let of_held = list(found.held).map(|directories| {
+            format!(
+                "these directories in the remote storage have objects that are not in use: \
+                 {directories}. After a recovery of the quorum, they may have the only copy of lost \
+                 records. They stay while quipu.cleanup.paused is set: copy them first if you need them"
+            )
+        });
+
+        [of_manifests, of_segments, of_held].into_iter().flatten().collect()
     }
 }

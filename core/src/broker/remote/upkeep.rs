@@ -8,10 +8,12 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::Fate;
+use crate::ids::LogId;
 use crate::storage::remote::keys::{ManifestId, Named, Owner};
 use crate::storage::remote::manifest::ManifestHead;
 use crate::storage::remote::orders::RemoteWork;
 use crate::storage::remote::owner::Claim;
+use crate::storage::remote::segment::SegmentName;
 use crate::time::Instant;
 
 /// The manifests that stay. The older one is for a restore that cannot read the newest.
@@ -110,7 +112,12 @@ impl Remote {
                         None => owner.segments_of_topic(log.topic),
                     });
                 }
-                fate == Fate::Garbage
+
+                let is_held = is_held_by_pause(metadata, log, name, fate);
+                if is_held {
+                    strays.add_held(owner.segments_of_topic(log.topic));
+                }
+                fate == Fate::Garbage && !is_held
             }
         };
 
@@ -186,6 +193,23 @@ impl Remote {
     fn is_doing(&self, is_meant: impl Fn(&Job) -> bool) -> bool {
         self.jobs.values().any(is_meant)
     }
+}
+
+/// Returns whether an object that is not in use stays because cleanup is paused. After a recovery of
+/// the quorum, it may have other records than the objects with its offsets.
+fn is_held_by_pause(metadata: &Metadata, log: LogId, name: SegmentName, fate: Fate) -> bool {
+    let image = metadata.image();
+    let Some((remote, state)) = image.remote().log(log).zip(image.partition(log)) else {
+        return false;
+    };
+
+    let is_unused = match fate {
+        Fate::Garbage => true,
+        Fate::Kept => name.id.epoch < state.leader_epoch && !remote.segments.contains(name),
+        Fate::Stray | Fate::Ahead => false,
+    };
+
+    is_unused && name.end > remote.start && metadata.is_cleanup_paused(log.topic)
 }
 
 /// Returns the id of a manifest with the committed metadata.

@@ -62,8 +62,12 @@ pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
 }
 
 /// Describes an object that nobody needs. `is_stranded` tells whether a partition waits for a broker
-/// that is gone for good.
-pub(crate) fn leak(catalog: &Catalog, is_stranded: impl Fn(LogId) -> bool) -> Option<String> {
+/// that is gone for good, and `is_paused` whether its cleanup waits for an operator.
+pub(crate) fn leak(
+    catalog: &Catalog,
+    is_stranded: impl Fn(LogId) -> bool,
+    is_paused: impl Fn(LogId) -> bool,
+) -> Option<String> {
     let mut manifests = 0;
     let mut keys = catalog.bucket.keys().into_iter().rev().filter(|key| !key.starts_with(OWNERS));
 
@@ -76,9 +80,10 @@ pub(crate) fn leak(catalog: &Catalog, is_stranded: impl Fn(LogId) -> bool) -> Op
             // It may be the only copy of records that the partition has lost.
             let is_beyond =
                 name.end > remote.end && (catalog.impaired.contains(&log) || is_stranded(log));
+            let is_held = name.end > remote.start && is_paused(log);
             let mut segments = remote.segments.after(remote.start.max(name.id.base));
 
-            !is_beyond && !segments.any(|segment| segment.name() == name)
+            !is_beyond && !is_held && !segments.any(|segment| segment.name() == name)
         }),
         None => true,
     });
