@@ -75,6 +75,19 @@ fn recovery_truncates_at_a_batch_raised_beyond_its_segment() {
 }
 
 #[test]
+fn salvage_does_not_take_a_raised_last_batch_for_a_gap() {
+    let disk = SimDisk::new(3);
+    let mut store = copied(&disk, &KEPT, None);
+    run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
+    drop(store);
+
+    flip_base_offset(&disk, KEPT.len() - 1, 8);
+    let (_, found) = try_open(&disk, |it| it.salvage = vec!["orders-3".into()]).expect("starts");
+
+    assert_eq!(found.logs[0].end, Offset(41));
+}
+
+#[test]
 fn read_does_not_serve_a_raised_batch() {
     for (n, bit) in flips_out_of_place() {
         let disk = SimDisk::new(3);

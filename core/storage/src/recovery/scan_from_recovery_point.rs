@@ -144,13 +144,20 @@ struct Extent {
     gap_bound: Option<Offset>,
 }
 
-/// Returns the gap bound for the segment before `next`. The bound covers only gaps that were
-/// appended, so it does not apply to a segment that this broker may have compacted itself.
+/// Returns the gap bound for the segment before `next`. The file covers only gaps that were appended.
+/// Those that this broker has made itself lie below the recovery point, if there is one.
 fn gap_bound(found: &FoundLog, files: &LogFiles, next: Option<Offset>) -> Option<Offset> {
-    let is_read_again = found.rescan || found.salvage.is_some();
-    let may_be_cleaned = is_read_again || (found.point.is_none() && next.is_some());
+    let appended = files.gap_bound?;
+    let is_salvaged = found.salvage.is_some();
 
-    files.gap_bound.filter(|_| !may_be_cleaned)
+    match &found.point {
+        _ if found.rescan => None,
+        Some(point) if is_salvaged => {
+            Some(appended.max(point.witness.as_ref().map_or(point.end, |last| last.base)))
+        }
+        None if is_salvaged || next.is_some() => None,
+        _ => Some(appended),
+    }
 }
 
 /// The result of reading a segment.
