@@ -23,7 +23,7 @@ use crate::broker::waiting::delayed_answers::AnswerPart;
 use crate::broker::waiting::state::DelayedRequests;
 use crate::caller::{Client, ReplyTo};
 use crate::cluster::features::FeatureLevel;
-use crate::ids::{LeaderEpoch, LogId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::peer::message::{ForwardId, ForwardOutcome, Origin, PeerMessage, ToController};
 use crate::quorum::Quorum;
 use crate::wire::frame::decode_response;
@@ -86,9 +86,16 @@ pub(crate) fn forwarded(
     metadata: &Metadata,
     forwards: &mut Forwards,
     step: &mut StepContext,
+    from: BrokerId,
     correlation: u64,
     outcome: ForwardOutcome,
 ) {
+    // The next controller has the request too, and may carry out what the former one has refused.
+    let asked = forwards.waiting.get(&correlation).and_then(|waiting| waiting.asked);
+    if asked.is_some_and(|(controller, _)| controller != from) {
+        return;
+    }
+
     if outcome == ForwardOutcome::NotController {
         // The request is sent again once this broker knows the next active controller.
         if let Some(waiting) = forwards.waiting.get_mut(&correlation) {
