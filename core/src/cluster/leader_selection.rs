@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::partition::{PartitionChange, PartitionState};
+use crate::cluster::partition::{PartitionChange, PartitionState, lowers_factor};
 use crate::config::min_isr::MinIsr;
 use crate::ids::BrokerId;
 
@@ -98,8 +98,7 @@ pub fn change(
     mut target: Target,
     context: &ChangeContext<'_>,
 ) -> Option<PartitionChange> {
-    let has_new_copy = target.adding.iter().any(|b| !target.removing.contains(b));
-    let may_complete = !context.checks_staying || has_new_copy;
+    let may_complete = !(context.checks_staying && lowers_factor(&target.adding, &target.removing));
     if may_complete {
         target.complete();
     }

@@ -147,16 +147,15 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Returns whether a reassignment only removes replicas. A cancelled one may still have to
-    /// remove those that it has added.
+    /// Returns whether a reassignment leaves fewer copies than it has: see [`lowers_factor`].
     pub fn is_lowering_factor(&self) -> bool {
-        !self.removing.is_empty() && self.adding.iter().all(|b| self.removing.contains(b))
+        lowers_factor(&self.adding, &self.removing)
     }
 
     /// Returns the replicas that must read their logs before others are removed. A cancelled
     /// reassignment does not wait for those that are out of sync.
     pub fn replicas_to_check(&self) -> Vec<BrokerId> {
-        let is_cancelled = self.removing.iter().all(|b| self.adding.contains(b));
+        let is_cancelled = self.removing == self.adding;
         let mut staying = self.target_replicas();
 
         staying.retain(|b| !is_cancelled || self.isr.contains(b));
@@ -183,6 +182,14 @@ impl PartitionState {
     pub fn has_preferred_leader(&self) -> bool {
         self.leader.is_some() && self.leader == self.replicas.first().copied()
     }
+}
+
+/// Returns whether a reassignment only removes replicas, or removes one that it has added before it
+/// was cancelled or replaced.
+pub fn lowers_factor(adding: &[BrokerId], removing: &[BrokerId]) -> bool {
+    let drops_new_copy = adding.iter().any(|b| removing.contains(b));
+
+    drops_new_copy || adding.is_empty() && !removing.is_empty()
 }
 
 #[cfg(test)]

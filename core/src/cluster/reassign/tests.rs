@@ -174,3 +174,18 @@ fn cancelled_replica_that_is_in_sync_stays_until_the_others_are_checked() {
     catch_up(&mut stage, &[1, 2, 3]);
     assert!(stage.state("t", 0).is_lowering_factor());
 }
+
+#[test]
+fn replaced_reassignment_has_its_earlier_copy_checked() {
+    let mut stage = stage();
+    stage.fold([MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SAFEGUARDS }]);
+    ask(&mut stage, Some(&[3, 4]));
+    catch_up(&mut stage, &[1, 2, 3]);
+
+    assert_eq!(ask(&mut stage, Some(&[1, 4])), ErrorCode::NONE);
+    catch_up(&mut stage, &[1, 2, 3, 4]);
+
+    let state = stage.state("t", 0);
+    assert!(state.is_lowering_factor());
+    assert_eq!(state.replicas_to_check(), ids(&[1, 4]));
+}
