@@ -157,6 +157,11 @@ impl IntactReplicas {
         self.by_log.get(&log).is_some_and(|holdings| holdings.damaged.contains(&server))
     }
 
+    /// Returns the logs for which [`Self::is_damaged`] holds.
+    pub(crate) fn damaged_on(&self, server: usize) -> impl Iterator<Item = LogId> + '_ {
+        self.by_log.keys().copied().filter(move |log| self.is_damaged(*log, server))
+    }
+
     /// Returns the first committed offset of a partition that was left without an intact replica.
     pub fn exposed_from(&self, log: LogId) -> Option<i64> {
         self.exposed_from.get(&log).copied()

@@ -77,6 +77,11 @@ impl Watch {
         self.partitions.replicas.is_damaged(log, server)
     }
 
+    /// Returns a broker's logs that are damaged, or missing since its disk has lost them.
+    pub(crate) fn damaged_logs(&self, server: usize) -> Vec<LogId> {
+        self.partitions.replicas.damaged_on(server).collect()
+    }
+
     /// Tells the claims that a partition, or the metadata, was left without an intact replica.
     pub fn impair(&mut self, topic: &str, log: LogId) {
         for claim in &mut self.claims {

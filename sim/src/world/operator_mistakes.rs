@@ -209,6 +209,8 @@ impl World {
         let is_unnoticed = kind == CopyKind::Snapshot
             && (voters.is_empty() || ignorant.count() > voters.len() / 2);
 
+        let mut logs = self.watch.damaged_logs(server);
+
         self.kill(server, true, down_ms);
         self.watch.destroy(server, SimDisk::roll_back);
         self.make_copy(server, if is_unnoticed { CopyKind::DeclaredSnapshot } else { kind });
@@ -216,7 +218,10 @@ impl World {
 
         // Unless a mark gives it away, the copy stays eligible, and elections compare it.
         if self.servers[server].was_copied {
-            for log in Vec::from_iter(self.watch.models[server].logs.keys().copied()) {
+            logs.retain(|log| !self.watch.models[server].logs.contains_key(log));
+            logs.extend(self.watch.models[server].logs.keys());
+
+            for log in logs {
                 self.watch.shorten_log(server, log);
             }
         }
