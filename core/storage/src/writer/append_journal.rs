@@ -258,6 +258,12 @@ impl<F: Clone> AppendJournal<F> {
         disk: &D,
         unsynced: &mut UnsyncedSegments,
     ) -> DiskResult<bool> {
+        // An empty file that was passed over would later get newer appends than the other one, under
+        // an earlier generation.
+        if self.files[self.current].segments.is_empty() {
+            return Ok(false);
+        }
+
         let other = 1 - self.current;
         if !self.files[other].segments.is_empty() {
             if !unsynced.is_early_sync_done() {
