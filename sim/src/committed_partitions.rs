@@ -315,9 +315,13 @@ fn was_left_alone(
     to: &PartitionState,
     was_emptied: impl Fn(&BrokerId) -> bool,
 ) -> bool {
-    let [last] = &to.last_known_elr[..] else { return false };
+    let may_be_last = |broker: &&BrokerId| to.last_known_elr.iter().all(|last| last == *broker);
     let skips = to.partition_epoch > from.partition_epoch + 1;
-    skips && to.isr.is_empty() && to.elr.is_empty() && from.isr.contains(last) && was_emptied(last)
+
+    skips
+        && to.isr.is_empty()
+        && to.elr.is_empty()
+        && from.isr.iter().filter(may_be_last).any(was_emptied)
 }
 
 /// Returns whether no replica may lead any more, after only damaged disks could: their brokers have
