@@ -77,8 +77,9 @@ impl MetadataImage {
     pub(super) fn uncordoned_brokers(&self) -> BTreeMap<BrokerId, Registration> {
         let open = self.brokers.iter().filter(|(id, _)| !self.is_cordoned(**id));
         let can_lead = |(id, known): (&BrokerId, &Registration)| {
-            !(known.fenced || known.stopping || known.is_controller_only())
-                && !self.is_in_maintenance(*id)
+            let is_away = known.fenced || known.stopping || self.is_in_maintenance(*id);
+
+            !is_away && !known.is_controller_only()
         };
         let has_other_leader = open.clone().any(can_lead);
 

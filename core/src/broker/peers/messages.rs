@@ -65,14 +65,10 @@ pub(crate) fn dispatch(
             let origin = Origin { former_user: Some(former_user), ..origin };
             received_requests::serve_forwarded(parts, step, from, id, frame, origin)
         }
-        PeerMessage::Forwarded { correlation, outcome } => forwarding::forwarded(
-            &parts.metadata,
-            &mut parts.forwards,
-            step,
-            from,
-            correlation,
-            outcome,
-        ),
+        PeerMessage::Forwarded { correlation, outcome } => {
+            let Parts { metadata, forwards, .. } = parts;
+            forwarding::forwarded(metadata, forwards, step, from, correlation, outcome)
+        }
         PeerMessage::OlderCopy { directory, incarnation } => {
             handshakes::runs_on_older_copy(parts, step, directory, incarnation);
         }
