@@ -15,9 +15,10 @@ const SET: i8 = 0;
 
 const DELETE: i8 = 1;
 
-/// Asks the active controller to record what this broker reports, if the metadata says otherwise. The request is one
-/// that a controller of any release reads. It follows the registration and precedes each heartbeat,
-/// so the cordon is recorded before the broker is unfenced.
+/// Asks the active controller to record this broker's static cordon and its number of directories,
+/// if the metadata says otherwise. The request is one that a controller of any release reads. It
+/// follows the registration and precedes each heartbeat, so the cordon is recorded before the
+/// broker is unfenced.
 pub(crate) fn report_static_cordon(
     metadata: &Metadata,
     metadata_log: &MetadataLog,
