@@ -72,6 +72,9 @@ pub(crate) enum Resource {
     Maven,
     /// The virtual environment in `target/test-cluster`.
     Pytest,
+    /// The machine's network interfaces. Containers add some, and Chromium then fails every
+    /// connection that it is opening, even on loopback.
+    Interfaces,
     /// The installed linters and their samples.
     Linters,
 }

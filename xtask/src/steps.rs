@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::process::{cargo, command};
 use crate::seeds::Taker::{Madsim, Sweep};
 use crate::simulators::first_drawn;
-use crate::step::Resource::{DebugLock, Maven, Processors, Pytest, ReleaseLock};
+use crate::step::Resource::{DebugLock, Interfaces, Maven, Processors, Pytest, ReleaseLock};
 use crate::step::Work::{self, Build, Check, Counted, NewSeeds, Programs, Run, WithoutIgnored};
 use crate::step::{Step, computes, lints, simulates, waits};
 use crate::tools::{CHAOS, KILL9, chaos_rounds};
@@ -79,6 +79,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/packages/run image compose tarball deb"),
     )
     .needs(&["package-files"])
+    .holds(&[Interfaces])
     .counts(7),
     waits(
         "console",
@@ -86,7 +87,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/console/run.py --binary SERVER --simulator SIMULATOR"),
     )
     .needs(&["server", "simulator"])
-    .holds(&[Processors])
+    .holds(&[Interfaces, Processors])
     .requires(requirements::chromium)
     .counts(30),
     waits(
@@ -237,7 +238,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
         "the console against Apache Kafka",
         Run("python3 tests/console/run.py --binary SERVER --kafka"),
     )
-    .holds(&[Maven, Processors])
+    .holds(&[Interfaces, Maven, Processors])
     .requires(requirements::chromium)
     .counts(20),
     waits(
