@@ -227,7 +227,8 @@ impl Call {
     }
 
     fn send_request(&mut self, net: &mut Net, peer: Peer) {
-        let left_ms = self.deadline.since(net.now.mono).as_millis() as i64;
+        // Rounded up, so that the request does not give up before the call does.
+        let left_ms = self.deadline.since(net.now.mono).as_micros().div_ceil(1_000) as i64;
         let request = self.request.clone();
         let timeout_ms = net.settings.request_timeout_ms;
         let request_id = OutboundRequest::new(peer, Line::Main, Owner::Call, request, timeout_ms);

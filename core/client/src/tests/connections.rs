@@ -3,7 +3,9 @@
 
 use bytes::Bytes;
 
-use crate::interface::{CallError, ClientInput, Command, Event, Target};
+use crate::interface::{
+    CallError, ClientInput, Command, ConnectionFailure, Event, Failure, Target,
+};
 use crate::testing::{Bench, address, versions};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::create_topics::{
@@ -66,6 +68,24 @@ fn older_broker_is_asked_again_with_its_own_apiversions() {
     assert_eq!(asked.header.version, 1, "the newest that both speak");
     bench.answer(&asked, ListGroupsResponse::default());
     assert!(matches!(result(&mut bench), Some(Ok(Response::ListGroups(_)))));
+}
+
+#[test]
+fn refused_login_is_reported_although_the_last_attempt_times_out() {
+    let mut bench = Bench::new();
+    bench.answers_ordinary = false;
+    bench.command(call(Target::Any, ListGroupsRequest::default()));
+
+    let (conn, _) = bench.open.pop_first().unwrap();
+    let why = Failure { connection: Some(ConnectionFailure::LoginRefused), ..Failure::local("no") };
+    bench.step(ClientInput::Disconnected { conn, why });
+
+    // The next attempt begins between two milliseconds.
+    bench.now.mono.0 += 500_500;
+    bench.pass(1_000);
+
+    let Some(Err(CallError::Failed(failure))) = result(&mut bench) else { panic!("it goes on") };
+    assert_eq!(failure.connection, Some(ConnectionFailure::LoginRefused));
 }
 
 #[test]
