@@ -99,13 +99,20 @@ pub(crate) fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> 
 }
 
 fn are_equal<D: Disk>(disk: &D, one: &str, other: &str) -> DiskResult<bool> {
-    let one = disk.open(one)?;
-    let other = disk.open(other)?;
+    Ok(excess(disk, one, other)? == Some(0))
+}
 
-    for at in (0..=disk.len(&one)?).step_by(CHUNK) {
-        if disk.read_at(&one, at, CHUNK)? != disk.read_at(&other, at, CHUNK)? {
-            return Ok(false);
+/// Returns the number of bytes by which `whole` continues `part`, or `None` if it does not begin
+/// with it.
+pub(crate) fn excess<D: Disk>(disk: &D, whole: &str, part: &str) -> DiskResult<Option<u64>> {
+    let whole = disk.open(whole)?;
+    let part = disk.open(part)?;
+    let length = disk.len(&part)?;
+
+    for at in (0..length).step_by(CHUNK) {
+        if !disk.read_at(&whole, at, CHUNK)?.starts_with(&disk.read_at(&part, at, CHUNK)?) {
+            return Ok(None);
         }
     }
-    Ok(true)
+    Ok(disk.len(&whole)?.checked_sub(length))
 }

@@ -94,7 +94,8 @@ pub(crate) fn save<D: Disk>(
 
 /// Returns the tail at which a log still ends: this start or an earlier one has truncated it, and
 /// nothing was appended since. Torn tails at other offsets are added to `leftovers`.
-pub(crate) fn at_end(
+pub(crate) fn at_end<D: Disk>(
+    disk: &D,
     end: Offset,
     mut tails: Vec<TruncatedTail>,
     leftovers: &mut Vec<String>,
@@ -107,7 +108,14 @@ pub(crate) fn at_end(
     let torn = earlier.into_iter().filter(|tail| tail.kind == TailKind::Torn);
     leftovers.extend(torn.filter_map(|tail| tail.file));
 
-    current.into_iter().next_back()
+    // A start that was interrupted has left a part of its tail in the log. The next one has kept
+    // that again, and may have read another end offset from it.
+    let files = || current.iter().filter_map(|tail| tail.file.as_deref());
+    let is_part = |part: &str| {
+        let mut others = files().filter(|whole| *whole != part);
+        others.any(|whole| matches!(kept::excess(disk, whole, part), Ok(Some(1..))))
+    };
+    current.iter().rfind(|tail| !tail.file.as_deref().is_some_and(is_part)).cloned()
 }
 
 impl Survey {

@@ -162,7 +162,7 @@ fn recover_files<D: Disk>(
     }
     let is_salvaged = mark_salvaged(store, found, dir, files, &scanned, leftovers)?;
     let tails = files.tails.iter().cloned().chain(scanned.truncated.take()).collect();
-    let truncated = truncated_tails::at_end(scanned.end, tails, leftovers);
+    let truncated = truncated_tails::at_end(&store.shared.disk, scanned.end, tails, leftovers);
     let log = recovered_log(found.log, start, scanned);
 
     Ok(RecoveredLog {
