@@ -33,6 +33,8 @@ pub struct CommittedPartition {
     pub deleted: bool,
     /// The offset below which some broker has compacted the log.
     pub compacted: i64,
+    /// The brokers whose disks were emptied since the runs that `state` speaks of.
+    emptied: BTreeSet<BrokerId>,
 }
 
 impl CommittedPartition {
@@ -138,6 +140,7 @@ impl CommittedPartitions {
                 .state
                 .as_ref()
                 .is_none_or(|state| keeps(state, false) && !keeps(state, true));
+            partition.emptied.insert(id(server));
             partition.lost_with_disks |= alone;
             partition.lost |= alone;
             self.lost_with_disks.extend(alone.then_some(*log));
@@ -255,7 +258,12 @@ impl CommittedPartitions {
                     self.replicas.joined(log, place(*joined));
                 }
 
-                let was_emptied = |b: &BrokerId| !self.emptied[place(*b)].is_empty();
+                let assigned = partition.state.iter().flat_map(|before| &before.replicas);
+                for gone in assigned.filter(|b| !state.replicas.contains(b)) {
+                    self.replicas.unassigned(log, place(*gone));
+                }
+
+                let was_emptied = |b: &BrokerId| partition.emptied.contains(b);
                 let moved = moves(partition.state.as_ref(), state, means_emptied)
                     || partition
                         .state
@@ -268,6 +276,7 @@ impl CommittedPartitions {
                 self.lost_with_disks.extend(moved.then_some(log));
                 self.backups.changed(log, state);
                 partition.state = Some(state.clone());
+                partition.emptied = state.isr.iter().copied().filter(means_emptied).collect();
                 trace.add(|| {
                     format!("committed: {}-{index}: {}", topic.name, partition_state(state))
                 });

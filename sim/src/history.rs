@@ -51,6 +51,9 @@ pub struct History {
     /// For each partition, the offset from which on its records may be lost, because they were on a
     /// damaged disk only.
     pub excused: BTreeMap<TopicPartition, i64>,
+    /// The partitions whose only excuse is a lost disk, with the time of the loss. Records that are
+    /// sent later must stay.
+    pub excused_until: BTreeMap<TopicPartition, Moment>,
     /// The records below those offsets whose commit or abort marker may be lost, each by partition
     /// and offset.
     pub unmarked: BTreeSet<(TopicPartition, i64)>,

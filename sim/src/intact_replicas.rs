@@ -136,6 +136,15 @@ impl IntactReplicas {
         holdings.check_if_damaged(log, &mut self.exposed_from);
     }
 
+    /// Records that a replica is no longer assigned. No election can choose its log, even if its
+    /// broker has yet to remove it.
+    pub fn unassigned(&mut self, log: LogId, server: usize) {
+        let Some(holdings) = self.by_log.get_mut(&log) else { return };
+
+        holdings.held.remove(&server);
+        holdings.check_if_damaged(log, &mut self.exposed_from);
+    }
+
     /// Records that a disk has lost any part of its logs, and that the cluster is told so.
     pub fn emptied(&mut self, server: usize) {
         for (log, holdings) in &mut self.by_log {

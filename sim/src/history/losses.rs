@@ -60,8 +60,20 @@ impl History {
     pub fn excuse_from(&mut self, partition: TopicPartition, from: i64) {
         let from = from.max(self.backed_up.get(&partition).copied().unwrap_or(0));
         self.impaired.insert(partition.clone());
+        self.excused_until.remove(&partition);
 
         let excused = self.excused.entry(partition).or_insert(from);
         *excused = from.min(*excused);
+    }
+
+    /// Records that the only replica of a partition is gone with its disk.
+    pub fn excuse_until(&mut self, partition: TopicPartition, now: u64) {
+        let has_other_excuse =
+            self.excused.contains_key(&partition) && !self.excused_until.contains_key(&partition);
+
+        self.excuse_from(partition.clone(), 0);
+        if !has_other_excuse {
+            self.excused_until.insert(partition, now);
+        }
     }
 }

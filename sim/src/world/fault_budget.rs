@@ -272,7 +272,7 @@ impl World {
         self.watch.damage_within(server, log);
         self.damage_log(server, dir);
         if self.servers.len() == 1 {
-            self.history.excuse_from(partition, 0);
+            self.history.excuse_until(partition, self.queue.now());
         }
     }
 

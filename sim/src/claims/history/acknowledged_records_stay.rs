@@ -31,7 +31,8 @@ pub fn check(history: &History) -> Verdict {
                 // longer knew.
                 None => start > 0,
             };
-            let from = history.excused.get(of).copied().unwrap_or(i64::MAX);
+            let is_later = history.excused_until.get(of).is_some_and(|until| sent.at > *until);
+            let from = history.excused.get(of).filter(|_| !is_later).map_or(i64::MAX, |it| *it);
             let shared =
                 sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
             let superseded = is_superseded(history, of, number as u64, offset)
@@ -148,6 +149,18 @@ mod tests {
         assert!(deleted_below(4, true).is_ok());
         assert!(deleted_below(3, true).is_err());
         assert!(deleted_below(4, false).is_err());
+    }
+
+    #[test]
+    fn lost_disk_excuses_only_earlier_records() {
+        let is_excused = |lost_at| {
+            let mut lost = history(Fate::Done(Some(0)), &[], 0);
+            lost.sends[0].at = 10;
+            lost.excuse_until(sent(Fate::Open).partition, lost_at);
+            check(&lost).is_ok()
+        };
+
+        assert_eq!([9, 10].map(is_excused), [false, true]);
     }
 
     #[test]
