@@ -273,7 +273,9 @@ impl UnderWay {
             StoreOp::Directory { .. } => {
                 noted("directory: an older copy gets another id", "directory id")
             }
-            StoreOp::KeepTail { .. } => noted("log: a diverged tail is kept", "diverged tail"),
+            StoreOp::KeepTail { .. } | StoreOp::KeepOutdatedTail { .. } => {
+                noted("log: a diverged tail is kept", "diverged tail")
+            }
             StoreOp::ListKept => "kept records",
             StoreOp::Remember(..) => "state file",
             StoreOp::ForgetCrash => "crash file",

@@ -254,6 +254,7 @@ impl BrokerModel {
             | StoreOp::Election { .. }
             | StoreOp::Directory { .. }
             | StoreOp::KeepTail { .. }
+            | StoreOp::KeepOutdatedTail { .. }
             | StoreOp::Vacate { .. }
             | StoreOp::Place(_)
             | StoreOp::ForgetCrash

@@ -137,7 +137,7 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
             PeriodicTask::Followers => logs.touched.extend([*log]),
             PeriodicTask::Retention => logs.retain(metadata, lifecycle, step, *log),
             PeriodicTask::Compaction => logs.consider_compaction(metadata, step, *log),
-            PeriodicTask::CompactionReports => logs.finish_copy(step, *log),
+            PeriodicTask::CompactionReports => logs.finish_copy(metadata, step, *log),
             PeriodicTask::UsageReport => {}
             _ if lifecycle.clock_is_trusted(metadata, step.now) => {
                 expire_producers(metadata, logs, step.now.wall, *log)

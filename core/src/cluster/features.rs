@@ -22,7 +22,7 @@
 //! | 11 | 12 | share groups write to dead-letter topics |
 //! | 12 | 13 | the balancer and added voters, with snapshot format 8; reports of disks and sizes |
 //! | 13 | 14 | the catalog of the remote storage, with snapshot format 9; commit markers that name the next partition |
-//! | 14 | 15 | deleted topics, recoveries and the settings of brokers, with snapshot format 10; copies in elections; checks before a replication factor is lowered |
+//! | 14 | 15 | deleted topics, recoveries, doubted leaders and the settings of brokers, with snapshot format 10; copies in elections; checks before a replication factor is lowered |
 //!
 //! To add a level, add a row here, change [`FeatureLevel::NEWEST`], and add a peer protocol if
 //! brokers have new messages.

@@ -134,6 +134,11 @@ impl MetadataImage {
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),
+            MetadataRecord::LeaderDoubted(log) => {
+                if let Some(epoch) = self.partition(*log).map(|state| state.leader_epoch) {
+                    self.safeguards.doubted_leaders.insert(*log, epoch);
+                }
+            }
             MetadataRecord::SettingsReported(broker, settings) => {
                 self.safeguards.settings.set(*broker, settings.as_deref())
             }

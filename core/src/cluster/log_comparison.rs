@@ -205,6 +205,15 @@ impl<'a> Comparison<'a> {
         self.best().or_else(|| newest().map(|(broker, _)| broker))
     }
 
+    /// Returns whether a replica's log is known to lack records that were synced or committed.
+    pub fn lacks_records(&self, broker: BrokerId) -> bool {
+        let Some(end) = self.reports.get(&broker).map(|report| report.end) else { return false };
+
+        self.current().any(|(_, report)| {
+            report.high > end || matches!(report.condition, Condition::Damaged(to) if to > end)
+        })
+    }
+
     /// Returns the best replica, if one that once had all committed records has reported.
     fn best(&self) -> Option<BrokerId> {
         let Some(mut best) = self.best_candidate() else { return self.heir_of_offline_log() };

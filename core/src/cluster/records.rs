@@ -215,6 +215,9 @@ pub enum MetadataRecord {
     /// The quorum was recovered. All partitions go on in this leader epoch, which no log has reached,
     /// and new ones begin with it.
     LeaderEpochsRaised(LeaderEpoch),
+    /// The leader that a comparison has just elected may lack committed records, which a replica
+    /// outside of that comparison may have.
+    LeaderDoubted(LogId),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

@@ -1,11 +1,11 @@
 //! What a broker must know of the cluster and its past before it deletes records.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::cluster_settings::ClusterSettings;
-use crate::ids::{LeaderEpoch, TopicId};
+use crate::ids::{LeaderEpoch, LogId, TopicId};
 
 /// The most deleted topics that are remembered. The log of an older one is set aside.
 const MAX_DELETED_TOPICS: usize = 10_000;
@@ -19,6 +19,8 @@ pub struct Safeguards {
     pub(super) first_leader_epoch: LeaderEpoch,
     /// The settings of the brokers.
     pub settings: ClusterSettings,
+    /// The epoch in which a comparison last elected a leader that may lack committed records.
+    pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
 }
 
 impl Safeguards {
@@ -27,6 +29,13 @@ impl Safeguards {
             self.deleted_topics.pop_front();
         }
         self.deleted_topics.push_back(topic);
+        self.doubted_leaders.retain(|log, _| log.topic != topic);
+    }
+
+    /// Returns the epoch in which a comparison last elected a leader that may lack committed
+    /// records, or 0.
+    pub fn doubted_leader(&self, log: LogId) -> LeaderEpoch {
+        self.doubted_leaders.get(&log).copied().unwrap_or_default()
     }
 
     /// Returns whether a topic is known to be deleted.

@@ -384,6 +384,7 @@ mod tests {
         let records = [
             MetadataRecord::SettingsReported(BrokerId(2), Some(settings.into())),
             MetadataRecord::LeaderEpochsRaised(LeaderEpoch(9)),
+            MetadataRecord::LeaderDoubted(crate::ids::LogId::METADATA),
         ];
 
         let mut image = MetadataImage::default();
@@ -398,7 +399,11 @@ mod tests {
             .flat_map(MetadataRecord::encode)
             .map(|byte| format!("{byte:02x}"))
             .collect();
-        assert_eq!(hex, "011a040101106c6f672e726574656e74696f6e2e6d73022d3101000000011b12");
+        assert_eq!(
+            hex,
+            "011a040101106c6f672e726574656e74696f6e2e6d73022d3101000000011b12\
+             011c0000000000000000000000000000000100"
+        );
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! Where a follower's log diverges from its leader's. The logs of partitions and the metadata log
 //! share this rule.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{LeaderEpoch, Offset};
@@ -42,6 +45,28 @@ pub fn diverging_epoch(
     };
 
     (epoch < follower.epoch || end < follower.end).then_some(OffsetAndEpoch { epoch, end })
+}
+
+/// Returns the end of the last records that two logs both have, or `None` if they have none in
+/// common. Logs that have the same epoch at an offset are equal up to it.
+pub fn common_end(one: &Log, other: &Log) -> Option<Offset> {
+    let theirs: BTreeMap<LeaderEpoch, Range<Offset>> = epoch_ranges(other).collect();
+
+    let in_common = epoch_ranges(one).filter_map(|(epoch, ours)| {
+        let theirs = theirs.get(&epoch)?;
+        let end = ours.end.min(theirs.end);
+
+        (ours.start.max(theirs.start) < end).then_some(end)
+    });
+    in_common.last()
+}
+
+/// Returns the offsets of each epoch of a log, in order.
+fn epoch_ranges(log: &Log) -> impl Iterator<Item = (LeaderEpoch, Range<Offset>)> {
+    let starts = log.epochs().newest(usize::MAX);
+    let ends = starts.iter().skip(1).map(|next| next.start).chain([log.end()]);
+
+    starts.iter().zip(ends).map(|(it, end)| (it.epoch, it.start..end))
 }
 
 /// The former name of [`OffsetAndEpoch`].

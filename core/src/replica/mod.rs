@@ -46,7 +46,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use crate::ids::{LeaderEpoch, Offset};
+use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::replica::follower::Following;
 use crate::replica::leader::Leading;
@@ -95,6 +95,8 @@ pub struct Partition<W, F> {
     /// The end of the committed metadata when the last record was appended. A broker that has
     /// registered since has restarted, and its disk may have lost that record.
     pub appended_at: Offset,
+    /// During an upgrade, the replicas of which one must stay before this log may be deleted.
+    pub successors: Option<Vec<BrokerId>>,
 }
 
 impl<W, F: Ord> Partition<W, F> {
@@ -118,6 +120,7 @@ impl<W, F: Ord> Partition<W, F> {
             offline,
             copy: None,
             appended_at: Offset(0),
+            successors: None,
         }
     }
 

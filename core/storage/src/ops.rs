@@ -106,6 +106,16 @@ pub enum StoreOp {
         /// The log.
         log: LogId,
     },
+    /// Does what `KeepTail` does, with the outdated log of a copy. If the disk is full,
+    /// `FinishCopy` sets that whole log aside.
+    KeepOutdatedTail {
+        /// The log.
+        log: LogId,
+        /// The first offset to keep.
+        from: Offset,
+        /// The end offset of the outdated log.
+        to: Offset,
+    },
     /// Makes the copy of a log the one that a start finds, and removes the outdated log. If the
     /// disk is full, the log refuses appends until a `Truncate` arrives, which tries again.
     FinishCopy {
@@ -218,6 +228,7 @@ impl StoreOp {
             | StoreOp::Replace { log, .. }
             | StoreOp::Compacted { log, .. }
             | StoreOp::BeginCopy { log }
+            | StoreOp::KeepOutdatedTail { log, .. }
             | StoreOp::FinishCopy { log }
             | StoreOp::AbandonCopy { log }
             | StoreOp::Remove { log }

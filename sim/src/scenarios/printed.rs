@@ -73,7 +73,7 @@ pub(super) fn ordered(broker: &Broker, op: &StoreOp) -> String {
         StoreOp::SetAside { log } => format!("disk: set {} aside", name(broker, *log)),
         StoreOp::HighWatermarks { .. } => "disk: store the high watermarks".to_string(),
         StoreOp::Directory { .. } => "disk: store a new directory id".to_string(),
-        StoreOp::KeepTail { log, from, to } => {
+        StoreOp::KeepTail { log, from, to } | StoreOp::KeepOutdatedTail { log, from, to } => {
             format!("disk: keep {} {from}..{to}", name(broker, *log))
         }
         StoreOp::Vacate { log } => format!("disk: vacate {}", name(broker, *log)),

@@ -13,8 +13,8 @@ fn copying() -> Vec<StoreOp> {
     [StoreOp::BeginCopy { log: LOG }].into_iter().chain(appends).chain([checkpoint]).collect()
 }
 
-/// Starts on a disk, and checks that it has one whole log and nothing of the other. Returns whether
-/// that is the copy.
+/// Starts on a disk, and checks that it has one whole log and uses nothing of the other. Returns
+/// whether that is the copy.
 fn finds_the_copy(disk: &SimDisk, what: &str) -> bool {
     let (store, found) = open(disk);
     let log = &found.logs[0];
@@ -27,6 +27,7 @@ fn finds_the_copy(disk: &SimDisk, what: &str) -> bool {
     assert_eq!(read.iter().map(Batch::to_bytes).collect::<Vec<_>>(), wanted, "{what}");
 
     let segments = disk.paths().into_keys().filter(|path| path.ends_with(".log"));
+    let segments = segments.filter(|path| !(is_copy && path.contains(".aside/")));
     assert_eq!(segments.collect::<Vec<_>>(), [FIRST], "{what}");
     is_copy
 }
@@ -155,6 +156,39 @@ fn truncated_tail_outlives_its_log_whenever_the_power_is_lost() {
         if is_finished {
             assert_eq!((found.logs[0].end, aside.len()), (Offset(COPY_END), 1), "{aside:?}");
             break;
+        }
+    }
+}
+
+#[test]
+fn tail_that_the_copy_lacks_is_kept_with_or_without_room() {
+    let keep = StoreOp::KeepOutdatedTail { log: LOG, from: Offset(3), to: Offset(OLD_END) };
+    let tail = batch(4, &[4], 100).to_bytes();
+
+    for has_room in [true, false] {
+        for changes in 0.. {
+            let disk = SimDisk::new(changes);
+            let mut store = filled(&disk, OLD_END);
+            run(&mut store, copying());
+
+            disk.refuse_opens(!has_room);
+            run(&mut store, vec![keep.clone()]);
+            disk.refuse_opens(false);
+
+            disk.crash_after(changes);
+            let finish = StoreOp::FinishCopy { log: LOG };
+            let is_finished = store.run(&mut vec![(WriteSequence(1), finish)]).is_ok();
+            drop(store);
+            disk.lose_power();
+            disk.calm();
+            drop(open(&disk));
+
+            let files = disk.paths().into_keys().filter_map(|path| disk.contents(&path));
+            let copies = files.filter(|bytes| bytes.windows(tail.len()).any(|it| it == tail));
+            assert!(copies.count() > 0, "after {changes} changes, with room: {has_room}");
+            if is_finished {
+                break;
+            }
         }
     }
 }

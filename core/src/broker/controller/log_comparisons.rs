@@ -10,6 +10,7 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::elect_leaders::{Choice, elect_chosen};
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::log_comparison::{Comparison, Condition, LogReport, MetadataPosition, Verdict};
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
@@ -47,6 +48,9 @@ pub(crate) fn compare_logs(
     for log in collect_reports(metadata, controller, from, run, reports) {
         match choose_leader(metadata, controller, step.now.mono, log) {
             Outcome::Elect(leader, absent) => {
+                let is_doubted = !absent.is_empty()
+                    || comparison(metadata, controller, log)
+                        .is_some_and(|logs| logs.lacks_records(leader));
                 if !absent.is_empty() {
                     uncompared.entry(absent).or_default().push(partition_name(metadata, log));
                 }
@@ -58,6 +62,9 @@ pub(crate) fn compare_logs(
                     leader,
                     Choice::Compared,
                 ));
+                if is_doubted && metadata.draft().level() >= FeatureLevel::SAFEGUARDS {
+                    records.push(MetadataRecord::LeaderDoubted(log));
+                }
             }
             Outcome::Explain(absent) => {
                 blocked.entry(absent).or_default().push(partition_name(metadata, log))

@@ -213,6 +213,7 @@ fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &Metadata
         | MetadataRecord::VoterAllowed { .. }
         | MetadataRecord::DirectoryMarked { .. } => {}
         MetadataRecord::SettingsReported(..)
+        | MetadataRecord::LeaderDoubted(_)
         | MetadataRecord::Security(_)
         | MetadataRecord::LeaseGranted { .. }
         | MetadataRecord::GroupConfigured { .. }

@@ -309,6 +309,7 @@ fn replayed(parts: &mut Parts, step: &mut StepContext) {
     };
     parts.logs.phase = Phase::Starting { logs };
     parts.metadata_log.end_at_start = parts.logs.partitions[&LogId::METADATA].log.end();
+    parts.metadata_log.level_at_start = parts.metadata.draft().level();
 
     // Other nodes may refuse the static keystore, and only they can tell how much of the log is
     // committed.

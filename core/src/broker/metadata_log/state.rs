@@ -6,6 +6,7 @@ use crate::broker::metadata_log::lost_votes::LostVotes;
 use crate::broker::metadata_log::recovery_state::Recovery;
 use crate::broker::metadata_log::stored_snapshots::{Kept, Snapshots};
 use crate::broker::startup_checks::StartOptions;
+use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::Quorum;
 use crate::storage::ops::{BothSlotsDamaged, Recovered, StateFile};
@@ -22,6 +23,8 @@ pub(crate) struct MetadataLog {
     pub(super) options: StartOptions,
     /// The log end offset when this run began, or the offset to which the log was truncated since.
     pub(super) end_at_start: Offset,
+    /// The feature level of the metadata that this run found on disk.
+    pub(super) level_at_start: FeatureLevel,
     pub(super) recovery: Recovery,
     /// True if `--recover-quorum` had its turn in an earlier start, and every start since had the flag.
     pub(super) has_used_recovery_flag: bool,
@@ -41,6 +44,7 @@ impl MetadataLog {
             election_kept: found.election,
             options: StartOptions::default(),
             end_at_start: Offset(0),
+            level_at_start: FeatureLevel::FIRST,
             recovery: Recovery::Unneeded,
             has_used_recovery_flag: found.state_files.contains_key(&StateFile::UsedRecoveryFlag)
                 && !found.is_copy,
@@ -79,6 +83,11 @@ impl MetadataLog {
     /// since.
     pub(crate) fn end_at_start(&self) -> Offset {
         self.end_at_start
+    }
+
+    /// Returns the feature level of the metadata that this run found on disk.
+    pub(crate) fn level_at_start(&self) -> FeatureLevel {
+        self.level_at_start
     }
 
     /// Returns whether too few voters have their votes to elect a leader.

@@ -19,7 +19,7 @@ pub(crate) enum Deletion {
     /// The log begins again at this offset, after records of this epoch. Its own records are
     /// deleted on the leader, in a snapshot or an object, or kept in a file.
     Superseded(Offset, Option<LeaderEpoch>),
-    /// A complete copy from the leader takes the place of the log.
+    /// A complete copy from the leader takes the place of the log. A file keeps what it lacks.
     CopiedAnew,
     /// They are an unfinished copy from the leader.
     UnfinishedCopy,

@@ -5,6 +5,8 @@
 //! the tail is kept in a file and reported if the leader has restarted since it was written, or if
 //! an unclean election or a recovery of the quorum may have given it up.
 
+use std::ops::Range;
+
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -14,8 +16,13 @@ use crate::broker::partitions::truncation_reports;
 use crate::broker::step_context::StepContext;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{LogId, Offset};
+use crate::replica::divergence;
+use crate::replica::log_copy::LogCopy;
 use crate::storage::names;
 use crate::storage::ops::{StoreOp, TailKind};
+
+const UNLESS_LOST: &str = "They were never acknowledged with acks=all, unless the disks of other \
+                           brokers have lost synced data";
 
 impl Logs {
     /// Keeps the records that a truncation to `from` will remove, if they may have been
@@ -38,10 +45,8 @@ impl Logs {
                 && (has_restarted_leader(metadata, log, partition.appended_at)
                     || Contents::of(partition).may_be_left_behind(metadata.image(), log))
         };
-        let meaning = "They were never acknowledged with acks=all, unless the disks of other \
-                       brokers have lost synced data";
 
-        may_be_acknowledged && self.keep_tail(step, log, from, meaning)
+        may_be_acknowledged && self.keep_tail(step, log, from, UNLESS_LOST)
     }
 
     /// Keeps the committed records from an offset on, which an unclean election has given up.
@@ -57,7 +62,7 @@ impl Logs {
         );
     }
 
-    /// Keeps a log that is about to be copied anew, if its leader may lack committed records of it.
+    /// Keeps a log that is about to begin again, if its leader may lack committed records of it.
     pub(crate) fn keep_uncompared_log(
         &mut self,
         metadata: &Metadata,
@@ -72,6 +77,34 @@ impl Logs {
         }
     }
 
+    /// Keeps the records of an outdated log that its complete copy lacks. The leader has never
+    /// seen that log, so nothing else compares the two.
+    pub(crate) fn keep_outdated_tail(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let Some(old) = partition.copy.as_ref().and_then(LogCopy::outdated) else { return };
+
+        let has_expired = old.end() <= partition.log.start()
+            && !Contents::of(partition).may_be_left_behind(metadata.image(), log);
+        let from = divergence::common_end(old, &partition.log).unwrap_or(old.start());
+        let to = old.end();
+        if has_expired || from >= to {
+            return;
+        }
+
+        let meaning = if from < old.high_watermark() {
+            "Some were committed, so the leader may have lost them"
+        } else {
+            UNLESS_LOST
+        };
+        self.report_tail(step, log, from..to, meaning);
+        self.lanes.store(step, StoreOp::KeepOutdatedTail { log, from, to });
+    }
+
     fn keep_tail(
         &mut self,
         step: &mut StepContext,
@@ -79,28 +112,35 @@ impl Logs {
         from: Offset,
         meaning: &str,
     ) -> bool {
-        let Some(partition) =
-            self.partitions.get(&log).filter(|partition| from < partition.log.end())
-        else {
-            return false;
-        };
-        let to = partition.log.end();
+        let end = self.partitions.get(&log).map(|partition| partition.log.end());
+        let Some(to) = end.filter(|end| from < *end) else { return false };
 
-        let file =
-            names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
+        self.report_tail(step, log, from..to, meaning);
+        self.lanes.store(step, StoreOp::KeepTail { log, from, to });
+
+        true
+    }
+
+    fn report_tail(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        offsets: Range<Offset>,
+        meaning: &str,
+    ) {
+        let topic = &self.partitions[&log].topic;
+        let Range { start: from, end: to } = offsets;
+
+        let file = names::tail(&names::log_dir(log, topic), from, to, TailKind::Diverged);
         let description = format!(
-            "{}-{} had records that its leader lacks: {} truncated, and the bytes are kept in \
+            "{topic}-{} had records that its leader lacks: {} truncated, and the bytes are kept in \
              {file}. {meaning}",
-            partition.topic,
             log.partition,
             truncation_reports::offsets_were(from, to)
         );
         step.warn(Subject::log(log).line(description.clone()));
 
         self.truncations.diverged(log, description);
-        self.lanes.store(step, StoreOp::KeepTail { log, from, to });
-
-        true
     }
 }
 

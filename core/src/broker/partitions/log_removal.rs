@@ -9,7 +9,8 @@ use crate::broker::partitions::replica_type::Replica;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
-use crate::ids::{LeaderEpoch, LogId, TopicId};
+use crate::cluster::partition::PartitionState;
+use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 use crate::replica::Role;
 use crate::replica::log_copy::LogCopy;
 use crate::storage::ops::StoreOp;
@@ -25,13 +26,19 @@ pub(crate) enum Doubt {
     #[error("it is newer than the metadata, which is probably an older copy")]
     NewerThanMetadata,
     #[error(
-        "it was not compared with a leader since an unclean election or a recovery of the quorum"
+        "it was not compared with a leader since an election or a recovery of the quorum that may \
+         have lost records"
     )]
     NotCompared,
     #[error("no replica of its partition is known to have all records")]
     NoCompleteReplica,
     #[error("it is offline, so it cannot be compared with the other replicas")]
     Offline,
+    #[error(
+        "it was removed during an upgrade, when nothing checks that the remaining replicas are \
+         intact"
+    )]
+    NotChecked,
 }
 
 /// What is known of the records in a log.
@@ -41,6 +48,8 @@ pub(crate) struct Contents {
     /// A leader epoch in which the leader had all of them.
     pub(crate) compared_in: Option<LeaderEpoch>,
     pub(crate) is_offline: bool,
+    /// See [`successors`].
+    pub(crate) successors: Option<Vec<BrokerId>>,
 }
 
 impl Contents {
@@ -58,18 +67,22 @@ impl Contents {
             last_epoch: log.epochs().last().filter(|_| log.start() < log.end()).map(|it| it.epoch),
             compared_in: is_compared.then_some(replica.epoch),
             is_offline: replica.offline.is_some(),
+            successors: replica.successors.clone(),
         }
     }
 
     /// Returns whether a leader was elected that may lack committed records of this log.
     pub(crate) fn may_be_left_behind(&self, image: &MetadataImage, log: LogId) -> bool {
-        self.last_epoch.is_some()
-            && self.last_epoch.max(self.compared_in) < Some(image.complete_since(log))
+        let since = image.complete_since(log).max(image.safeguards().doubted_leader(log));
+
+        self.last_epoch.is_some() && self.last_epoch.max(self.compared_in) < Some(since)
     }
 
     /// Proves that the other brokers have taken these records over.
     pub(crate) fn prove_reassigned(&self, image: &MetadataImage, log: LogId) -> Proof {
         let state = image.partition(log).ok_or(Doubt::UnknownPartition)?;
+        let stays = |broker: &BrokerId| state.replicas.contains(broker);
+        let is_succeeded = self.successors.as_ref().is_none_or(|all| all.iter().any(stays));
 
         match self.last_epoch {
             _ if self.is_offline => Err(Doubt::Offline),
@@ -77,12 +90,27 @@ impl Contents {
             // The decision that removes a replica begins a leader epoch.
             Some(last) if last >= state.leader_epoch => Err(Doubt::NewerThanMetadata),
             Some(_) if self.may_be_left_behind(image, log) => Err(Doubt::NotCompared),
-            Some(_) if state.isr.is_empty() && state.elr.is_empty() => {
-                Err(Doubt::NoCompleteReplica)
-            }
+            Some(_) if state.isr.is_empty() => Err(Doubt::NoCompleteReplica),
+            Some(_) if !is_succeeded => Err(Doubt::NotChecked),
             Some(_) => Ok(Deletion::Reassigned),
         }
     }
+}
+
+/// Returns the replicas of which one must stay before that of `me` may be deleted: those that are
+/// copying the log, or those that it is still being copied from. From feature level 14 on there is
+/// no such need, because the controller has the replicas that stay checked.
+pub(crate) fn successors(
+    image: &MetadataImage,
+    state: &PartitionState,
+    me: BrokerId,
+) -> Option<Vec<BrokerId>> {
+    if image.level() >= FeatureLevel::SAFEGUARDS {
+        return None;
+    }
+
+    let is_incomplete = state.adding.contains(&me) && !state.may_lead(me);
+    Some(if is_incomplete { state.original_replicas() } else { state.adding.clone() })
 }
 
 /// Proves that a topic is deleted which the metadata lacks. Below feature level 14, the caller must

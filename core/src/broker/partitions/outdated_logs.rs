@@ -57,8 +57,7 @@ impl Logs {
             // The same is true of an incomplete copy.
             self.abandon_copy(step, log);
             self.damaged.forget(log);
-            self.keep_uncompared_log(metadata, step, log);
-            self.begin_copy(step, log, why);
+            self.begin_copy(metadata, step, log, why);
         }
         self.begin_as_compacted(metadata, step, log);
     }
@@ -123,22 +122,25 @@ impl Logs {
 
         // A new leader may not know yet how much is committed.
         copy.fetched(partition.log.end(), high.max(metadata.image().compaction_watermark(log)));
-        self.finish_copy(step, log);
+        self.finish_copy(metadata, step, log);
     }
 
     /// Lets the copy of a log take the place of the outdated one, if it is complete.
-    pub(crate) fn finish_copy(&mut self, step: &mut StepContext, log: LogId) {
-        let Some(partition) = self.partitions.get_mut(&log) else { return };
-        let flushed = partition.log.flushed();
-
-        if let Some(copy) = partition.copy.as_mut().filter(|copy| copy.is_due(flushed)) {
-            *copy = LogCopy::Finishing;
-            self.lanes.store_and_wait(
-                step,
-                Deletion::CopiedAnew.of(log),
-                Completion::CopyFinished(log),
-            );
+    pub(crate) fn finish_copy(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        if !partition.copy.as_ref().is_some_and(|copy| copy.is_due(partition.log.flushed())) {
+            return;
         }
+
+        self.keep_outdated_tail(metadata, step, log);
+
+        let partition = self.partitions.get_mut(&log).expect("a partition that is here");
+        partition.copy = Some(LogCopy::Finishing);
+        self.lanes.store_and_wait(
+            step,
+            Deletion::CopiedAnew.of(log),
+            Completion::CopyFinished(log),
+        );
     }
 
     /// Returns whether a log may have records whose tombstones or markers other replicas have
@@ -179,11 +181,12 @@ impl Logs {
         }
     }
 
-    fn begin_copy(&mut self, step: &mut StepContext, log: LogId, why: &str) {
+    fn begin_copy(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId, why: &str) {
         let partition = &self.partitions[&log];
         let start = partition.log.start();
         // The disk has nothing to keep yet, or it is still busy with the previous copy.
         if partition.log.flushed() <= start || partition.copy.is_some() {
+            self.keep_uncompared_log(metadata, step, log);
             return apply_truncation::restart_follower(self, step, log, start, why);
         }
 

@@ -151,6 +151,8 @@ pub(crate) fn take_role(
     staying_replicas::check_if_staying(logs, metadata, step.now.mono, log, state);
 
     let Some(partition) = logs.partitions.get_mut(&log) else { return };
+    partition.successors = log_removal::successors(metadata.image(), state, metadata.me());
+
     if partition.epoch >= state.leader_epoch {
         if let Role::Leads(leading) = &mut partition.role {
             if leading.reassigned(&state.replicas) {

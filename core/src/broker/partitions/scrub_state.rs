@@ -1,12 +1,12 @@
 //! How far the scrubber has come, and which logs it must read first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{LogId, Offset};
+use crate::ids::{BrokerId, LogId, Offset};
 use crate::time::{Instant, Timestamp};
 
 /// The state of the scrubber.
@@ -21,9 +21,9 @@ pub(crate) struct Scrubber {
     pub(super) store_at: Instant,
     /// The offsets that are read at once, since something waits for that.
     pub(super) urgent: BTreeMap<LogId, Range<Offset>>,
-    /// The logs that stay while their replication factor is lowered. Those that are not urgent any
-    /// more have been read.
-    pub(super) staying: BTreeSet<LogId>,
+    /// The logs that stay while their replication factor is lowered, each with the replicas that are
+    /// to be removed. Those that are not urgent any more have been read.
+    pub(super) staying: BTreeMap<LogId, Vec<BrokerId>>,
     /// The urgent logs that could not be read, and when each is tried again.
     pub(super) postponed: BTreeMap<LogId, Instant>,
     /// The reads that have failed in a row, without a sign of damage.

@@ -111,7 +111,7 @@ pub(crate) fn piece_read(
     };
 
     // A replica that is to stay must be read completely, so only the pass skips a segment of it.
-    let is_postponed = is_unread && logs.scrubber.staying.contains(&log);
+    let is_postponed = is_unread && logs.scrubber.staying.contains_key(&log);
     let scrubber = &mut logs.scrubber;
     let of_pass = scrubber.position.at.as_mut().filter(|(at, _)| *at == log).map(|(_, left)| left);
     let urgent = scrubber.urgent.get_mut(&log).filter(|_| !is_postponed);

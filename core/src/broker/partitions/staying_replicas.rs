@@ -13,7 +13,8 @@ use crate::ids::LogId;
 use crate::peer::message::ToController;
 use crate::time::Instant;
 
-/// Has a log read if its partition has begun to wait for that.
+/// Has a log read if its partition has begun to wait for that. An earlier reading does not count
+/// for other replicas to remove: it may be long ago.
 pub(crate) fn check_if_staying(
     logs: &mut Logs,
     metadata: &Metadata,
@@ -26,7 +27,8 @@ pub(crate) fn check_if_staying(
     if !state.is_lowering_factor() || !state.isr.contains(&me) || state.removing.contains(&me) {
         logs.scrubber.staying.remove(&log);
     } else if let Some(replica) = logs.partitions.get(&log)
-        && logs.scrubber.staying.insert(log)
+        && logs.scrubber.staying.insert(log, state.removing.clone()).as_ref()
+            != Some(&state.removing)
     {
         logs.scrubber.check(now, log, replica.log.start()..replica.log.end());
     }
@@ -48,7 +50,7 @@ pub(crate) fn report_intact(
         |log: &&LogId| !logs.scrubber.urgent.contains_key(log) && logs.seems_intact(**log);
     let with_epoch = |log: &LogId| Some((*log, metadata.image().partition(*log)?.partition_epoch));
     let intact: Vec<_> =
-        logs.scrubber.staying.iter().filter(is_intact).filter_map(with_epoch).collect();
+        logs.scrubber.staying.keys().filter(is_intact).filter_map(with_epoch).collect();
 
     for some in intact.chunks(metadata.bounds().reports_at_once) {
         to_controller::send(

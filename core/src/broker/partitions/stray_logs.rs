@@ -8,6 +8,7 @@ use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::log_removal::{self, Contents, Doubt, Proof};
 use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
+use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::RecoveredLog;
@@ -71,7 +72,13 @@ fn prove_unneeded(
     }
 
     let last_epoch = found.epochs.last().filter(|_| found.start < found.end).map(|it| it.epoch);
-    let contents = Contents { last_epoch, compared_in: None, is_offline: found.damage.is_some() };
+    let contents = Contents {
+        last_epoch,
+        compared_in: None,
+        is_offline: found.damage.is_some(),
+        // A broker that was away cannot tell a move from a lowered replication factor.
+        successors: (metadata_log.level_at_start() < FeatureLevel::SAFEGUARDS).then(Vec::new),
+    };
     contents.prove_reassigned(image, found.log)
 }
 

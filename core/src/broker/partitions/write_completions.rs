@@ -160,7 +160,7 @@ fn flushed(parts: &mut Parts, step: &mut StepContext, append: Append) {
         Role::Follows(following) => {
             parts.replication.followed_changed(following.leader(), append.log);
             follower_log::follow_marks(&mut parts.logs, step, append.log);
-            parts.logs.finish_copy(step, append.log);
+            parts.logs.finish_copy(&parts.metadata, step, append.log);
         }
         Role::Idle => {}
     }

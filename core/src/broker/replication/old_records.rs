@@ -104,7 +104,10 @@ fn usable_old_log<'a>(metadata: &Metadata, logs: &'a Logs, log: LogId) -> Option
     let image = metadata.image();
     let is_superseded =
         image.unclean_election(log).is_some_and(|elected| elected > OffsetAndEpoch::of(old).epoch);
-    let is_compacted = old.compacted_below() >= image.compaction_watermark(log);
+
+    // Tombstones are removed only below the watermark.
+    let is_compacted =
+        old.compacted_below().max(partition.log.end()) >= image.compaction_watermark(log);
 
     (is_compacted && !is_superseded).then_some(old)
 }

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use quipu_protocol::ids::LogId;
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::checksummed_file::remove_dir_if_there;
 use crate::files::names;
 use crate::files::recovery_point::RecoveryPoint;
-use crate::writer::outdated_log::{OUTDATED, keep_tails_aside, put_back};
+use crate::writer::outdated_log::{OUTDATED, put_back};
 
 /// The directory of an outdated log that a start has found.
 pub(crate) struct OutdatedDir {
@@ -32,12 +31,12 @@ impl OutdatedDir {
         })
     }
 
-    /// Returns the name under which its truncated tails are kept.
+    /// Returns the name under which it is set aside.
     pub(crate) fn aside_name(&self) -> String {
         names::aside_dir(&self.own_name, self.number)
     }
 
-    /// Puts the outdated log back in the place of its copy, or removes it if the copy was finished.
+    /// Puts the outdated log back in the place of its copy, or sets it aside if the copy was finished.
     /// `logs` has the directories of all logs.
     pub(crate) fn recover<D: Disk>(
         self,
@@ -51,9 +50,8 @@ impl OutdatedDir {
 
         let is_named = point.logs.iter().any(|log| log.dir == self.name);
         if !is_named && self.number <= point.removals {
-            if !keep_tails_aside(disk, &self.name, &self.aside_name())? {
-                remove_dir_if_there(disk, &self.name)?;
-            }
+            // Whether its tail had found no room was known only in memory.
+            disk.rename(&self.name, &self.aside_name())?;
             return disk.sync(&[], &[""]);
         }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use quipu_protocol::ids::{LogId, Offset};
 
@@ -16,11 +17,12 @@ use crate::files::truncated_tails::{self, FileRange};
 use crate::locks::read;
 use crate::ops::TailKind;
 use crate::segment::log_state::LogState;
+use crate::writer::log_writer::LogWriter;
 use crate::writer::store::Store;
 use crate::writer::truncate;
 
 /// Keeps these offsets of each log in a file, durably. Batches that are not written yet were
-/// never reported as stored.
+/// never reported as stored. [`LogId::outdated`] names the outdated log of a copy.
 pub(crate) fn save_diverged_tails<D: Disk>(
     store: &mut Store<D>,
     tails: BTreeMap<LogId, Range<Offset>>,
@@ -31,8 +33,7 @@ pub(crate) fn save_diverged_tails<D: Disk>(
     store.sync_round()?;
 
     for (log, offsets) in tails {
-        let writer = store.writer(log);
-        let state = read(&writer.state).clone();
+        let (writer, state) = writer_and_state(store, log);
         writer.unsaved_tail = None;
         if state.offline.is_some()
             || writer.pending_reset.is_some()
@@ -56,7 +57,7 @@ pub(crate) fn save_diverged_tails<D: Disk>(
 
                 // A broker needs its metadata to free space.
                 let must_wait = error.is_shortage() && log != LogId::METADATA;
-                store.writer(log).unsaved_tail = must_wait.then_some(offsets);
+                writer_and_state(store, log).0.unsaved_tail = must_wait.then_some(offsets);
             }
             Err(error) => return Err(error.into()),
         }
@@ -85,6 +86,23 @@ pub(crate) fn save_unsaved_tails<D: Disk>(
     let tails: BTreeMap<LogId, Range<Offset>> = unsaved.collect();
 
     if tails.is_empty() { Ok(()) } else { save_diverged_tails(store, tails) }
+}
+
+/// Returns the writer of a log or of an outdated log, and a state that names its present directory.
+fn writer_and_state<D: Disk>(store: &mut Store<D>, log: LogId) -> (&mut LogWriter, LogState) {
+    let copy = log.outdated();
+    let (writer, dir) = if store.outdated.contains_key(&copy) {
+        let old = store.outdated.get_mut(&copy).expect("looked at just now");
+        let dir = old.outdated_dir().into();
+        (&mut old.writer, dir)
+    } else {
+        let writer = store.writer(log);
+        let dir = Arc::clone(&read(&writer.state).dir);
+        (writer, dir)
+    };
+
+    let state = LogState { dir, ..read(&writer.state).clone() };
+    (writer, state)
 }
 
 /// Returns the bytes of a log from an offset on.

@@ -242,6 +242,9 @@ impl<D: Disk> Store<D> {
                 Ok(())
             }
             StoreOp::BeginCopy { log } => self.begin_copy(log),
+            StoreOp::KeepOutdatedTail { log, from, to } => {
+                save_diverged_tails(self, [(log.outdated(), from..to)].into())
+            }
             StoreOp::FinishCopy { log } => self.finish_copy(log),
             StoreOp::AbandonCopy { log } => self.abandon_copy(log),
             StoreOp::Remove { log } | StoreOp::Vacate { log } => self.remove(log),

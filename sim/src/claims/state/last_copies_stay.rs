@@ -10,7 +10,6 @@ use std::sync::Arc;
 use memchr::memmem;
 use quipu_client::TopicPartition;
 use quipu_core::broker::interface::{Effect, Input, Note, Request};
-use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::cluster::image::Topic;
 use quipu_core::cluster::topic_names::SHARE_STATE;
 use quipu_core::ids::LogId;
@@ -38,8 +37,6 @@ pub(crate) struct LastCopiesStay {
     logs: BTreeMap<LogId, Ledger>,
     /// The offset below which DeleteRecords requests asked to remove the records of each partition.
     asked: BTreeMap<(String, i32), i64>,
-    /// Whether a fault has destroyed any data.
-    has_met_fault: bool,
 }
 
 /// The batches of a partition, by their hashes.
@@ -159,13 +156,6 @@ impl LastCopiesStay {
                     self.release(*log, |batch| batch.base < with.end.0);
                 }
             }
-            // Earlier releases lower a factor without a look at the replicas that stay.
-            Effect::Store { op: StoreOp::Remove { log }, .. }
-                if self.has_met_fault
-                    && scene.broker.image().level() < FeatureLevel::SAFEGUARDS =>
-            {
-                self.release(*log, |_| true);
-            }
             Effect::Note(Note::Committed { log, high }) if scene.broker.leads(*log) => {
                 let Some((ledger, model)) = self.logs.get_mut(log).zip(before.logs.get(log)) else {
                     return;
@@ -217,8 +207,6 @@ impl LastCopiesStay {
         disks: &[SimDisk],
         stays: impl Fn(LogId, usize) -> bool,
     ) {
-        self.has_met_fault = true;
-
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
         let before = Vec::from_iter(before);

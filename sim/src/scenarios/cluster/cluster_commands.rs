@@ -16,6 +16,7 @@
 //! | `damage-snapshot 1` | flips a bit in the newest metadata snapshot of a broker that is down, or flips it back |
 //! | `copy-disk 1` | copies what is durable on a disk |
 //! | `older-disk 1` | replaces the disk of a broker that is down by that copy |
+//! | `let-go t` | tells the claims that the faults which follow may cost committed records of `t` |
 //! | `fill 1 room=200`, `make-room 1` | leaves a disk room for so many more bytes, or for everything |
 //! | `pass 500`, `pass 500 at=2,3` | lets so many ms pass, on all clocks or on these |
 //! | `absent 1 at=2,3` | tells brokers that nobody listens at the address of broker 1 |
@@ -177,6 +178,7 @@ impl Cluster {
                 }
                 self.call(arguments, requests::elect(arguments));
             }
+            "let-go" => self.let_go(arguments),
             "reassign" => self.call(arguments, requests::reassign(arguments)),
             "txn" => self.call(arguments, requests::transaction(arguments)),
             "produce" => {
