@@ -147,7 +147,12 @@ impl<'a> Comparison<'a> {
         }
 
         let Some(best) = self.best() else { return Verdict::Nobody };
-        let checkpoint = self.candidates().filter_map(|(_, report)| report.checkpoint).max();
+
+        // An offline log may have lost what it had at its checkpoint.
+        let vouching = self.candidates().filter(|(_, report)| {
+            report.condition != Condition::Offline || self.reports[&best].contains(report)
+        });
+        let checkpoint = vouching.filter_map(|(_, report)| report.checkpoint).max();
         let is_awaited =
             |broker: &BrokerId| !self.reports.contains_key(broker) && may_have(*broker, checkpoint);
         let absent: Vec<BrokerId> =

@@ -92,6 +92,20 @@ fn replicas_that_left_before_the_checkpoint_are_not_awaited() {
 }
 
 #[test]
+fn checkpoint_of_a_longer_offline_log_dismisses_no_replica() {
+    let state = leaderless(&[1, 2]);
+    let verdict_with_offline_end = |end| {
+        let early = LogReport { checkpoint: None, ..plain(Truncated, 5) };
+        let reports = [(1, early), (2, plain(Offline, end))];
+
+        comparison(&state, &reports).verdict(|_, since| since != Some(CHECKPOINT))
+    };
+
+    assert_eq!(verdict_with_offline_end(5), elect(1));
+    assert_eq!(verdict_with_offline_end(7), Verdict::Doubtful(BrokerId(1), ids(&[3])));
+}
+
+#[test]
 fn damaged_tail_beyond_the_only_whole_log_waits_for_the_absent_replica() {
     let whole_to =
         |end| verdict(&[1, 2, 3], &[(1, plain(Damaged(Offset(9)), 5)), (2, plain(Crashed, end))]);
