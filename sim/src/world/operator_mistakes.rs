@@ -168,9 +168,15 @@ impl World {
             self.stop(only, 100);
         }
 
-        // The first leader has lost its disk before it committed anything.
+        // The first leader has lost its metadata before it committed anything.
         if self.watch.metadata.end() == 0 && !std::mem::replace(&mut self.has_begun_anew, true) {
             self.strike_all(false, 100);
+
+            for server in 0..self.servers.len() {
+                if self.has_vital_damage[server] {
+                    self.wipe(server);
+                }
+            }
         }
     }
 

@@ -62,9 +62,9 @@ fn why_no_cluster_forms(metadata_log: &MetadataLog) -> Option<String> {
     let quorum = metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?;
 
     (quorum.must_not_form() && quorum.voters().nodes().count() > 1).then(|| {
-        "this broker has no metadata, and forms no new cluster, because another one has belonged \
-         to a cluster. Start the voters that have its metadata. If no disk has it any more, restart \
-         all brokers"
+        "this broker has no metadata, and forms no new cluster, because a broker has belonged to \
+         one. Start the voters that have its metadata. If no disk has it any more, stop all brokers, \
+         move away the data directories of those that have lost their metadata, and start all again"
             .to_owned()
     })
 }
