@@ -2,7 +2,7 @@
 //! logs of partitions that it does not replicate.
 
 use quipu_client::TopicPartition;
-use quipu_core::ids::BrokerId;
+use quipu_core::ids::{BrokerId, LogId};
 
 use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;
@@ -43,9 +43,15 @@ impl ReplicaConvergence {
         let syncs_in = SYNCS_IN + throttled_for(cluster.plan);
         let is_late = now > cluster.whole_since() + syncs_in;
 
-        if let Some(lag) = out_of_sync(cluster.servers, cluster.history) {
+        if let Some((log, lag)) = out_of_sync(cluster.servers, cluster.history) {
+            // The scrubber may find old damage at any time. That replica is copied anew.
+            let is_repaired =
+                cluster.servers.iter().any(|it| cluster.watch.is_log_damaged(it.id, log));
+
             match self.synced_since {
-                Some(since) if since < cluster.whole_since() => self.synced_since = None,
+                Some(since) if since < cluster.whole_since() || is_repaired => {
+                    self.synced_since = None
+                }
                 Some(_) => {
                     let story = format!("all replicas were in sync, but are not any more: {lag}");
                     cluster.watch.check(REPLICAS_SYNC, Err(story));
@@ -80,9 +86,9 @@ pub(super) fn throttled_for(plan: &Plan) -> Moment {
     rates.min().map_or(0, |rate| CATCHES_UP * 1_000_000 / rate as Moment)
 }
 
-/// Describes a partition of which not all replicas are in sync, in the newest metadata of any
-/// broker.
-pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<String> {
+/// Returns a partition of which not all replicas are in sync, in the newest metadata of any broker,
+/// with a description.
+pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<(LogId, String)> {
     // A client may reassign a partition to a broker that was removed permanently. Such a
     // reassignment never ends.
     let is_retired =
@@ -96,7 +102,10 @@ pub(super) fn out_of_sync(servers: &Servers, history: &History) -> Option<String
         state.is_reassigning() || state.isr.len() < state.replicas.len() || state.leader.is_none()
     })?;
 
-    Some(format!("{}-{index} is {state:?}", topic.name))
+    Some((
+        LogId { topic: topic.id, partition: index },
+        format!("{}-{index} is {state:?}", topic.name),
+    ))
 }
 
 /// Describes a directory with a log that its broker does not replicate, if there is one.

@@ -1,7 +1,5 @@
 //! Rehearses restores, and checks the bucket at the end of a run: claims T3 to T8.
 
-use quipu_client::TopicPartition;
-use quipu_core::ids::LogId;
 use quipu_core::time::Timestamp;
 
 use super::event::Event;
@@ -96,15 +94,8 @@ impl BucketChecks<'_> {
             let manifest = manifest_ahead(&catalog.bucket, broker).filter(|_| is_single);
             manifest.or_else(|| forgotten_object(&catalog.bucket, broker))
         });
-        let is_stranded = |log: LogId| {
-            let topic = self.servers.newest().and_then(|it| it.image().topic_by_id(log.topic));
-            let partition = topic.map(|it| TopicPartition::new(it.name.as_str(), log.partition));
-
-            self.history.retired.is_some()
-                && partition.is_some_and(|it| self.history.impaired.contains(&it))
-        };
         let is_paused = |log| self.servers.newest().is_some_and(|it| it.is_cleanup_paused(log));
-        let leak = outcome::leak(catalog, is_stranded, is_paused);
+        let leak = outcome::leak(catalog, is_paused);
         let findings = [(CATCHES_UP, missing), (NO_LEAKS, leak)];
 
         let is_in_order = findings.iter().all(|(_, problem)| problem.is_none());

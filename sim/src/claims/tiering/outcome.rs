@@ -61,13 +61,9 @@ pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
     })
 }
 
-/// Describes an object that nobody needs. `is_stranded` tells whether a partition waits for a broker
-/// that is gone for good, and `is_paused` whether its cleanup waits for an operator.
-pub(crate) fn leak(
-    catalog: &Catalog,
-    is_stranded: impl Fn(LogId) -> bool,
-    is_paused: impl Fn(LogId) -> bool,
-) -> Option<String> {
+/// Describes an object that nobody needs. `is_paused` tells whether the cleanup of a partition waits
+/// for an operator.
+pub(crate) fn leak(catalog: &Catalog, is_paused: impl Fn(LogId) -> bool) -> Option<String> {
     let mut manifests = 0;
     let mut keys = catalog.bucket.keys().into_iter().rev().filter(|key| !key.starts_with(OWNERS));
 
@@ -77,9 +73,8 @@ pub(crate) fn leak(
             manifests > MANIFESTS
         }
         Some(Key::Segment(log, name)) => catalog.newest.log(log).is_none_or(|remote| {
-            // It may be the only copy of records that the partition has lost.
-            let is_beyond =
-                name.end > remote.end && (catalog.impaired.contains(&log) || is_stranded(log));
+            // It stays until other objects have its offsets. T3 judges whether those are due.
+            let is_beyond = name.end > remote.end;
             let is_held = name.end > remote.start && is_paused(log);
             let mut segments = remote.segments.after(remote.start.max(name.id.base));
 
