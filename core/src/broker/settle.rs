@@ -104,6 +104,9 @@ pub(crate) fn settle_queues(parts: &mut Parts, step: &mut StepContext) {
             parts.coordinators.topics_created(number, response);
         } else if parts.remote.has_work {
             remote::tasks::settle(parts, step);
+        } else if let Some(held) = parts.waiting.held.pop_front_if(|_| parts.logs.is_ready()) {
+            // These have waited for the start. By now, all metadata that has arrived is applied.
+            requests::receive(parts, step, held);
         } else {
             break;
         }

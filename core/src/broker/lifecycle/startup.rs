@@ -13,14 +13,13 @@ use crate::broker::partitions::{log_placement, scrubber};
 use crate::broker::partitions::{roles, stray_logs};
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
-use crate::broker::{metadata, periodic_tasks, requests};
+use crate::broker::{metadata, periodic_tasks};
 use crate::ids::{LeaderEpoch, LogId};
 use crate::log::Log;
 use crate::quorum::Quorum;
 use crate::storage::ops::RecoveredLog;
 
-/// Opens all partitions that the metadata assigns to this broker, and answers the requests that
-/// waited for the start.
+/// Opens all partitions that the metadata assigns to this broker.
 pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     let Parts { metadata, controller, waiting, replication, coordinators, .. } = parts;
 
@@ -55,10 +54,6 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     step.note(Note::Ready);
     for dir in parts.logs.dirs.online().map(|(dir, _)| dir).collect::<Vec<_>>() {
         parts.logs.watch_space(&parts.metadata, step, dir);
-    }
-
-    while let Some(held) = parts.waiting.held.pop_front() {
-        requests::receive(parts, step, held);
     }
 }
 
