@@ -127,6 +127,10 @@ pub trait GroupTopics: TopicView {
     fn can_commit(&self, _shard: i32) -> bool {
         true
     }
+    /// Returns whether the partition of a shard has other replicas, which may lead it by now.
+    fn is_replicated(&self, _shard: i32) -> bool {
+        false
+    }
 }
 
 /// A coordinator that stores its state in the partitions of a topic, one shard in each (Kafka's

@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 
 use super::coordinator_shard::Shard;
-use super::offsets::ByTopic;
+use super::offsets::{ByTopic, offset_removed};
+use super::state::Group;
+use crate::coordinator::CoordinatorRecord;
 use crate::wire::ErrorCode;
 use crate::wire::messages::offset_fetch::OffsetFetchRequestGroup;
 
@@ -39,4 +41,16 @@ pub(super) fn read<'a>(
 
     let newest = shard.offsets.of(id).map_or_else(Cow::default, Cow::Borrowed);
     OffsetRead { offsets: checked.map(|()| newest), must_wait: !is_settled }
+}
+
+/// Returns whether a read with `require_stable` must prove that this coordinator still leads. A
+/// transaction that begins at an older offset would process records twice. The generation fences
+/// such a transaction of a member, but nothing does in a group without members.
+pub(super) fn needs_barrier(shard: &Shard, group: &str) -> bool {
+    shard.groups.get(group).is_none_or(Group::is_empty)
+}
+
+/// Returns a record that changes nothing. Only the current leader can commit it.
+pub(super) fn barrier() -> CoordinatorRecord {
+    offset_removed("", "", -1)
 }

@@ -300,6 +300,7 @@ impl Groups {
         out: &mut Decision,
     ) {
         let mut after = BTreeSet::new();
+        let mut barriers = BTreeSet::new();
         let groups = request.groups.into_iter().map(|mut of_group| {
             let asked = offsets::asked(&mut of_group);
             let group_id = of_group.group_id.as_str();
@@ -309,7 +310,13 @@ impl Groups {
                     origin.topics.can_commit(shard)
                 });
 
-                after.extend(read.must_wait.then_some(shard));
+                let needs_barrier = request.require_stable
+                    && offset_reads::needs_barrier(state, group_id)
+                    && origin.topics.is_replicated(shard)
+                    && origin.topics.can_commit(shard);
+
+                barriers.extend(needs_barrier.then_some(shard));
+                after.extend((read.must_wait || needs_barrier).then_some(shard));
                 Ok((state, read.offsets?))
             });
 
@@ -338,6 +345,7 @@ impl Groups {
         let groups = groups.collect();
         let answer = m::offset_fetch::OffsetFetchResponse { groups, ..Default::default() };
         let after = after.into_iter().collect();
+        out.records.extend(barriers.into_iter().map(|shard| (shard, offset_reads::barrier())));
         out.replies.push(Answer { to: origin.to, response: answer.into(), after });
     }
 

@@ -54,6 +54,13 @@ impl GroupTopics for TopicsFor<'_> {
         })
     }
 
+    fn is_replicated(&self, shard: i32) -> bool {
+        let log = self.metadata.shard_log(StateTopic::GroupOffsets, shard);
+        let state = log.and_then(|log| self.metadata.image().partition(log));
+
+        state.is_some_and(|state| state.replicas.len() > 1)
+    }
+
     fn is_in_rack(&self, partition: (TopicId, i32), rack: &str) -> bool {
         let (topic, partition) = partition;
         let image = self.metadata.image();

@@ -30,7 +30,7 @@ pub(crate) use delete::{InUse, delete, forget_missing, remove_all};
 pub(crate) use expiry::{Since, expire};
 pub(crate) use fetch::{asked, fetched, hide_unstable, refused};
 use pending::PendingOffsets;
-pub(crate) use records::{Committed, read_committed};
+pub(crate) use records::{Committed, offset_removed, read_committed};
 pub(crate) use txn_commit::{as_commit, as_txn_response};
 
 /// The committed offsets of one group by topic and partition.
