@@ -118,7 +118,8 @@ impl CopyPace {
             |piece: &mut Piece| piece.log == log && piece.end.is_some_and(|end| end <= flushed);
         let Some(piece) = self.in_flight.take_if(has_arrived) else { return };
 
-        let took = now.since(piece.begun_at);
+        // A disk that was stalled for an hour must not cause a pause of two.
+        let took = now.since(piece.begun_at).min(TIMEOUT);
         let pause = (took * PAUSE_TIMES).max(SHORTEST_PAUSE);
         self.paused_until = if self.urgent_bytes > 0 { now } else { now + pause };
 
@@ -191,6 +192,18 @@ mod tests {
             assert!(longest < Duration::from_millis(20), "{bytes_per_ms}: {longest:?}");
             assert!(lag - left > 30_000 * bytes_per_ms / 25, "{bytes_per_ms}: {left}");
         }
+    }
+
+    #[test]
+    fn pause_after_a_stalled_disk_is_short() {
+        let mut pace = CopyPace::new();
+        let late = Instant(1).after_ms(3_600_000);
+
+        pace.begin(Instant(1), LogId::METADATA, 1 << 30);
+        pace.sent(|_| Some(Offset(1)));
+        pace.flushed(late, LogId::METADATA, Offset(1));
+
+        assert!(pace.turn(late + TIMEOUT * PAUSE_TIMES).is_ok());
     }
 
     #[test]
