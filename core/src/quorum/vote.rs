@@ -85,11 +85,12 @@ impl Quorum {
     }
 
     /// Asks all voters and the configured nodes for the leader. Each answers with the leader that
-    /// it knows.
+    /// it knows. The previous leader is asked too: it may be a voter that this log does not have yet.
     fn ask_around(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         self.role = QuorumRole::Unattached { until: now + self.asks_after(), named: false };
         let me = self.config.me.id;
-        let listed = self.config.listed.iter().copied().filter(|id| *id != me);
+        let listed = self.config.listed.iter().copied().chain(self.election.leader);
+        let listed = listed.filter(|id| *id != me);
         let asked: BTreeSet<BrokerId> = self.voters.others(me).into_iter().chain(listed).collect();
         for node in asked {
             self.ask(node, QuorumRequest::Fetch(self.fetch(log)), out);
