@@ -48,7 +48,10 @@ impl Claim for LeadersHaveCommitted {
         }
         for (log, ..) in scene.broker.logs() {
             let id = log.id();
-            let leads = epoch_of(scene, id).filter(|_| scene.broker.leads(id));
+
+            // A broker that is stopping still reads the metadata, but changes no roles.
+            let is_leader = scene.broker.leads(id) && scene.broker.is_ready();
+            let leads = epoch_of(scene, id).filter(|_| is_leader);
             let before = match leads {
                 Some(epoch) => self.led[scene.server].insert(id, epoch),
                 None => self.led[scene.server].remove(&id),

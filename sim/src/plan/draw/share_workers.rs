@@ -3,6 +3,7 @@
 
 use super::pair;
 use crate::plan::fault::{Fault, FaultPlan};
+use crate::plan::mistake::Mistake;
 use crate::plan::{Deeds, Plan, ServerPlan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::share_worker::{DEAD_LETTER_TOPIC, ShareWorkerPlan};
@@ -59,7 +60,9 @@ impl Plan {
     /// and a group waits for as long as its letters are refused.
     pub(super) fn with_writable_dead_letters(mut self) -> Plan {
         let jump_ms = |fault: &FaultPlan| match fault.what {
-            Fault::Jump { by_ms, .. } => by_ms.abs(),
+            Fault::Jump { by_ms, .. } | Fault::Mistake(Mistake::WrongClock { by_ms, .. }) => {
+                by_ms.abs()
+            }
             _ => 0,
         };
         let apart_ms = CLOCKS_BEGIN_APART_MS + self.faults.iter().map(jump_ms).sum::<i64>();

@@ -147,7 +147,7 @@ impl Server {
 }
 
 /// The maximum length of a message that is printed as it is.
-const LONGEST_WORDS: usize = 300;
+const LONGEST_WORDS: usize = 2_000;
 
 /// Describes a message for the trace.
 fn words(message: &PeerMessage) -> String {
