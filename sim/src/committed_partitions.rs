@@ -34,7 +34,7 @@ pub struct CommittedPartition {
     /// The offset below which some broker has compacted the log.
     pub compacted: i64,
     /// The brokers whose disks were emptied since the runs that `state` speaks of.
-    emptied: BTreeSet<BrokerId>,
+    pub emptied: BTreeSet<BrokerId>,
 }
 
 impl CommittedPartition {
