@@ -272,12 +272,15 @@ impl<D: Disk> Store<D> {
                 Ok(())
             }
             StoreOp::Tidy { logs } => self.tidy(&logs, RunState::Running),
-            StoreOp::Checkpoint { clean } => {
-                let kept = if clean { self.final_checkpoint() } else { self.checkpoint() };
-                self.round.is_point_behind |= !matches!(kept, Ok(true));
-                kept.map(|_| ())
-            }
+            StoreOp::Checkpoint { clean } => self.execute_checkpoint(clean),
         }
+    }
+
+    fn execute_checkpoint(&mut self, is_final: bool) -> Result<(), StoreError> {
+        let kept = if is_final { self.final_checkpoint() } else { self.checkpoint() };
+
+        self.round.is_point_behind |= !matches!(kept, Ok(true));
+        kept.map(|_| ())
     }
 
     fn forget_crash(&mut self) -> Result<(), StoreError> {
