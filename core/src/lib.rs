@@ -20,7 +20,7 @@ pub mod share;
 pub mod transaction;
 
 use quipu_base::pattern;
-pub use quipu_base::{caller, config, security};
+pub use quipu_base::{caller, config, health, security};
 pub use quipu_protocol::{ids, mix, producer_state, quoted, record, time, wire};
 pub use quipu_storage as storage;
 pub use quipu_storage::disk;

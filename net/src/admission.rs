@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::record::check::Rules;
 
+use crate::connection_overrides;
 use crate::limits::Limits;
+use crate::rt::Spawner;
 
 /// The number of open connections, in total and per IP address.
 #[derive(Debug)]
@@ -15,13 +17,23 @@ pub(crate) struct Admission {
     limit: usize,
     limit_by_descriptors: usize,
     limit_per_ip: usize,
-    overrides: BTreeMap<IpAddr, usize>,
+    overrides_at_start: BTreeMap<IpAddr, usize>,
+}
+
+/// `max.connections.per.ip.overrides` as it was altered at run time.
+#[derive(Debug)]
+struct AlteredOverrides {
+    given: Vec<(String, u32)>,
+    by_address: BTreeMap<IpAddr, usize>,
 }
 
 #[derive(Debug, Default)]
 struct Counted {
     all: usize,
     by_ip: BTreeMap<IpAddr, usize>,
+    /// The connections that the total limit has refused lately.
+    refused: usize,
+    overrides: Option<AlteredOverrides>,
 }
 
 /// A permit for one connection. Dropping it frees the place.
@@ -49,7 +61,7 @@ impl Admission {
             limit: limits.connections,
             limit_by_descriptors: limits.connections_by_descriptors,
             limit_per_ip: limits.connections_per_ip,
-            overrides: limits.connections_per_ip_overrides.clone(),
+            overrides_at_start: limits.connections_per_ip_overrides.clone(),
         }
     }
 
@@ -64,13 +76,16 @@ impl Admission {
         let usual_per_ip =
             rules.max_connections_per_ip.map_or(self.limit_per_ip, |altered| altered as usize);
 
-        let mut counted = self.counted.lock().expect("no panic under this lock");
+        let mut counted = self.counted();
         if counted.all >= limit.min(self.limit_by_descriptors) {
+            counted.refused += 1;
             return Err(AdmissionError::Total(counted.all));
         }
 
         let from_ip = counted.by_ip.get(&ip).copied().unwrap_or(0);
-        let limit_per_ip = self.overrides.get(&ip).copied().unwrap_or(usual_per_ip);
+        let altered = counted.overrides.as_ref().map(|altered| &altered.by_address);
+        let overrides = altered.unwrap_or(&self.overrides_at_start);
+        let limit_per_ip = overrides.get(&ip).copied().unwrap_or(usual_per_ip);
         if from_ip >= limit_per_ip {
             return Err(AdmissionError::PerAddress(from_ip));
         }
@@ -79,11 +94,45 @@ impl Admission {
         counted.by_ip.insert(ip, from_ip + 1);
         Ok(Ticket { admission: Arc::clone(self), ip })
     }
+
+    /// Returns the number of connections that the total limit has refused since the last call.
+    pub(crate) fn take_refused(&self) -> usize {
+        std::mem::take(&mut self.counted().refused)
+    }
+
+    /// Applies the overrides in `rules`: addresses at once, and host names once they are looked up.
+    pub(crate) fn set_overrides(self: &Arc<Admission>, rules: &Rules, spawner: &Spawner) {
+        let mut counted = self.counted();
+        let given = rules.max_connections_per_ip_overrides.as_ref();
+        if counted.overrides.as_ref().map(|altered| &altered.given) == given {
+            return;
+        }
+
+        counted.overrides = given.map(|given| AlteredOverrides {
+            given: given.clone(),
+            by_address: connection_overrides::without_names(given),
+        });
+        let Some(given) = given.cloned() else { return };
+        let admission = Arc::clone(self);
+
+        spawner.spawn_blocking(move || {
+            let by_address = connection_overrides::by_address(&given);
+            let mut counted = admission.counted();
+
+            if let Some(altered) = counted.overrides.as_mut().filter(|it| it.given == given) {
+                altered.by_address = by_address;
+            }
+        });
+    }
+
+    fn counted(&self) -> MutexGuard<'_, Counted> {
+        self.counted.lock().expect("no panic under this lock")
+    }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let mut counted = self.admission.counted.lock().expect("no panic under this lock");
+        let mut counted = self.admission.counted();
         counted.all -= 1;
         let from_ip = counted.by_ip.get_mut(&self.ip).expect("an admitted connection is counted");
         *from_ip -= 1;

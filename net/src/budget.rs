@@ -1,8 +1,8 @@
 //! A budget of bytes that all connections share. A task that needs more bytes than are free waits,
 //! first come, first served.
 
-use std::future::Future;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::rt::Semaphore;
 
@@ -11,12 +11,32 @@ use crate::rt::Semaphore;
 pub(crate) struct Budget {
     free: Semaphore,
     all: usize,
+    /// The number of waiting tasks, by the bytes that each needs.
+    waiting: Mutex<BTreeMap<usize, usize>>,
+}
+
+/// The entry of a task among those that wait. Dropping it removes it.
+struct Waiting<'a> {
+    budget: &'a Budget,
+    bytes: usize,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut waiting = self.budget.waiting();
+        let count = waiting.get_mut(&self.bytes).expect("a waiting task is counted");
+
+        *count -= 1;
+        if *count == 0 {
+            waiting.remove(&self.bytes);
+        }
+    }
 }
 
 impl Budget {
     pub(crate) fn new(bytes: usize) -> Budget {
         let all = bytes.clamp(1, u32::MAX as usize);
-        Budget { free: Semaphore::new(all), all }
+        Budget { free: Semaphore::new(all), all, waiting: Mutex::default() }
     }
 
     /// Takes bytes if they are free now. A request for more than the whole budget takes the whole
@@ -30,14 +50,27 @@ impl Budget {
 
     /// Takes bytes as soon as they are free. If the future is dropped before it completes, nothing
     /// is taken.
-    pub(crate) fn take(&self, bytes: usize) -> impl Future<Output = usize> + Send + '_ {
-        let bytes = bytes.min(self.all);
-        async move {
-            let permit =
-                self.free.acquire_many(bytes as u32).await.expect("the semaphore is never closed");
-            permit.forget();
-            bytes
+    pub(crate) async fn take(&self, bytes: usize) -> usize {
+        if let Some(taken) = self.try_take(bytes) {
+            return taken;
         }
+
+        let bytes = bytes.min(self.all);
+        *self.waiting().entry(bytes).or_default() += 1;
+        let _waiting = Waiting { budget: self, bytes };
+
+        let permit = self.free.acquire_many(bytes as u32).await;
+        permit.expect("the semaphore is never closed").forget();
+        bytes
+    }
+
+    /// Returns the most bytes that a task waits for, if one does.
+    pub(crate) fn largest_wait(&self) -> Option<usize> {
+        self.waiting().last_key_value().map(|(bytes, _)| *bytes)
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<usize, usize>> {
+        self.waiting.lock().expect("no panic under this lock")
     }
 
     /// Gives back bytes that were taken.
@@ -76,6 +109,12 @@ impl Taken {
     pub(crate) async fn from(budget: &Arc<Budget>, bytes: usize) -> Taken {
         let bytes = budget.take(bytes).await;
         Taken { budget: Arc::clone(budget), bytes }
+    }
+
+    /// Gives back all but `bytes`.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        self.budget.give(self.bytes.saturating_sub(bytes));
+        self.bytes = self.bytes.min(bytes);
     }
 }
 

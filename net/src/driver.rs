@@ -236,6 +236,7 @@ impl Driver {
                 }
                 Effect::Placed { log, dir } => self.shell.reader.place(log, dir),
                 Effect::Rules(rules) => {
+                    self.shell.admission.set_overrides(&rules, &self.shell.spawner);
                     *self.rules.write().expect("no panic under this lock") = rules
                 }
                 Effect::Quotas(quotas, window) => self.shell.quotas.set(quotas, window),

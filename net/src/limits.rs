@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use quipu_core::config::BrokerConfig;
 
+use crate::connection_overrides;
+
 /// Limits on what the shell accepts from clients, per client and in total. Kafka's name of a config
 /// is in parentheses.
 #[derive(Clone, Debug)]
@@ -22,7 +24,7 @@ pub struct Limits {
     /// The size of the largest request accepted, in bytes, without its length prefix
     /// (`socket.request.max.bytes`).
     pub request_bytes: usize,
-    /// The size of the largest request other than Produce, in bytes. No other request needs more.
+    /// The size of the largest request other than Produce, JoinGroup and SyncGroup, in bytes.
     pub other_request_bytes: usize,
     /// The same, before any request was decoded on the connection.
     pub first_request_bytes: usize,
@@ -40,7 +42,8 @@ pub struct Limits {
     pub read_ahead: Duration,
     /// The most requests of one connection in progress.
     pub requests_in_flight: usize,
-    /// The most fetches of one connection in progress. Their responses hold memory.
+    /// No effect.
+    #[deprecated(note = "a connection has one fetch in progress")]
     pub fetches_in_flight: usize,
     /// The bytes of the requests of one connection in progress. A single larger request is still
     /// accepted, alone.
@@ -50,12 +53,13 @@ pub struct Limits {
     /// The longest time that a connection may be idle with no request in progress
     /// (`connections.max.idle.ms`).
     pub idle: Duration,
-    /// The longest time that a request that is arriving may make no progress.
+    /// The longest time that a request that is arriving may make no progress. A client whose request
+    /// takes longer than this is slow, and is disconnected if others need what it holds.
     pub stalled_request: Duration,
-    /// The lowest average rate at which a request must arrive, in bytes per second. It applies once
-    /// `stalled_request` has passed since the request began.
+    /// No effect.
+    #[deprecated(note = "a request may take any time while it makes progress")]
     pub slowest_request: usize,
-    /// The longest time that a response may wait for a client that does not read.
+    /// The time after which a client that has not read a response is slow.
     pub stalled_answer: Duration,
     /// The most memory that the process may use, in bytes. New partitions that would not fit are
     /// refused.
@@ -66,14 +70,15 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 impl Default for Limits {
+    #[expect(deprecated, reason = "all fields need a value")]
     fn default() -> Limits {
         Limits {
             connections: 10_000,
             connections_by_descriptors: usize::MAX,
-            connections_per_ip: 1_000,
+            connections_per_ip: usize::MAX,
             connections_per_ip_overrides: BTreeMap::new(),
             request_bytes: 100 * MIB,
-            other_request_bytes: 8 * MIB,
+            other_request_bytes: 16 * MIB,
             first_request_bytes: 512 * KIB,
             queued_bytes: 256 * MIB,
             unpacking_bytes: 256 * MIB,
@@ -102,12 +107,7 @@ impl Limits {
         Limits {
             connections: to_usize(set.connections),
             connections_per_ip: to_usize(set.connections_per_ip),
-            connections_per_ip_overrides: overrides
-                .iter()
-                .filter_map(|(ip, limit)| {
-                    Some((ip.parse::<IpAddr>().ok()?.to_canonical(), to_usize(*limit)))
-                })
-                .collect(),
+            connections_per_ip_overrides: connection_overrides::without_names(overrides),
             request_bytes: to_usize(set.request_bytes),
             queued_bytes: set
                 .queued_bytes
@@ -119,10 +119,13 @@ impl Limits {
         }
     }
 
-    /// Returns how long a request of that size may take to arrive.
-    pub(crate) fn arrival(&self, bytes: usize) -> Duration {
-        let seconds = bytes.checked_div(self.slowest_request).unwrap_or(0);
-        self.stalled_request.saturating_add(Duration::from_secs(seconds as u64))
+    /// Sets the memory of the process. No budget that lacks a config gets more than a quarter.
+    pub fn set_memory(&mut self, memory_bytes: Option<u64>) {
+        let quarter = memory_bytes.and_then(|bytes| usize::try_from(bytes / 4).ok());
+
+        self.memory_bytes = memory_bytes;
+        self.unpacking_bytes = self.unpacking_bytes.min(quarter.unwrap_or(usize::MAX));
+        self.answer_bytes = self.answer_bytes.min(quarter.unwrap_or(usize::MAX));
     }
 
     /// Returns the time between two checks of all connections for missed deadlines.

@@ -12,7 +12,7 @@ use quipu_core::caller::Client;
 use quipu_core::exchange::quota_charges::CONNECTION_WAIT;
 use quipu_core::ids::ConnId;
 
-use crate::admission::{Admission, Ticket};
+use crate::admission::Ticket;
 use crate::connection::close_reason::End;
 use crate::connection::login::{self, LoginError};
 use crate::connection::request_reader;
@@ -29,7 +29,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A listener for clients.
 pub(crate) struct ClientListener {
     pub(crate) driver: Arc<Driver>,
-    pub(crate) admission: Arc<Admission>,
     /// The source of connection ids, shared by all listeners.
     pub(crate) ids: Arc<AtomicU64>,
     pub(crate) listener: Listener,
@@ -63,7 +62,7 @@ impl ClientListener {
 
     fn admit(&self, read: ReadSide, write: WriteSide, peer: SocketAddr) {
         let shell = &self.driver.shell;
-        let ticket = match self.admission.admit(peer.ip(), &self.driver.rules()) {
+        let ticket = match shell.admission.admit(peer.ip(), &self.driver.rules()) {
             Ok(ticket) => ticket,
             Err(reason) => {
                 add(&shell.stats.connections_refused, 1);

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use quipu_core::broker::metrics::{ClientPush, PartitionMetrics, Summary};
 use quipu_core::group::{GroupCursor, GroupOffsets};
+use quipu_core::health::observations::Observations;
+use quipu_core::health::problem::Problem;
 use quipu_core::share::coordinator::ShareProgress;
 
 use crate::driver::Driver;
@@ -49,6 +51,16 @@ impl Monitor {
     /// Reads the figures of the machine as a whole.
     pub fn summary(&self) -> Summary {
         self.0.read(|broker| broker.summary())
+    }
+
+    /// Returns the problems that keep the broker from being ready.
+    pub fn readiness_problems(&self) -> Vec<Problem> {
+        self.0.read(|broker| broker.readiness_problems())
+    }
+
+    /// Returns the broker's status, and what it knows of the other brokers and of the quorum.
+    pub fn observations(&self) -> Observations {
+        self.0.read(|broker| broker.observations(self.0.shell.clock.now()))
     }
 
     /// Reads all partitions of the cluster, ordered by topic name and index.

@@ -17,7 +17,6 @@ use quipu_core::ids::BrokerId;
 use quipu_core::storage::log_dirs::{LogDirParts, LogDirs};
 use quipu_core::storage::ops::Recovered;
 
-use crate::admission::Admission;
 use crate::connection::close_reason::End;
 use crate::driver::Driver;
 use crate::lane::worker;
@@ -31,6 +30,7 @@ use crate::remote::storage::RemoteStorage;
 use crate::rt::{self, Either, Listener};
 use crate::security::Security;
 use crate::shell::Shell;
+use crate::slow_clients::{self, SlowClient};
 use crate::stats::Stats;
 
 /// The longest time that a stopping node waits for clients to get their responses after everything
@@ -262,25 +262,16 @@ impl Node {
         &mut self,
         listeners: Vec<BoundListener>,
     ) -> io::Result<Vec<ClientListener>> {
-        let admission = Arc::new(Admission::new(&self.driver.shell.limits));
         let ids = Arc::new(AtomicU64::new(1));
         let mut client_listeners = Vec::new();
 
         for BoundListener { listener, endpoint, security } in listeners {
             self.local.push(listener.local_addr()?);
             let driver = Arc::clone(&self.driver);
-            let admission = Arc::clone(&admission);
             let ids = Arc::clone(&ids);
             let advertised = (endpoint.host, endpoint.port);
 
-            client_listeners.push(ClientListener {
-                driver,
-                admission,
-                ids,
-                listener,
-                advertised,
-                security,
-            });
+            client_listeners.push(ClientListener { driver, ids, listener, advertised, security });
         }
 
         Ok(client_listeners)
@@ -299,6 +290,7 @@ impl Node {
             PeerEvent::Messages(messages) => {
                 driver.drive(messages.into_iter().map(|message| Input::Peer { from, message }));
             }
+            PeerEvent::Arriving(channel) => driver.drive([Input::Arriving { from, channel }]),
             PeerEvent::Absent => driver.drive([Input::Absent { broker: from }]),
             PeerEvent::Unlinked => driver.drive([Input::Unlinked { broker: from }]),
         };
@@ -443,12 +435,16 @@ async fn check_deadlines(driver: Arc<Driver>) {
                 let now = driver.shell.clock.mono();
                 driver.shell.downloads.drop_unused();
 
+                let mut slow = Vec::new();
                 for conn in driver.conns() {
                     conn.outbox().ahead.drop_stale(now, driver.shell.limits.read_ahead);
                     if let Some(end) = conn.overdue(now) {
                         conn.end(&end);
+                    } else if let Some(held) = conn.held_if_slow(now) {
+                        slow.push(SlowClient { conn, held });
                     }
                 }
+                slow_clients::make_room(&driver.shell, slow);
             }
         }
     }

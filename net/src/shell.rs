@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use crate::admission::Admission;
 use crate::any_cleaner::AnyCleaner;
 use crate::any_reader::AnyReader;
 use crate::budget::Budget;
@@ -24,6 +25,7 @@ pub(crate) struct Shell {
     pub(crate) stats: Arc<Stats>,
     pub(crate) clock: Clock,
     pub(crate) spawner: Spawner,
+    pub(crate) admission: Arc<Admission>,
     /// The budget for requests read and not yet answered.
     pub(crate) queued: Budget,
     /// The budget for memory to decompress batches while they are checked.
@@ -55,6 +57,7 @@ impl Shell {
             stats: Arc::default(),
             clock: Clock::start(),
             spawner: Spawner::current(),
+            admission: Arc::new(Admission::new(&limits)),
             queued: Budget::new(limits.queued_bytes),
             unpacking: Arc::new(Budget::new(limits.unpacking_bytes)),
             answers: Arc::new(Budget::new(limits.answer_bytes - ahead_bytes)),

@@ -8,9 +8,6 @@ use rustix::system::uname;
 
 use crate::endpoint::Endpoint;
 
-/// The addresses that clients use for `localhost`: some try one first, some the other.
-const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
-
 /// Returns the addresses to bind for an endpoint: all addresses of its host that belong to this
 /// machine. All get the same port, even if the system chooses it.
 pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
@@ -19,7 +16,7 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
     }
 
     let address = endpoint.bind_address();
-    let found = of_host(&endpoint.host, endpoint.port)
+    let found = names::all_addresses_of(&endpoint.host, endpoint.port)
         .map_err(|cause| ResolveError::Lookup { address: address.clone(), cause })?;
 
     let mut addresses: Vec<SocketAddr> = Vec::new();
@@ -45,17 +42,6 @@ pub(crate) fn of(endpoint: &Endpoint) -> Result<Vec<SocketAddr>, ResolveError> {
         addresses.iter_mut().for_each(|at| at.set_port(port));
     }
     Ok(addresses)
-}
-
-/// Returns all addresses of a host. `localhost` stands for both loopback addresses, whatever
-/// `/etc/hosts` says.
-pub(crate) fn of_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    let mut found = names::addresses_of(host, port)?;
-
-    if host.eq_ignore_ascii_case("localhost") {
-        found.extend(LOOPBACKS.map(|ip| SocketAddr::new(ip, port)));
-    }
-    Ok(found)
 }
 
 /// Returns the address that stands for all others: `::`, which includes those of IPv4, unless this
@@ -116,7 +102,8 @@ mod tests {
 
     #[test]
     fn localhost_resolves_to_all_loopback_addresses_with_one_port() {
-        let there = LOOPBACKS.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok());
+        let loopbacks = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+        let there = loopbacks.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok());
         let mut expected: Vec<IpAddr> = there.collect();
         for text in ["localhost:7", "LocalHost:0"] {
             let found = addresses(text);

@@ -1,6 +1,5 @@
 //! `quipu serve`: starts a broker with the given flags, and stops it cleanly.
 
-mod connection_overrides;
 mod error;
 mod log_dirs;
 mod starting;
@@ -199,9 +198,10 @@ fn node_options(
     let mut limits = Limits::of(&plan.config);
     limits.connections = limits.connections.min(descriptors.connections);
     limits.connections_by_descriptors = descriptors.connections;
-    limits.connections_per_ip_overrides =
-        connection_overrides::by_address(&plan.config.limits.connections_per_ip_overrides);
-    limits.memory_bytes = crate::memory_limit::find();
+    limits.connections_per_ip_overrides = quipu_net::connection_overrides::by_address(
+        &plan.config.limits.connections_per_ip_overrides,
+    );
+    limits.set_memory(crate::memory_limit::find());
 
     let listeners = plan
         .listeners

@@ -141,7 +141,8 @@ impl BrokerCoverage {
             | Input::Greeted { .. }
             | Input::Peer { .. }
             | Input::Absent { .. }
-            | Input::Unlinked { .. } => {}
+            | Input::Unlinked { .. }
+            | Input::Arriving { .. } => {}
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod client;
 mod descriptors;
+mod health_codes;
 mod net;
 mod own_process;
 mod port;

@@ -6,11 +6,11 @@ use crate::syntax::{Anchor, NamedPath};
 /// The modules of `core`, `core/base` and `core/protocol`, lowest floor first. Core re-exports the
 /// packages below it, so their modules are listed too.
 const FLOORS: &[&[&str]] = &[
-    &["ids", "mix", "pattern", "quoted", "time"],
+    &["ids", "mix", "pattern", "quoted", "text", "time"],
     &["caller", "record", "disk", "status", "topic_names"],
     &["producer_state", "config"],
     &["wire", "storage"],
-    &["log", "coordinator", "security", "balancer", "request"],
+    &["log", "coordinator", "security", "balancer", "health", "request"],
     &["replica", "cluster", "group", "share", "transaction", "sasl"],
     &["quorum"],
     &["peer", "restore"],

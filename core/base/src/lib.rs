@@ -9,11 +9,13 @@
 pub mod balancer;
 pub mod caller;
 pub mod config;
+pub mod health;
 pub mod pattern;
 pub mod request;
 pub mod sasl;
 pub mod security;
 pub mod status;
+pub mod text;
 pub mod topic_names;
 
 use quipu_protocol::{ids, quoted, record, time, wire};

@@ -16,9 +16,8 @@ pub struct Bounds {
     pub replay_bytes: usize,
     /// The most bytes of the metadata log in one answer to another node of the quorum.
     pub metadata_fetch_bytes: usize,
-    /// The most bytes that one partition of a fetch response takes from disk. That much stays in
-    /// the processor's cache while it is read, checked and sent, and a consumer that is far behind
-    /// fetches again at once.
+    /// The bytes of a fetch response that each partition on disk gets, before any of them gets
+    /// more.
     pub fetch_from_disk_bytes: usize,
     /// The bytes that may wait for the disk. Beyond that, clients wait.
     pub disk_backlog_bytes: usize,

@@ -12,6 +12,7 @@ use crate::ids::{
     WriteSequence,
 };
 use crate::peer::handshake::PeerIdentity;
+use crate::peer::message::Channel;
 use crate::peer::message::PeerMessage;
 use crate::quorum::conflict::Conflict;
 use crate::record::Batch;
@@ -147,6 +148,14 @@ pub enum Input {
     Unlinked {
         /// The broker.
         broker: BrokerId,
+    },
+    /// A message of another broker takes long, and its bytes keep arriving. Timeouts for it begin
+    /// anew.
+    Arriving {
+        /// The broker.
+        from: BrokerId,
+        /// The connection.
+        channel: Channel,
     },
     /// The moment that `next_wake` returned has come.
     Wake,

@@ -95,6 +95,12 @@ pub struct PartitionMetrics {
     pub replicas: usize,
     /// The number of in-sync replicas.
     pub in_sync: usize,
+    /// The brokers with a replica, also those that a reassignment adds.
+    pub replica_ids: Vec<BrokerId>,
+    /// Those in sync.
+    pub isr_ids: Vec<BrokerId>,
+    /// Those that a reassignment adds.
+    pub adding_ids: Vec<BrokerId>,
     /// The replica on this broker.
     pub local: Option<ReplicaMetrics>,
 }
@@ -285,6 +291,9 @@ impl Broker {
             has_preferred_leader: state.leader.as_ref() == state.replicas.first(),
             replicas: state.replicas.len() - state.adding.len(),
             in_sync: state.isr.len(),
+            replica_ids: state.replicas.clone(),
+            isr_ids: state.isr.clone(),
+            adding_ids: state.adding.clone(),
             local: replica.map(|replica| ReplicaMetrics {
                 start: catalog.log_start(&replica.log),
                 remote: catalog.log(replica.log.id()).map(|it| RemoteMetrics::of(it, &replica.log)),

@@ -18,6 +18,8 @@ mod loggers;
 mod metadata;
 mod metadata_log;
 pub mod metrics;
+pub mod observations;
+mod own_status;
 mod partitions;
 mod parts;
 mod peers;
@@ -132,6 +134,9 @@ impl Broker {
             Input::Peer { from, message } => peers::messages::receive(parts, step, from, message),
             Input::Absent { broker } => peers::messages::absent(parts, step, broker),
             Input::Unlinked { broker } => peers::messages::peer_link_broken(parts, step, broker),
+            Input::Arriving { from, channel } => {
+                peers::messages::arriving(parts, step, from, channel)
+            }
 
             Input::Stored { lane, result } => write_completions::stored(parts, step, lane, result),
             Input::Loaded { load, result } => read_completions::loaded(parts, step, load, result),

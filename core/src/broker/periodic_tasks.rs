@@ -159,7 +159,7 @@ fn run(parts: &mut Parts, step: &mut StepContext, task: PeriodicTask) -> bool {
 
     let more = slice.len() == at_once;
     if task == PeriodicTask::UsageReport {
-        usage_reports::report(metadata_log, logs, step, &slice, !more);
+        usage_reports::report(metadata, metadata_log, logs, step, &slice, !more);
     }
 
     if let Some(last) = slice.last().filter(|_| more) {

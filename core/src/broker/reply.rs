@@ -28,7 +28,7 @@ pub(crate) fn reply(
             metadata.add_hints(&step.replies().leader_hints, caller.conn, &mut response);
             step.emit(Effect::Reply { to: caller, response });
         }
-        ReplyTo::Forwarded(number) => return_forwarded(step, number, &response),
+        ReplyTo::Forwarded(number) => return_forwarded(metadata, step, number, &response),
         ReplyTo::Broker(number) => {
             // To the sender, a response that cannot be encoded is lost.
             let frame = frames::encode(&response, frames::version(response.key())).ok();
@@ -43,11 +43,17 @@ pub(crate) fn reply(
 }
 
 /// Sends a response to the broker that has forwarded the request.
-fn return_forwarded(step: &mut StepContext, number: u64, response: &Response) {
+fn return_forwarded(metadata: &Metadata, step: &mut StepContext, number: u64, response: &Response) {
     // If this broker has resigned meanwhile, the next active controller gets the request.
     let Some(sender) = step.replies().take_forwarder(number) else { return };
 
     let outcome = match frames::encode(response, frames::newest(response.key())) {
+        Ok(frame) if frame.len() > frames::largest_forwarded(metadata.image().level()) => {
+            ForwardOutcome::Unanswerable(format!(
+                "its answer has {} bytes; the request may be carried out, but ask for less at once",
+                frame.len()
+            ))
+        }
         Ok(frame) => ForwardOutcome::Answer(frame),
         Err(why) => ForwardOutcome::Unanswerable(format!("its answer has no frame: {why}")),
     };

@@ -7,7 +7,7 @@ use crate::broker::controller::mutation_quota;
 use crate::broker::dispatch::dispatch;
 use crate::broker::interface::Request;
 use crate::broker::lifecycle::phase::Phase;
-use crate::broker::lifecycle::self_fencing;
+use crate::broker::lifecycle::{cut_off, self_fencing};
 use crate::broker::metadata::cordon_checks;
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwarding;
@@ -110,15 +110,10 @@ pub(crate) fn answer_delayed_metadata(parts: &mut Parts, step: &mut StepContext)
 /// Answers a client request now, unless the broker is still starting, or is stopping or dead.
 #[inline]
 fn serve(parts: &mut Parts, step: &mut StepContext, held: HeldRequest) {
-    if self_fencing::turns_away(
-        &parts.metadata,
-        &parts.controller,
-        &parts.lifecycle,
-        &parts.logs,
-        step,
-        held.to,
-        &held.request,
-    ) {
+    let Parts { lifecycle, logs, .. } = parts;
+    if self_fencing::turns_away(lifecycle, logs, step, held.to, &held.request)
+        || cut_off::sends_away(lifecycle, logs, step, held.to, &held.request)
+    {
         return;
     }
 

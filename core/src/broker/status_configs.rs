@@ -1,17 +1,17 @@
-//! What only a broker knows about itself, shown among its configs: its clock, its disk, its damaged
-//! logs, its voters, its history and its traffic.
+//! What only a broker knows about itself, shown among its configs: its typed status, the views of it
+//! that earlier tools read, its history and its traffic.
+
+use std::collections::BTreeSet;
 
 use crate::broker::history::History;
-use crate::broker::lifecycle::state::Lifecycle;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::partitions::logs::Logs;
-use crate::broker::partitions::{kept_records, offline_dirs, scrubber};
-use crate::broker::remote::state::Remote;
-use crate::cluster::balancer::state::Exclusion;
+use crate::broker::own_status;
+use crate::broker::parts::Parts;
 use crate::config::{ConfigEntry, Kind, Source};
 use crate::group::HISTORY;
-use crate::ids::BrokerId;
+use crate::health::code::Code;
+use crate::health::problem::Problem;
+use crate::health::status::{BrokerStatus, STATUS};
+use crate::time::Instant;
 
 pub use quipu_base::status::TRAFFIC;
 
@@ -111,101 +111,112 @@ const HISTORY_DOC: &str =
 const TRAFFIC_DOC: &str =
     "Bytes from and to clients, and durations of produce requests, since the start. Not a setting.";
 
-/// Returns those of the `names` that are shown only to a request that names them.
-pub(crate) fn named_entries(
-    metadata: &Metadata,
-    logs: &Logs,
+const STATUS_DOC: &str =
+    "The typed status of this broker, for `quipu cluster health`. Not a setting.";
+
+/// Returns the status values of this broker. Some are shown only if they are among the `names` that
+/// a request has.
+pub(crate) fn entries(
+    parts: &Parts,
     history: &History,
+    now: Instant,
     names: &[String],
 ) -> Vec<ConfigEntry> {
+    let status = own_status::status(parts, now);
     let is_named = |name: &str| names.iter().any(|named| named == name);
-    let mut entries = Vec::new();
+    let mut entries = always_shown(parts, &status);
+
+    entries.extend(shown_by_name(&status).into_iter().filter(|entry| is_named(entry.name)));
+    if is_named(STATUS) {
+        let values = status.encode().into_iter();
+        entries.extend(values.map(|value| entry(STATUS, Kind::String, value, STATUS_DOC)));
+    }
 
     if is_named(HISTORY) {
         let lines = history.events().map(|event| format!("{event}\n")).collect();
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
     }
-    if is_named(UNCLAIMED) {
-        let paths = kept_records::unclaimed_logs(logs, metadata.image()).join("\n");
-        entries.push(entry(UNCLAIMED, Kind::String, paths, UNCLAIMED_DOC));
-    }
-    if is_named(SET_ASIDE) {
-        let paths = kept_records::other_kept(logs, metadata.image()).join("\n");
-        entries.push(entry(SET_ASIDE, Kind::String, paths, SET_ASIDE_DOC));
-    }
-    if is_named(DIFFERENCES) {
-        let lines = metadata.image().setting_differences().join("\n");
-        entries.push(entry(DIFFERENCES, Kind::String, lines, DIFFERENCES_DOC));
-    }
-    if is_named(SCRUB_BEHIND) {
-        let is_behind = scrubber::is_too_slow(metadata, logs).to_string();
-        entries.push(entry(SCRUB_BEHIND, Kind::Boolean, is_behind, SCRUB_BEHIND_DOC));
-    }
-    if is_named(EXPECTED) {
-        let ids = list(metadata.expected_voters().into_iter().flatten());
-        entries.push(entry(EXPECTED, Kind::List, ids, EXPECTED_DOC));
-    }
-    for (name, exclusion, doc) in [
-        (MAINTENANCE, Exclusion::Maintenance, MAINTENANCE_DOC),
-        (DRAINING, Exclusion::Draining, DRAINING_DOC),
-    ] {
-        let excluded = metadata.image().balancer().exclusions().iter();
-        let ids = excluded.filter(|(_, it)| **it == exclusion).map(|(id, _)| *id);
-        entries.extend(is_named(name).then(|| entry(name, Kind::List, list(ids), doc)));
-    }
-
-    if is_named(TRAFFIC) {
-        entries.push(entry(TRAFFIC, Kind::String, String::new(), TRAFFIC_DOC));
-    }
     entries
 }
 
-/// Returns the status values of this broker.
-pub(crate) fn status_entries(
-    metadata: &Metadata,
-    metadata_log: &MetadataLog,
-    lifecycle: &Lifecycle,
-    logs: &Logs,
-    is_wanted: &dyn Fn(&str) -> bool,
-) -> impl Iterator<Item = ConfigEntry> {
+fn always_shown(parts: &Parts, status: &BrokerStatus) -> Vec<ConfigEntry> {
+    let Parts { metadata_log, lifecycle, logs, remote, .. } = parts;
+    let view =
+        |name, kind, code, between, doc| entry(name, kind, texts(status, code, between), doc);
+    let is_stalled = status.problems.contains(&Problem::DiskStalled);
+
     let ahead = lifecycle.clock_ahead_ms().map(|ms| ConfigEntry {
         value: ms.map(|ms| ms.to_string()),
         ..entry(CLOCK_AHEAD, Kind::Long, String::new(), CLOCK_DOC)
     });
-    let voters = metadata_log
-        .quorum()
-        .map(|quorum| entry(QUORUM, Kind::List, list(quorum.voters().nodes()), QUORUM_DOC));
-
-    // This looks at every log.
-    let damaged: Vec<String> =
-        if is_wanted(DAMAGED) { logs.damaged_partitions().collect() } else { Vec::new() };
-    let losses = logs.truncations.losses(metadata.image(), logs.partitions.keys().copied());
     let of_disk = [
         entry(DISK_FREE, Kind::Long, logs.dirs.fullest().free.to_string(), DISK_DOC),
-        entry(STALLED, Kind::Boolean, logs.stall.is_stalled().to_string(), STALLED_DOC),
-        entry(FAILING, Kind::List, logs.failing_partitions().join(","), FAILING_DOC),
-        entry(DAMAGED, Kind::List, damaged.join(","), DAMAGED_DOC),
-        entry(LOSSES, Kind::String, losses.join("; "), LOSSES_DOC),
-        entry(DIVERGED, Kind::String, logs.truncations.diverged_tails().join("; "), DIVERGED_DOC),
-        entry(AHEAD, Kind::String, logs.truncations.logs_ahead().join("; "), AHEAD_DOC),
+        entry(STALLED, Kind::Boolean, is_stalled.to_string(), STALLED_DOC),
+        view(FAILING, Kind::List, Code::LogFailing, ",", FAILING_DOC),
+        view(DAMAGED, Kind::List, Code::LogDamaged, ",", DAMAGED_DOC),
+        view(LOSSES, Kind::String, Code::RecordsLost, "; ", LOSSES_DOC),
+        view(DIVERGED, Kind::String, Code::RecordsDiverged, "; ", DIVERGED_DOC),
+        view(AHEAD, Kind::String, Code::LeaderLacksRecords, "; ", AHEAD_DOC),
     ];
 
-    let offline_dirs = logs.dirs.are_several().then(|| {
-        let reports = offline_dirs::reports(metadata, logs).join("\n");
-        entry(OFFLINE_DIRS, Kind::String, reports, OFFLINE_DIRS_DOC)
+    let mut entries: Vec<ConfigEntry> = ahead.into_iter().chain(of_disk).collect();
+    if logs.dirs.are_several() {
+        entries.push(view(OFFLINE_DIRS, Kind::String, Code::LogDirOffline, "\n", OFFLINE_DIRS_DOC));
+    }
+    if metadata_log.quorum().is_some() {
+        entries.push(entry(QUORUM, Kind::List, list(&status.quorum_voters), QUORUM_DOC));
+    }
+    if remote.is_in_use() {
+        let code = Code::RemoteStorage;
+        entries.push(view(REMOTE_PROBLEMS, Kind::String, code, "\n", REMOTE_PROBLEMS_DOC));
+    }
+    entries
+}
+
+fn shown_by_name(status: &BrokerStatus) -> [ConfigEntry; 8] {
+    let view =
+        |name, kind, code, between, doc| entry(name, kind, texts(status, code, between), doc);
+    let is_behind = status.problems.contains(&Problem::ScrubBehind);
+
+    [
+        view(UNCLAIMED, Kind::String, Code::LogsSetAside, "\n", UNCLAIMED_DOC),
+        view(SET_ASIDE, Kind::String, Code::RecordsSetAside, "\n", SET_ASIDE_DOC),
+        view(DIFFERENCES, Kind::String, Code::SettingsDiffer, "\n", DIFFERENCES_DOC),
+        entry(SCRUB_BEHIND, Kind::Boolean, is_behind.to_string(), SCRUB_BEHIND_DOC),
+        entry(EXPECTED, Kind::List, list(&status.voters), EXPECTED_DOC),
+        view(MAINTENANCE, Kind::List, Code::InMaintenance, ",", MAINTENANCE_DOC),
+        view(DRAINING, Kind::List, Code::Decommissioning, ",", DRAINING_DOC),
+        entry(TRAFFIC, Kind::String, String::new(), TRAFFIC_DOC),
+    ]
+}
+
+/// Returns the problems with a code as one value, as far as they fit into one.
+fn texts(status: &BrokerStatus, code: Code, between: &str) -> String {
+    let of_problem = |problem: &Problem| match problem {
+        Problem::LogDirOffline { report, .. }
+        | Problem::RecordsLost { report, .. }
+        | Problem::LeaderLacksRecords { report, .. }
+        | Problem::RecordsDiverged { report, .. }
+        | Problem::RemoteStorage { report }
+        | Problem::SettingsDiffer { report } => vec![report.clone()],
+        Problem::LogsSetAside { paths } | Problem::RecordsSetAside { paths } => paths.clone(),
+        Problem::InMaintenance { broker } | Problem::Decommissioning { broker } => {
+            vec![broker.to_string()]
+        }
+        _ => problem.partitions().iter().map(|(topic, index)| format!("{topic}-{index}")).collect(),
+    };
+
+    let mut bytes = 0;
+    let all = status.problems.iter().filter(|it| it.code() == code).flat_map(of_problem);
+    let fitting = all.take_while(|text| {
+        bytes += text.len() + between.len();
+        bytes <= i16::MAX as usize
     });
-
-    ahead.into_iter().chain(of_disk).chain(offline_dirs).chain(voters)
+    fitting.collect::<Vec<String>>().join(between)
 }
 
-/// Returns the problems of the remote storage, if this broker has to do with one.
-pub(crate) fn remote_entry(remote: &Remote) -> Option<ConfigEntry> {
-    let lines = remote.is_in_use().then(|| remote.problems.all().join("\n"))?;
-    Some(entry(REMOTE_PROBLEMS, Kind::String, lines, REMOTE_PROBLEMS_DOC))
-}
-
-fn list(ids: impl Iterator<Item = BrokerId>) -> String {
-    ids.map(|id| id.to_string()).collect::<Vec<String>>().join(",")
+fn list(ids: &BTreeSet<i32>) -> String {
+    ids.iter().map(|id| id.to_string()).collect::<Vec<String>>().join(",")
 }
 
 /// Returns a status value as a read-only config, since tools already ask for configs.

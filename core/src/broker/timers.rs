@@ -1,6 +1,7 @@
 //! Deadlines and closed connections. Both reach every part through [`Part`], so that a new part
 //! does not compile until it handles them.
 
+use crate::broker::api::list_transactions;
 use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::controller::balancer;
 use crate::broker::controller::fencing;
@@ -164,7 +165,9 @@ impl Part for Lifecycle {
         shutdown::wake_member(parts, step);
     }
 
-    fn connection_closed(_: &mut Parts, _: ConnId) {}
+    fn connection_closed(parts: &mut Parts, conn: ConnId) {
+        parts.lifecycle.gone(conn);
+    }
 }
 
 impl Part for ActiveController {
@@ -300,6 +303,7 @@ impl Part for Coordinators {
             self.groups.next_deadline(),
             self.transactions.next_deadline(),
             self.concurrent_transactions.next_deadline(),
+            self.listings.next_deadline(),
         ])
     }
 
@@ -307,6 +311,7 @@ impl Part for Coordinators {
         if parts.logs.is_ready() {
             groups::wake_groups(parts, step);
             transactions::wake_transactions(parts, step);
+            list_transactions::wake(parts, step);
         }
     }
 
@@ -318,6 +323,7 @@ impl Part for Coordinators {
         transactions.gone(conn);
         concurrent_transactions.gone(conn);
         producer_ids.gone(conn);
+        parts.coordinators.listings.gone(conn);
     }
 }
 

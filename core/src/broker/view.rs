@@ -105,6 +105,11 @@ impl Broker {
         self.parts.logs.lanes.is_paused(id)
     }
 
+    /// Returns `quipu.disk.reserve.bytes`.
+    pub fn disk_reserve_bytes(&self) -> u64 {
+        self.parts.metadata.config().disk_reserve_bytes
+    }
+
     /// Returns whether a log directory waits for a repair and a restart.
     pub fn has_offline_dir(&self) -> bool {
         self.parts.logs.dirs.iter().any(|(_, dir)| matches!(dir.state, LogDirState::Offline(_)))
@@ -130,8 +135,8 @@ impl Broker {
     /// Returns whether this broker reports damaged logs, or logs with committed records that their
     /// leaders lack.
     pub fn has_damaged_logs(&self) -> bool {
-        self.parts.logs.damaged_partitions().next().is_some()
-            || !self.parts.logs.truncations.logs_ahead().is_empty()
+        self.parts.logs.damaged_logs().next().is_some()
+            || self.parts.logs.truncations.has_logs_ahead()
     }
 
     /// Returns the state epoch in which this broker serves a share group from a partition. Locks

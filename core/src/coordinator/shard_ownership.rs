@@ -2,6 +2,7 @@
 //! the broker has loaded from there.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
 use super::{CoordinatorRecord, Decision, Replicated};
 use crate::ids::{Offset, ProducerId};
@@ -47,6 +48,9 @@ impl<S: Replicated + Default> Shard<S> {
 #[derive(Debug)]
 pub struct Shards<S> {
     all: Vec<Shard<S>>,
+    /// The shards that another broker may have taken over. Their state stays, and requests are
+    /// refused.
+    suspended: BTreeSet<i32>,
     /// The earliest deadline of all shards, if none has changed since it was looked up. The shell
     /// asks for it after every step.
     deadline: OnceCell<Option<Instant>>,
@@ -59,7 +63,7 @@ impl<S: Replicated + Default> Shards<S> {
         assert!(count > 0, "a coordinator's topic has at least one partition");
         let all = (0..count).map(|_| Shard::new(Standing::Elsewhere)).collect();
 
-        Shards { all, deadline: OnceCell::new() }
+        Shards { all, suspended: BTreeSet::new(), deadline: OnceCell::new() }
     }
 
     fn shard_mut(&mut self, shard: i32) -> &mut Shard<S> {
@@ -90,6 +94,10 @@ impl<S: Replicated + Default> Shards<S> {
     /// Returns the shard of an id, if this broker may serve requests for it.
     pub(crate) fn check(&self, id: &str) -> Result<i32, ErrorCode> {
         let shard = self.shard_of(id);
+        if self.suspended.contains(&shard) {
+            return Err(ErrorCode::NOT_COORDINATOR);
+        }
+
         self.check_shard(shard).map(|()| shard)
     }
 
@@ -181,9 +189,16 @@ pub trait ShardLogs {
     /// Returns how many records of a shard were skipped because they could not be read. They were
     /// written by a newer broker or for a feature that this one does not have, or are damaged.
     fn skipped(&self, shard: i32) -> u64;
+
+    /// Sets the shards whose requests are refused, because another broker may lead them by now.
+    fn suspend(&mut self, shards: BTreeSet<i32>);
 }
 
 impl<S: Replicated + Default> ShardLogs for Shards<S> {
+    fn suspend(&mut self, shards: BTreeSet<i32>) {
+        self.suspended = shards;
+    }
+
     fn check_shard(&self, shard: i32) -> Result<(), ErrorCode> {
         match self.standing(shard) {
             Standing::Leading => Ok(()),

@@ -1,9 +1,12 @@
 //! The responses of one connection. They may be completed in any order, and are sent in the order
 //! of their requests.
+//!
+//! A request is evaluated only once the earlier ones are answered, as in Kafka. Otherwise its
+//! response could show an older state than the one before it. Only appends are pipelined.
 
 use std::collections::VecDeque;
 
-use crate::wire::Response;
+use crate::wire::{ApiKey, Response};
 
 pub use quipu_base::request::OpenRequest;
 
@@ -27,7 +30,19 @@ pub struct Replies {
     closed: bool,
 }
 
+/// Returns whether a frame has a request that only appends, and need not wait for earlier ones.
+pub fn is_pipelined(frame: &[u8]) -> bool {
+    let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
+
+    key == Some(ApiKey::Produce as i16) || key == Some(ApiKey::OffsetCommit as i16)
+}
+
 impl Replies {
+    /// Returns whether all responses so far have been taken for sending.
+    pub fn is_answered(&self) -> bool {
+        self.slots.iter().all(|slot| slot.request.silent)
+    }
+
     /// Adds a request and returns its number on this connection.
     pub fn open(&mut self, request: OpenRequest) -> u64 {
         if self.closed {

@@ -42,8 +42,8 @@ impl ShardContext<'_> {
     /// Warns the operator that a group no longer fits into one record, and names the setting.
     pub(crate) fn warn_too_large(&mut self, group: &str, what: &str, bytes: usize) {
         self.out.warnings.push(format!(
-            "group \"{}\": {what} takes {} bytes, max.message.bytes of __consumer_offsets is {}; \
-             raise it, or let the members subscribe to fewer topics",
+            "group \"{}\": {what} takes {} bytes, max.message.bytes of __consumer_offsets allows {}; \
+             raise it, set offsets.topic.compression.codec, or let the members subscribe to fewer topics",
             quoted(group),
             bytes + BATCH_BYTES,
             self.config.max_message_bytes

@@ -360,6 +360,20 @@ impl Log {
         }
     }
 
+    /// Returns whether a range in memory has more batches than fit into it.
+    pub fn held_exceeds(&self, range: &LogRange) -> bool {
+        self.tail.exceeds(range)
+    }
+
+    /// Returns an upper bound of the bytes from `from` on, or `enough` if that is less. The size of
+    /// records that are only in the remote storage is not known.
+    pub fn most_bytes_from(&self, from: Offset, enough: usize) -> usize {
+        match from < self.start {
+            true => enough,
+            false => self.segments.most_bytes_from(from, enough as u64) as usize,
+        }
+    }
+
     /// Returns the batches of a range, or `None` if they are on disk.
     pub fn held_batches(&self, range: &LogRange) -> Option<Vec<Batch>> {
         (range.from >= self.tail.start()).then(|| self.tail.batches(range))

@@ -286,6 +286,20 @@ impl Segments {
         self.segments.iter().filter(counts).map(|s| s.span.bytes).sum()
     }
 
+    /// Returns an upper bound of the bytes from `from` on, or `enough` if that is less.
+    pub fn most_bytes_from(&self, from: Offset, enough: u64) -> u64 {
+        let first = self.segments.partition_point(|segment| segment.span.base <= from);
+        let mut bytes = 0;
+
+        for segment in &self.segments[first.saturating_sub(1)..] {
+            bytes += segment.span.bytes;
+            if bytes >= enough {
+                return enough;
+            }
+        }
+        bytes
+    }
+
     fn active(&self) -> &Segment {
         self.segments.last().expect("a log has a segment")
     }

@@ -173,6 +173,11 @@ impl Tail {
         self.fitting(range).map(Kept::batch).collect()
     }
 
+    /// Returns whether a range has more batches than fit into it.
+    pub fn exceeds(&self, range: &LogRange) -> bool {
+        self.fitting(range).last().map_or(range.from, |kept| kept.next) < range.below
+    }
+
     fn fitting(&self, range: &LogRange) -> impl Iterator<Item = &Kept> {
         let first = self.batches.partition_point(|b| b.next <= range.from);
         let below = range.below;

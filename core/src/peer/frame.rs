@@ -1,9 +1,11 @@
 //! Frames: the header of a message, encoded with postcard, followed by the bytes of its record
 //! batches, which are never copied.
 
+use std::time::Duration;
+
 use bytes::{Buf, Bytes};
 
-use crate::peer::message::PeerMessage;
+use crate::peer::message::{LARGEST_FORWARDED, PeerMessage};
 use crate::record::batch::{BatchHeader, PREFIX_BYTES as BATCH_PREFIX};
 use crate::record::{Batch, BatchError};
 use crate::replica::divergence::OffsetAndEpoch;
@@ -19,9 +21,13 @@ pub const GATHERED_BYTES: usize = 16 << 20;
 /// The size of the largest frame, without its length: the collected records, a batch of the default
 /// `socket.request.max.bytes`, and a header.
 pub const LARGEST_FRAME: usize = 128 << 20;
+/// The size of the largest batch that a leader accepts in a cluster, so that it fits into a frame.
+pub const LARGEST_BATCH: usize = LARGEST_FRAME - GATHERED_BYTES - (8 << 20);
+/// How often a connection reports that the bytes of a long frame keep arriving.
+pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of the largest header. Decoding takes memory in proportion to the actual size of a
 /// header, whatever it claims.
-const LARGEST_HEADER: usize = 4 << 20;
+const LARGEST_HEADER: usize = LARGEST_FORWARDED + (1 << 20);
 /// The size of the header's length field.
 const HEADER_LENGTH: usize = 4;
 

@@ -26,6 +26,11 @@ use crate::replica::messages::{
 use crate::share::coordinator::ShareStateRequest;
 use crate::time::{Instant, Timestamp};
 
+/// The size of the largest request or response that is forwarded, in bytes.
+pub const LARGEST_FORWARDED: usize = 24 << 20;
+/// The same before version 15 of the protocol.
+pub const LARGEST_FORWARDED_BEFORE: usize = 4_000_000;
+
 /// A message from one broker to another. To add a variant, put it at the end, derive serde's traits
 /// for its contents, skip its lists of record batches (`#[serde(skip)]`), and return these lists in
 /// both functions below.
@@ -260,6 +265,22 @@ pub enum ToController {
     Settings(Incarnation, Box<BrokerSettings>),
     /// The broker has read these logs without damage, each in this partition epoch. Since version 15.
     Intact(Incarnation, Vec<(LogId, i32)>),
+    /// What the next part of a report for the balancer lacks. Since version 15.
+    Trouble(TroubleReport),
+}
+
+/// The replicas of a broker that the balancer must heal, or cannot wait for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TroubleReport {
+    /// The time in the request.
+    pub asked_at: Instant,
+    /// Whether a log directory is offline.
+    pub has_offline_dir: bool,
+    /// The logs in offline directories.
+    pub offline: Vec<LogId>,
+    /// The logs that it leads whose reassignment makes no progress, each with the replica that it
+    /// waits for.
+    pub stalled: Vec<(LogId, BrokerId)>,
 }
 
 /// The sizes of some logs that a broker leads.
@@ -354,17 +375,31 @@ impl PeerMessage {
             {
                 Channel::Records
             }
+            // Heartbeats must not wait behind it.
+            _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => Channel::Records,
             _ => Channel::Control,
+        }
+    }
+
+    /// Returns the size of the client's request or response in this message, or 0.
+    fn forwarded_bytes(&self) -> usize {
+        match self {
+            PeerMessage::Forward { frame, .. }
+            | PeerMessage::ForwardFor { frame, .. }
+            | PeerMessage::ForwardForRenamed { frame, .. }
+            | PeerMessage::Forwarded { outcome: ForwardOutcome::Answer(frame), .. } => frame.len(),
+            _ => 0,
         }
     }
 
     /// Returns the first version of the protocol that has this message.
     pub fn protocol(&self) -> u16 {
         match self {
+            _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => 15,
             PeerMessage::Recovery(_)
-            | PeerMessage::ToController(ToController::Settings(..) | ToController::Intact(..)) => {
-                15
-            }
+            | PeerMessage::ToController(
+                ToController::Settings(..) | ToController::Intact(..) | ToController::Trouble(_),
+            ) => 15,
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }
             | PeerMessage::ToController(ToController::Remote(_) | ToController::ManifestAhead(_)) => {

@@ -62,6 +62,22 @@ impl Quorum {
         }
     }
 
+    /// Notes that the bytes of a message keep arriving from a node. If that is the leader, the
+    /// request in flight does not time out.
+    pub fn answer_arrives(&mut self, now: Instant, from: BrokerId) {
+        let times = self.config.times;
+
+        self.following(|following| {
+            let is_leader = following.leader == from;
+            let awaited = following.under_way.as_mut().filter(|(number, _)| *number != NO_REQUEST);
+
+            if let Some((_, again)) = awaited.filter(|_| is_leader) {
+                *again = now + times.request;
+                following.until = now + times.fetch;
+            }
+        });
+    }
+
     /// Notes that the end of this node's log was removed because its disk is full. The leader is
     /// asked for these records again after a pause, since the disk may stay full for long.
     ///

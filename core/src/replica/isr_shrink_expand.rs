@@ -141,6 +141,21 @@ impl Leading {
         std::mem::replace(&mut self.replicas, replicas) != self.replicas
     }
 
+    /// Notes the time at which [`Leading::reassigned`] has found other replicas.
+    pub fn reassigned_at(&mut self, now: Instant) {
+        self.assigned_at = now;
+    }
+
+    /// Returns for how long a replica that is out of sync has copied nothing.
+    pub fn stalled_for(&self, now: Instant, id: BrokerId) -> Duration {
+        if self.isr.committed.contains(&id) {
+            return Duration::ZERO;
+        }
+
+        let advanced_at = self.progress.get(&id).map(Progress::advanced_at);
+        now.since(advanced_at.map_or(self.assigned_at, |at| at.max(self.assigned_at)))
+    }
+
     /// Notes that the controller has refused the proposal based on this partition epoch. Whatever
     /// the reason, the proposed replicas still count for the high watermark until the partition
     /// epoch changes.

@@ -75,6 +75,8 @@ pub struct Leading {
     pub(super) found: Offset,
     pub(super) low: Offset,
     pub(super) since: Instant,
+    /// When the replicas last changed, or the epoch began.
+    pub(super) assigned_at: Instant,
     pub(super) replicas: BTreeSet<BrokerId>,
     pub(super) isr: Isr,
     pub(super) progress: BTreeMap<BrokerId, Progress>,
@@ -94,6 +96,7 @@ impl Leading {
             found: log.kept_start(),
             low: Offset(0),
             since: now,
+            assigned_at: now,
             replicas: given.replicas.iter().copied().collect(),
             isr: Isr::new(given.isr.iter().copied().collect(), given.partition_epoch),
             progress: BTreeMap::new(),

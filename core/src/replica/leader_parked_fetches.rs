@@ -76,6 +76,15 @@ impl Serving {
         Received::Parked
     }
 
+    /// Returns the followers of any partition whose next fetch is overdue by less than `patience`.
+    pub fn followers(&self, now: Instant, patience: Duration) -> impl Iterator<Item = BrokerId> {
+        let fetches = move |it: &FollowerSession| now.since(it.parked_until) < patience;
+        let sessions =
+            self.sessions.iter().filter(move |(_, it)| fetches(it) && !it.held.is_empty());
+
+        sessions.map(|(id, _)| *id)
+    }
+
     /// Notes that a partition has changed: its log end, high watermark or log start, its replicas
     /// or leader epoch, or whether this broker leads it.
     pub fn changed(&mut self, log: LogId) {

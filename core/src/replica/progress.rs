@@ -69,6 +69,8 @@ pub struct Progress {
     disk: Pace,
     /// When the flushed offset last rose.
     stored_at: Instant,
+    /// When its log end last changed.
+    advanced_at: Instant,
     /// The log start that is durable at the follower.
     start: Offset,
     /// Whether the leader holds its records back ([`crate::replica::copy_pace`]). The high watermark
@@ -93,6 +95,7 @@ impl Progress {
             records: Pace::new(now, at.tip.end, end, caught_up),
             disk: Pace::new(now, flushed, end, caught_up),
             stored_at: now,
+            advanced_at: now,
             start: at.start,
             is_paced: false,
         }
@@ -106,6 +109,10 @@ impl Progress {
     /// a mark stays until it is reached.
     pub(super) fn fetched(&mut self, now: Instant, at: &Position, end: Offset) {
         self.fetched = now;
+        if at.tip.end != self.records.at {
+            self.advanced_at = now;
+        }
+
         self.records.reached(now, at.tip.end, end);
         self.flushed(now, at.flushed, end);
         self.start_kept(at.start);
@@ -177,6 +184,11 @@ impl Progress {
         } else {
             self.disk.caught_up.map(|then| now.since(then))
         }
+    }
+
+    /// Returns when its log or its disk last got further.
+    pub(super) fn advanced_at(&self) -> Instant {
+        self.advanced_at.max(self.stored_at)
     }
 
     /// Returns when it last reported more records on its disk.

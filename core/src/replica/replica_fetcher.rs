@@ -116,6 +116,14 @@ impl ReplicaFetcher {
         self.start_over();
     }
 
+    /// Notes that the bytes of an answer keep arriving, so that the fetch in flight does not time
+    /// out.
+    pub fn answer_arrives(&mut self, now: Instant) {
+        if let Some((_, until)) = self.under_way.as_mut().filter(|(number, _)| *number != NONE) {
+            *until = now + self.limits.patience;
+        }
+    }
+
     /// Holds back further fetches, or lets them go again. What is flushed meanwhile is still
     /// reported.
     pub fn set_paused(&mut self, is_paused: bool) {

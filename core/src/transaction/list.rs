@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use super::records::Id;
 use super::shard::Shard;
 use super::state::{Partitions, Status, Transaction};
-use crate::pattern::Pattern;
 use crate::time::Timestamp;
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_transactions::{TopicData, TransactionState};
@@ -14,11 +13,6 @@ use crate::wire::messages::list_transactions::{self as lt, ListTransactionsReque
 
 /// The states that Kafka knows besides those that are stored.
 const UNSTORED: [&str; 2] = ["PrepareEpochFence", "Dead"];
-
-/// The most comparisons for the pattern of one request, beyond those that any pattern may have.
-const MAX_STEPS: usize = 1 << 28;
-/// The comparisons for each byte of an id that any pattern may have.
-const FREE_STEPS_PER_BYTE: usize = 64;
 
 /// Describes a transactional id. While the transaction ends, only the partitions without a marker
 /// are included. Also returns whether the description is committed.
@@ -91,30 +85,6 @@ pub(crate) fn all(shard: &Shard) -> (BTreeMap<&Id, &Transaction>, bool) {
     }
 
     (all, true)
-}
-
-/// Keeps the entries whose ids match the pattern of a request. An empty pattern is no filter.
-pub(crate) fn filter_ids(
-    request: &ListTransactionsRequest,
-    mut entries: Vec<lt::TransactionState>,
-) -> Result<Vec<lt::TransactionState>, ErrorCode> {
-    let Some(text) = request.transactional_id_pattern.as_ref().filter(|text| !text.is_empty())
-    else {
-        return Ok(entries);
-    };
-
-    // An id may contain line breaks, and `.*` must list it too.
-    let pattern = Pattern::new(&format!("(?s){text}"));
-    let pattern = pattern.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
-
-    let bytes: usize = entries.iter().map(|entry| entry.transactional_id.len()).sum();
-    let steps_per_byte = pattern.steps_per_byte().saturating_sub(FREE_STEPS_PER_BYTE);
-    if bytes.saturating_mul(steps_per_byte) > MAX_STEPS {
-        return Err(ErrorCode::INVALID_REGULAR_EXPRESSION);
-    }
-
-    entries.retain(|entry| pattern.matches(&entry.transactional_id));
-    Ok(entries)
 }
 
 /// Returns whether all filters of a request match a transaction, apart from the pattern.

@@ -30,6 +30,7 @@ mod context;
 mod coordinator;
 mod end;
 mod error_responses;
+pub(crate) mod id_filter;
 mod init;
 mod list;
 mod producer_id_waits;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::add_or_verify_partitions::{self, Addition};
 use super::context::Outcome;
 use super::coordinator::Transactions;
+use super::id_filter::IdFilter;
 use super::init;
 use super::list;
 use super::producer_id_waits::{Request, WaitingRequest};
@@ -223,39 +224,63 @@ impl Transactions {
         out
     }
 
-    /// Handles ListTransactions. While a shard is loading, the list would be incomplete.
+    /// Handles ListTransactions in one go.
     pub fn list(
         &self,
         now: Now,
         to: impl Into<ReplyTo>,
         request: &ListTransactionsRequest,
     ) -> Outcome {
-        let to = to.into();
+        self.list_filtered(now, to.into(), request, self.id_filter(request))
+    }
+
+    /// Returns the filter for the pattern of a request. An empty pattern is no filter.
+    pub(crate) fn id_filter(
+        &self,
+        request: &ListTransactionsRequest,
+    ) -> Result<Option<IdFilter>, ErrorCode> {
+        let text = request.transactional_id_pattern.as_ref().filter(|text| !text.is_empty());
+        let ids =
+            || self.shards.led().flat_map(|shard| self.shards.state(shard).transactions.keys());
+
+        text.map(|text| IdFilter::new(text, ids().cloned().collect())).transpose()
+    }
+
+    /// Answers ListTransactions. While a shard is loading, the list would be incomplete.
+    pub(crate) fn list_filtered(
+        &self,
+        now: Now,
+        to: ReplyTo,
+        request: &ListTransactionsRequest,
+        filter: Result<Option<IdFilter>, ErrorCode>,
+    ) -> Outcome {
         let mut response = ListTransactionsResponse::default();
         let mut out = Outcome::default();
-        if self.shards.any_loading() {
-            response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
-            out.answer(to, response, []);
-            return out;
-        }
+        let is_loading = self.shards.any_loading();
+        let filter = if is_loading { Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) } else { filter };
 
-        let mut entries = Vec::new();
+        let filter = match filter {
+            Ok(filter) => filter,
+            Err(error_code) => {
+                out.answer(to, ListTransactionsResponse { error_code, ..response }, []);
+                return out;
+            }
+        };
+
         let mut after = Vec::new();
         for shard in self.shards.led() {
             let (mut all, is_committed) = list::all(self.shards.state(shard));
-            all.retain(|_, known| list::matches(request, known, now.wall));
-            entries.extend(all.into_iter().map(|(id, known)| list::entry(id, known)));
+            all.retain(|id, known| {
+                list::matches(request, known, now.wall)
+                    && filter.as_ref().is_none_or(|filter| filter.matches(id))
+            });
+
+            let entries = all.into_iter().map(|(id, known)| list::entry(id, known));
+            response.transaction_states.extend(entries);
             after.extend((!is_committed).then_some(shard));
         }
 
-        match list::filter_ids(request, entries) {
-            Ok(entries) => {
-                response.unknown_state_filters = list::unknown_states(request);
-                response.transaction_states = entries;
-            }
-            Err(error) => response.error_code = error,
-        }
-
+        response.unknown_state_filters = list::unknown_states(request);
         out.answer(to, response, after);
         out
     }

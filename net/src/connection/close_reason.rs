@@ -29,9 +29,12 @@ pub(crate) enum CloseReason {
     /// A response cannot be encoded.
     #[error("answering failed: {0}")]
     Encoding(WireError),
-    /// A request arrives too slowly.
+    /// A request has stopped arriving.
     #[error("the rest of a request did not arrive in time")]
     RequestStalled,
+    /// The client is slow, and holds this resource.
+    #[error("the client is slow, and others need {0}")]
+    InTheWay(&'static str),
     /// The client takes no more bytes.
     #[error("the client does not read its responses")]
     ResponsesUnread,

@@ -95,17 +95,18 @@ async fn read_now(
 ) -> Result<(wire::Response, Vec<Sent>, Taken), End> {
     let shell = &conn.shell;
     let allowed = records::on_disk_bytes(&answer).min(read_allowance::bytes(&shell.answers));
-    let taken = match rt::first(conn.end_for_writer(), Taken::from(&shell.answers, allowed)).await {
-        Either::First(()) => return Err(End::Lost),
-        Either::Second(taken) => taken,
-    };
+    let mut taken =
+        match rt::first(conn.end_for_writer(), Taken::from(&shell.answers, allowed)).await {
+            Either::First(()) => return Err(End::Lost),
+            Either::Second(taken) => taken,
+        };
 
     let ranges: Vec<LogRange> = records::ranges(&answer).copied().collect();
     let order = read_allowance::in_turn(&ranges, conn.outbox().last_read);
     let shared = Arc::clone(shell);
     let client = conn.peer.ip();
 
-    let mut results = rt::blocking(move || {
+    let (mut results, bytes) = rt::blocking(move || {
         let mut results = Vec::new();
         let mut bytes = 0;
 
@@ -115,9 +116,9 @@ async fn read_now(
                 break;
             }
 
-            let result = shared.reader.stretch(range);
+            let result = read_within(&shared, range, allowed);
             match &result {
-                Ok(stretch) => bytes += stretch.chunks.bytes.iter().map(Bytes::len).sum::<usize>(),
+                Ok(stretch) => bytes += size(stretch),
                 // The local log was trimmed meanwhile. The next fetch gets the records from their object.
                 Err(ReadError::Gone(_))
                     if !shared.downloads.remote_among(&[range]).0.is_empty() =>
@@ -128,10 +129,11 @@ async fn read_now(
             }
             results.push((index, range, result));
         }
-        results
+        (results, bytes)
     })
     .await;
 
+    taken.shrink_to(bytes);
     add(&shell.stats.disk_reads, 1);
     conn.outbox().last_read = results.last().map(|(_, range, _)| range.log);
 
@@ -151,6 +153,23 @@ async fn read_now(
         Ok(stretch.chunks)
     });
     Ok((answer, sent, taken))
+}
+
+/// Reads at most `allowed` bytes of a range, or its first batch if the client has room for that.
+fn read_within(shell: &Shell, range: LogRange, allowed: usize) -> Result<Stretch, ReadError> {
+    if range.max_bytes <= allowed {
+        return shell.reader.stretch(range);
+    }
+
+    let read =
+        shell.reader.stretch(LogRange { max_bytes: allowed, at_least_one: true, ..range })?;
+    let fits = range.at_least_one || size(&read) <= range.max_bytes;
+
+    Ok(if fits { read } else { Stretch { chunks: Chunks::default(), next: range.from, ..read } })
+}
+
+fn size(stretch: &Stretch) -> usize {
+    stretch.chunks.bytes.iter().map(Bytes::len).sum()
 }
 
 /// Reports a failed read to the machine, to the log, or to both.

@@ -3,6 +3,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use quipu_core::peer::stream_prefix::FRONT;
+use quipu_core::wire::ApiKey;
 
 use crate::limits::Limits;
 
@@ -10,8 +11,8 @@ use crate::limits::Limits;
 pub(crate) const PREFIX: usize = 4;
 /// The size of the shortest request: api key, version, correlation id.
 const SHORTEST: usize = 8;
-/// The api key of Produce.
-const PRODUCE: i16 = 0;
+/// The requests of groups that are large because of bytes that are not decoded.
+const OF_GROUPS: [i16; 2] = [ApiKey::JoinGroup as i16, ApiKey::SyncGroup as i16];
 /// A frame larger than this gets its own memory.
 const OWN_MEMORY_FROM: usize = 16 * 1024;
 /// The initial size of a connection's buffer.
@@ -190,7 +191,10 @@ impl Frames {
         let api_key = i16::from_be_bytes([self.buffer[PREFIX], self.buffer[PREFIX + 1]]);
         let limit =
             if self.understood { self.other_request_bytes } else { self.first_request_bytes };
-        if api_key != PRODUCE && bytes > limit {
+        let may_be_large =
+            api_key == ApiKey::Produce as i16 || self.understood && OF_GROUPS.contains(&api_key);
+
+        if !may_be_large && bytes > limit {
             return Err(FrameError::OtherTooLong { api_key, bytes, limit });
         }
         Ok(())

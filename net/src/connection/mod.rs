@@ -13,4 +13,5 @@ mod remote_reads;
 pub(crate) mod request_reader;
 pub(crate) mod response_writer;
 pub(crate) mod state;
-mod timeouts;
+pub(crate) mod timeouts;
+mod transfer;

@@ -26,14 +26,23 @@ pub(crate) struct Outbox {
     socket: Option<WriteSide>,
     /// The encoder, which reuses its buffer.
     out: wire::Out,
-    /// Whether the reader waits until a response has been sent.
-    pub(crate) reader_waits: bool,
+    /// What the reader waits for.
+    pub(crate) reader_waits: Option<Awaited>,
     /// Records read from disk before the client fetches them.
     pub(crate) ahead: Ahead,
     /// The log that was last read from disk for a response.
     pub(crate) last_read: Option<LogId>,
     /// The same for records from the remote storage.
     pub(super) last_downloaded: Option<LogId>,
+}
+
+/// What the reader of a connection needs before it takes the next request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    /// The requests in progress are within the limits of the connection.
+    Room,
+    /// All earlier requests are answered.
+    Answers,
 }
 
 /// What comes after the responses that [`Outbox::gather`] has encoded.
@@ -76,7 +85,7 @@ impl Outbox {
             ready_bytes: 0,
             socket,
             out: wire::Out::new(),
-            reader_waits: false,
+            reader_waits: None,
             ahead: Ahead::default(),
             last_read: None,
             last_downloaded: None,

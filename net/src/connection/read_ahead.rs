@@ -149,11 +149,13 @@ impl Ahead {
 
 /// Returns whether the range `read` answers a fetch of `asked`, if it has any records. The end of
 /// the readable log only moves forward, so a range with an earlier end is still valid: it is a part
-/// of what was asked for. Records that fit into the limit also answer a fetch that may exceed it.
+/// of what was asked for. So is one with a lower limit. Records that fit into the limit also answer
+/// a fetch that may exceed it.
 fn serves(read: &LogRange, asked: &LogRange) -> bool {
-    let at_least_one = read.at_least_one && asked.at_least_one;
-
-    read.below <= asked.below && *read == LogRange { below: read.below, at_least_one, ..*asked }
+    (read.log, read.from) == (asked.log, asked.from)
+        && read.below <= asked.below
+        && read.max_bytes <= asked.max_bytes
+        && (asked.at_least_one || !read.at_least_one)
 }
 
 /// A range to be read ahead.

@@ -8,7 +8,7 @@ use quipu_core::ids::{LogId, LogRange};
 
 use crate::budget::Budget;
 
-/// The smallest allowance. It has room for two ranges of the largest size.
+/// The smallest allowance. It has room for two partitions with the clients' default limit.
 const LEAST_BYTES: usize = 2 << 20;
 /// The allowance is the bytes that are left until half of the budget is taken, divided by this.
 const PART: usize = 3;

@@ -10,6 +10,7 @@ use quipu_core::broker::StoreChange;
 use quipu_core::broker::interface::{Backpressure, Input, Request};
 use quipu_core::caller::{Caller, Client};
 use quipu_core::exchange::quota_charges::{RequestHead, pause_before_counting_ms};
+use quipu_core::exchange::replies::is_pipelined;
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::{Decoded, Entry, LONG_CHECK_BYTES};
 use quipu_core::exchange::sasl::{FrameAction, Session};
@@ -20,6 +21,7 @@ use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::frames::{Frames, PREFIX};
 use crate::connection::login::LoggedIn;
+use crate::connection::outbox::Awaited;
 use crate::connection::response_writer;
 use crate::connection::state::Connection;
 use crate::driver::Driver;
@@ -75,7 +77,6 @@ pub(crate) async fn serve(
         failure_delay,
         inputs: Vec::new(),
         ahead: 0,
-        begun_at: None,
     };
 
     let end = reader.run().await;
@@ -97,8 +98,6 @@ struct RequestReader {
     inputs: Vec<Input>,
     /// Bytes taken from the budget for the large frame that is arriving.
     ahead: usize,
-    /// The time when the current frame began to arrive.
-    begun_at: Option<Instant>,
 }
 
 impl RequestReader {
@@ -123,7 +122,10 @@ impl RequestReader {
         self.unmuted().await?;
         let has_memory = self.reserve_large_frame().await?;
 
-        self.expect_bytes();
+        if self.frames.begun().is_some() {
+            self.conn.receiving.go_on(self.conn.shell.clock.mono(), self.ahead);
+        }
+
         let room = if has_memory { self.frames.room() } else { self.frames.room_for_header() };
         let read = until_end(&self.conn, self.socket.read(room)).await?;
         match read {
@@ -151,22 +153,10 @@ impl RequestReader {
             self.wait_for_quota(head, total - PREFIX).await?;
         }
 
+        // The wait for memory is not the client's fault.
+        self.conn.receiving.end();
         self.ahead = until_end(&self.conn, self.conn.shell.queued.take(total - PREFIX)).await?;
         Ok(true)
-    }
-
-    /// Sets the deadline for the frame that is arriving, if there is one.
-    fn expect_bytes(&mut self) {
-        let Some(total) = self.frames.begun() else {
-            self.begun_at = None;
-            return self.conn.expect_bytes(None);
-        };
-
-        let limits = &self.conn.shell.limits;
-        let now = self.conn.shell.clock.mono();
-        let begun_at = *self.begun_at.get_or_insert(now);
-        let whole_by = begun_at + limits.arrival(total);
-        self.conn.expect_bytes(Some(whole_by.min(now + limits.stalled_request)));
     }
 
     /// Takes all whole frames out of the buffer. Waits whenever the limits on requests in progress
@@ -179,12 +169,16 @@ impl RequestReader {
             bytes += PREFIX + frame.len();
             let mut waits_at = None;
 
+            if !is_pipelined(&frame) {
+                self.wait_for_answers().await?;
+            }
+
             if self.passes_sasl(&frame).await? {
                 let taken = self.charge(&frame).await?;
                 waits_at = self.take_frame(&frame, taken).await?;
             }
 
-            if !self.conn.has_room()
+            if !self.conn.has(Awaited::Room)
                 || waits_at.is_some_and(|level| self.driver.disk_gate.is_full(level))
             {
                 self.wait_for_room(waits_at).await?;
@@ -230,8 +224,7 @@ impl RequestReader {
     fn next_frame(&mut self) -> Result<Option<Bytes>, End> {
         let next = self.frames.next().map_err(|error| self.client_fault(&error))?;
         if next.is_some() {
-            self.begun_at = None;
-            self.conn.expect_bytes(None);
+            self.conn.receiving.end();
         }
         Ok(next)
     }
@@ -445,9 +438,26 @@ impl RequestReader {
         response_writer::flush(&self.conn, usize::MAX);
     }
 
+    async fn wait_for_answers(&mut self) -> Result<(), End> {
+        if self.conn.has(Awaited::Answers) {
+            return Ok(());
+        }
+
+        self.submit();
+
+        // A fetch may wait for minutes. A client that has left holds nothing meanwhile, and its
+        // last requests still take effect.
+        let answered = self.conn.wait_for(Awaited::Answers);
+        let left = until_closed(&self.conn, &mut self.socket, &mut self.frames);
+        until_end(&self.conn, rt::first(answered, left)).await?;
+
+        // The last of the answers may have throttled the client.
+        self.unmuted().await
+    }
+
     async fn wait_for_room(&mut self, waits_at: Option<Backpressure>) -> Result<(), End> {
         self.submit();
-        until_end(&self.conn, self.conn.room()).await?;
+        until_end(&self.conn, self.conn.wait_for(Awaited::Room)).await?;
         if let Some(level) = waits_at {
             until_end(&self.conn, self.driver.disk_gate.room(level)).await?;
         }
@@ -460,8 +470,7 @@ impl RequestReader {
         if until <= self.conn.shell.clock.mono() {
             return Ok(());
         }
-        self.begun_at = None;
-        self.conn.expect_bytes(None);
+        self.conn.receiving.end();
         until_end(&self.conn, self.conn.shell.clock.sleep_until(until)).await
     }
 
@@ -474,6 +483,17 @@ impl RequestReader {
 
         CloseReason::ClientFault { fault: fault.to_string(), client_id, software }.into()
     }
+}
+
+/// Returns when the client has closed its socket, unless it has sent much before that.
+async fn until_closed(conn: &Connection, socket: &mut ReadSide, frames: &mut Frames) {
+    while frames.arrived().len() < AHEAD_FROM {
+        match socket.read(frames.room_for_header()).await {
+            Ok(0) | Err(_) => return,
+            Ok(bytes) => add(&conn.shell.stats.bytes_in, bytes),
+        }
+    }
+    std::future::pending().await
 }
 
 /// Waits for `something`, or returns an error if the connection ends first.

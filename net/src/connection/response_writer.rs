@@ -147,15 +147,17 @@ fn next(conn: &Connection, socket: &mut Option<WriteSide>) -> Result<Action, End
     Ok(action)
 }
 
-/// Writes all pieces. The connection ends if the client does not read them in time.
+/// Writes all pieces, as fast as the client reads them.
 async fn write_all(
     conn: &Connection,
     socket: &mut WriteSide,
     pieces: &mut VecDeque<Bytes>,
 ) -> Result<(), End> {
     let shell = &conn.shell;
+    let bytes = pieces.iter().map(Bytes::len).sum();
+
     while !pieces.is_empty() {
-        conn.expect_reader(Some(shell.clock.mono() + shell.limits.stalled_answer));
+        conn.sending.go_on(shell.clock.mono(), bytes);
         let written =
             match rt::first(conn.end_for_writer(), socket_writes::write_some(socket, pieces)).await
             {
@@ -168,7 +170,7 @@ async fn write_all(
         add(&shell.stats.writes, 1);
     }
 
-    conn.expect_reader(None);
+    conn.sending.end();
     conn.active();
     Ok(())
 }

@@ -12,7 +12,8 @@ use quipu_core::time::Instant;
 use quipu_core::wire;
 
 use crate::connection::close_reason::{CloseReason, End};
-use crate::connection::outbox::{Next, Outbox};
+use crate::connection::outbox::{Awaited, Next, Outbox};
+use crate::connection::transfer::Transfer;
 use crate::rt::{Notify, WriteSide};
 use crate::shell::Shell;
 use crate::stats::add;
@@ -36,9 +37,11 @@ pub(crate) struct Connection {
     pub(crate) read_ahead: Notify,
     /// Microseconds of the monotonic clock. 0 means none.
     pub(super) last_active: AtomicU64,
-    pub(super) read_deadline: AtomicU64,
-    pub(super) write_deadline: AtomicU64,
     pub(super) muted_until: AtomicU64,
+    /// The request whose bytes are arriving.
+    pub(super) receiving: Transfer,
+    /// The responses that wait for the client to read them.
+    pub(super) sending: Transfer,
     /// True while a thread has noted that it must flush this connection.
     pub(crate) noted: AtomicBool,
 }
@@ -63,8 +66,8 @@ impl Connection {
             writer_end: Notify::new(),
             read_ahead: Notify::new(),
             last_active: AtomicU64::new(now),
-            read_deadline: AtomicU64::new(0),
-            write_deadline: AtomicU64::new(0),
+            receiving: Transfer::default(),
+            sending: Transfer::default(),
             muted_until: AtomicU64::new(0),
             noted: AtomicBool::new(false),
         }
@@ -92,28 +95,33 @@ impl Connection {
         self.outbox().replies.complete(seq, answer)
     }
 
-    /// Returns whether another request of this client may be accepted now.
-    pub(crate) fn has_room(&self) -> bool {
-        self.has_room_in(&self.outbox())
+    /// Returns whether the reader has what it needs for another request.
+    pub(crate) fn has(&self, awaited: Awaited) -> bool {
+        self.has_in(&self.outbox(), awaited)
     }
 
-    fn has_room_in(&self, outbox: &Outbox) -> bool {
+    fn has_in(&self, outbox: &Outbox, awaited: Awaited) -> bool {
         let limits = &self.shell.limits;
-        let (requests, fetches, bytes) = outbox.replies.in_progress();
-        requests < limits.requests_in_flight
-            && fetches < limits.fetches_in_flight
-            && (requests == 0 || bytes < limits.bytes_in_flight)
+        let (requests, _, bytes) = outbox.replies.in_progress();
+
+        match awaited {
+            Awaited::Room => {
+                requests < limits.requests_in_flight
+                    && (requests == 0 || bytes < limits.bytes_in_flight)
+            }
+            Awaited::Answers => outbox.replies.is_answered(),
+        }
     }
 
-    /// Waits until another request may be accepted.
-    pub(crate) async fn room(&self) {
+    /// Waits until the reader has what it needs for another request.
+    pub(crate) async fn wait_for(&self, awaited: Awaited) {
         loop {
             {
                 let mut outbox = self.outbox();
-                if self.has_room_in(&outbox) {
+                if self.has_in(&outbox, awaited) {
                     return;
                 }
-                outbox.reader_waits = true;
+                outbox.reader_waits = Some(awaited);
             }
 
             self.room.notified().await;
@@ -152,8 +160,8 @@ impl Connection {
     /// Gives back the bytes of answered requests, and wakes the reader if it may continue.
     pub(crate) fn settle(&self, outbox: &mut Outbox) {
         self.shell.queued.give(outbox.replies.settle());
-        if outbox.reader_waits && self.has_room_in(outbox) {
-            outbox.reader_waits = false;
+        if outbox.reader_waits.is_some_and(|awaited| self.has_in(outbox, awaited)) {
+            outbox.reader_waits = None;
             self.room.notify_one();
         }
     }

@@ -1,7 +1,6 @@
-//! The timeouts of a client connection: it is closed when it is idle, or when its client stops in
-//! the middle of a request or a response.
+//! The timeouts of a client connection. They measure the time without progress, however long a
+//! request or response takes.
 
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use quipu_core::time::Instant;
@@ -9,41 +8,55 @@ use quipu_core::time::Instant;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::state::Connection;
 
+/// The shared memory that a slow client holds, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Held {
+    pub(crate) requests: usize,
+    pub(crate) responses: usize,
+}
+
 impl Connection {
     /// Notes that bytes were read or written.
     pub(crate) fn active(&self) {
         self.last_active.store(self.shell.clock.mono().0, Relaxed);
     }
 
-    /// Sets the deadline for more bytes of the request that is arriving.
-    pub(crate) fn expect_bytes(&self, by: Option<Instant>) {
-        self.read_deadline.store(by.map_or(0, |by| by.0), Relaxed);
-    }
-
-    /// Sets the deadline by which the client must have read some of its response.
-    pub(crate) fn expect_reader(&self, by: Option<Instant>) {
-        self.write_deadline.store(by.map_or(0, |by| by.0), Relaxed);
-    }
-
-    /// Returns why the connection must end, if a deadline has passed.
+    /// Returns why the connection must end, if it has made no progress for too long.
     pub(crate) fn overdue(&self, now: Instant) -> Option<End> {
-        // Loaded once: it may be reset to 0 at any moment, and 0 would count as passed.
-        let passed = |deadline: &AtomicU64| (1..=now.0).contains(&deadline.load(Relaxed));
-        if passed(&self.read_deadline) {
+        let limits = &self.shell.limits;
+        if self.receiving.under_way(now).is_some_and(|it| it.silence >= limits.stalled_request) {
             return Some(CloseReason::RequestStalled.into());
         }
-        if passed(&self.write_deadline) {
+
+        // A socket takes more only when a good part of its buffers is free, so a client that reads
+        // slowly can look silent for minutes.
+        if self.sending.under_way(now).is_some_and(|it| it.silence >= limits.idle) {
             return Some(CloseReason::ResponsesUnread.into());
         }
 
         // A muted client is not idle: its requests wait unread.
         let active = self.last_active.load(Relaxed).max(self.muted_until.load(Relaxed));
         let idle = now.since(Instant(active));
-        (idle >= self.shell.limits.idle && !self.is_waiting()).then_some(End::Idle(idle))
+        (idle >= limits.idle && !self.is_busy(now)).then_some(End::Idle(idle))
     }
 
-    /// Returns whether a request is in progress.
-    fn is_waiting(&self) -> bool {
-        self.outbox().replies.in_progress().0 > 0
+    /// Returns the memory that the client holds, if a request or response of it takes long.
+    pub(crate) fn held_if_slow(&self, now: Instant) -> Option<Held> {
+        let limits = &self.shell.limits;
+        let receiving = self.receiving.under_way(now).filter(|it| it.age >= limits.stalled_request);
+        let sending = self.sending.under_way(now).filter(|it| it.age >= limits.stalled_answer);
+        receiving.or(sending)?;
+
+        // Requests keep their memory while their responses wait behind an unread one.
+        let behind = sending.map_or(0, |_| self.outbox().replies.in_progress().2);
+        Some(Held {
+            requests: behind + receiving.map_or(0, |it| it.bytes),
+            responses: sending.map_or(0, |it| it.bytes),
+        })
+    }
+
+    /// Returns whether a request or its response is in progress.
+    fn is_busy(&self, now: Instant) -> bool {
+        self.outbox().replies.in_progress().0 > 0 || self.sending.under_way(now).is_some()
     }
 }

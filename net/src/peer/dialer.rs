@@ -245,8 +245,11 @@ impl Dialer<'_> {
     async fn write_messages(&self, mut write: WriteSide) -> LinkError {
         let stats = &self.shared.stats;
         let mut pieces = VecDeque::new();
+        // Messages expire only while the link is down. Behind a large one they may wait for long.
+        let up_since = self.shared.clock.mono();
+
         loop {
-            let taken = self.outgoing().take(&mut pieces, self.shared.clock.mono(), self.protocol);
+            let taken = self.outgoing().take(&mut pieces, up_since, self.protocol);
             add(&stats.dropped, taken.dropped);
             if pieces.is_empty() {
                 let keep_alive = self.shared.limits.keep_alive;

@@ -2,6 +2,7 @@
 
 use quipu_core::ids::BrokerId;
 use quipu_core::peer::handshake::PeerIdentity;
+use quipu_core::peer::message::Channel;
 use quipu_core::peer::message::PeerMessage;
 
 /// An event about another broker.
@@ -11,6 +12,8 @@ pub enum PeerEvent {
     Handshake(PeerIdentity),
     /// It sent these messages: all that one read returned, in order, at least one.
     Messages(Vec<PeerMessage>),
+    /// A message of it takes long, and its bytes keep arriving on this connection.
+    Arriving(Channel),
     /// Its host refuses connections at its address, so the broker does not run.
     Absent,
     /// The link to it was established and then broke.

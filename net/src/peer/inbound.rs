@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_core::ids::BrokerId;
+use quipu_core::peer::frame::PROGRESS_INTERVAL;
 use quipu_core::peer::frame::{KEEP_ALIVE, LARGEST_FRAME};
 use quipu_core::peer::handshake::{Hello, Reception};
 use quipu_core::peer::join_probe;
+use quipu_core::peer::message::Channel;
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::peer::stream_prefix::ForeignStream;
 use quipu_core::peer::{frame, id_probe, kafka_clients};
@@ -77,7 +79,9 @@ async fn run(accepted: AcceptedPeer) {
 
     tracing::debug!(broker = from.0, peer = %address, "broker {from} connected from {address}");
     let end = Arc::clone(&inbound.end);
-    let reader = MessageReader { shared: &shared, stream, write, deliver: &*deliver, from };
+    let channel = inbound.channel;
+    let reader =
+        MessageReader { shared: &shared, stream, write, deliver: &*deliver, from, channel };
 
     // The broker that opened the connection warns if the network ends it.
     match rt::first(end.notified(), reader.run()).await {
@@ -199,18 +203,30 @@ struct MessageReader<'a> {
     write: WriteSide,
     deliver: &'a Deliver,
     from: BrokerId,
+    channel: Channel,
 }
 
 impl MessageReader<'_> {
     async fn run(mut self) -> End {
         let limits = &self.shared.limits;
         let mut answered = self.shared.clock.mono();
+        let mut reported = answered;
         loop {
             // Even if the last frame was invalid, the messages before it are delivered.
             let mut messages = Vec::new();
             let taken = self.take(&mut messages);
 
+            let read_at = self.shared.clock.mono();
+
+            if messages.is_empty()
+                && self.stream.has_begun()
+                && read_at.since(reported) >= PROGRESS_INTERVAL
+            {
+                reported = read_at;
+                (self.deliver)(self.from, PeerEvent::Arriving(self.channel));
+            }
             if !messages.is_empty() {
+                reported = read_at;
                 add(&self.shared.stats.received, messages.len());
                 (self.deliver)(self.from, PeerEvent::Messages(messages));
             }

@@ -76,7 +76,7 @@ impl Queue {
     /// Moves the oldest messages into `into`: at least one if there is any, but not many more than
     /// fit into one write.
     ///
-    /// Messages that have waited for too long are dropped. Their senders have tried again or timed
+    /// Messages that had waited for too long at `now` are dropped. Their senders have tried again or timed
     /// out long ago, and after an outage the same request would be answered many times. Messages
     /// that the link's version of the protocol does not have are dropped too.
     pub(super) fn take(

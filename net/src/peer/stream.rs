@@ -49,6 +49,11 @@ impl Stream {
         }
     }
 
+    /// Returns whether a part of the next frame has arrived.
+    pub(super) fn has_begun(&self) -> bool {
+        !self.buffer.is_empty()
+    }
+
     /// Returns the next whole frame without its length, or `None` if more must be read. An empty
     /// frame is a keep-alive.
     ///

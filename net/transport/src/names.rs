@@ -1,7 +1,7 @@
 //! Looks up host names, with the system's resolver or with one that the program supplies.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::OnceLock;
 
 /// A function that returns the addresses of a host name. It may block.
@@ -27,6 +27,21 @@ pub fn addresses_of(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         }
         _ => Ok((host, port).to_socket_addrs()?.collect()),
     }
+}
+
+/// Returns all addresses of a host. `localhost` stands for both loopback addresses, whatever
+/// `/etc/hosts` says: some clients try one first, some the other.
+///
+/// # Errors
+/// Fails as [`addresses_of`] does.
+pub fn all_addresses_of(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let mut found = addresses_of(host, port)?;
+
+    if host.eq_ignore_ascii_case("localhost") {
+        found.push((Ipv4Addr::LOCALHOST, port).into());
+        found.push((Ipv6Addr::LOCALHOST, port).into());
+    }
+    Ok(found)
 }
 
 /// Returns whether a host is an address, such as `10.0.0.1` or `fe80::1%eth0`.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_base::config::settings::Source;
+use quipu_base::health::status::{BrokerStatus, STATUS};
 use quipu_client::{Address, CallError};
 use quipu_protocol::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
@@ -40,7 +41,8 @@ const DIFFERENCES: &str = "quipu.setting.differences";
 const SCRUB_BEHIND: &str = "quipu.scrub.behind";
 const CLEANUP_PAUSED: &str = "quipu.cleanup.paused";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const REPORTED_CONFIGS: [&str; 23] = [
+const REPORTED_CONFIGS: [&str; 24] = [
+    STATUS,
     SCRUB_BEHIND,
     CLEANUP_PAUSED,
     DIFFERENCES,
@@ -69,6 +71,8 @@ const REPORTED_CONFIGS: [&str; 23] = [
 /// What a broker reports about itself. Other versions of Kafka report none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerReport {
+    /// Its typed status, if its release has one. Most other fields are views of it.
+    pub status: Option<BrokerStatus>,
     /// The broker ids in its `--voters`, with the changes that operators have made since, if its
     /// version reports those. Empty if it has `--join`.
     pub voters: BTreeSet<i32>,
@@ -123,9 +127,12 @@ impl BrokerReport {
     fn read(response: DescribeConfigsResponse) -> BrokerReport {
         let is_denied = response.results.iter().any(|result| is_denial(result.error_code));
         let broker = response.results.into_iter().find(|r| r.error_code.is_none());
-        let configs = broker.into_iter().flat_map(|broker| broker.configs);
+        let configs = broker.map(|broker| broker.configs).unwrap_or_default();
+        let parts = configs.iter().filter(|c| c.name == STATUS).filter_map(|c| c.value.as_deref());
+        let status = BrokerStatus::decode(parts);
         // A factor that nobody has set is lowered to the size of the cluster.
         let configs = configs
+            .into_iter()
             .filter(|c| c.name != OFFSETS_FACTOR || c.config_source != Source::Default.code());
         let values: BTreeMap<String, Option<String>> = configs.map(|c| (c.name, c.value)).collect();
         let number = |value: &Option<String>| value.as_ref().and_then(|v| v.parse().ok());
@@ -147,6 +154,7 @@ impl BrokerReport {
             Some((topic.to_string(), partition.parse().ok()?))
         };
         BrokerReport {
+            status,
             voters: voters(if values.contains_key(EXPECTED_VOTERS) {
                 EXPECTED_VOTERS
             } else {

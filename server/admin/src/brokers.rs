@@ -1,5 +1,6 @@
 //! Describes and unregisters single brokers.
 
+pub use quipu_base::health::observations::BrokerView;
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::wire::messages::api_versions::ApiVersionsResponse;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
@@ -10,29 +11,6 @@ use quipu_protocol::wire::messages::unregister_broker::{
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError};
 use crate::probe::versions_request;
-use crate::text::host_and_port;
-
-/// A broker, as the cluster reports it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BrokerView {
-    /// Its `node.id`.
-    pub id: i32,
-    /// The advertised host.
-    pub host: String,
-    /// The advertised port.
-    pub port: i32,
-    /// Its `broker.rack`.
-    pub rack: Option<String>,
-    /// Whether the broker is registered but fenced.
-    pub fenced: bool,
-}
-
-impl BrokerView {
-    /// Returns the address that clients connect to.
-    pub fn address(&self) -> String {
-        host_and_port(&self.host, self.port)
-    }
-}
 
 /// What is left of a broker that was unregistered.
 #[derive(Clone, Debug, PartialEq, Eq)]

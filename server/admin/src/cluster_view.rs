@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+pub use quipu_base::health::observations::QuorumView;
+use quipu_base::health::observations::{Observations, QuorumState};
 use quipu_client::{Address, CallError, Target};
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::describe_cluster::{
@@ -11,7 +13,7 @@ use quipu_protocol::wire::messages::describe_cluster::{
 };
 use quipu_protocol::wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic,
-    DescribeQuorumResponse, DescribeQuorumResponsePartition, ReplicaState,
+    DescribeQuorumResponse,
 };
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::{ErrorCode, Response};
@@ -22,6 +24,7 @@ use crate::brokers::BrokerView;
 use crate::connection::Connection;
 use crate::direct::call_any;
 use crate::error::{BrokerError, QuorumError};
+use crate::older_status::status_of;
 use crate::probe::{LAST_REQUEST_TIMEOUT, MAX_CONCURRENT_REQUESTS, call_at};
 use crate::text::host_and_port;
 
@@ -49,15 +52,6 @@ pub struct ClusterView {
     pub reports: BTreeMap<i32, BrokerReport>,
     /// The brokers that did not answer at their advertised address, with the reason.
     pub silent: BTreeMap<i32, CallError>,
-}
-
-/// The metadata quorum, as its leader reports it.
-#[derive(Clone, Debug)]
-pub struct QuorumView {
-    /// The leader, the voters and the observers.
-    pub state: DescribeQuorumResponsePartition,
-    /// The addresses of each node, as `NAME://HOST:PORT`.
-    pub listeners: BTreeMap<i32, Vec<String>>,
 }
 
 impl ClusterView {
@@ -124,40 +118,40 @@ impl ClusterView {
         self.quorum.as_ref().is_err_and(|why| !why.is_unsupported() && !why.is_denial())
     }
 
+    /// Returns whether the broker that has described the cluster lacks a quorum that another has.
+    pub(crate) fn is_from_cut_off_broker(&self) -> bool {
+        let has_quorum = |report: &BrokerReport| {
+            let status = report.status.as_ref();
+            status.is_some_and(|it| !it.has(|problem| problem.why_not_ready().is_some()))
+        };
+
+        self.has_lost_quorum() && self.reports.values().any(has_quorum)
+    }
+
+    /// Returns the input for the judgement of its health.
+    pub fn observations(&self) -> Observations {
+        let quorum = match &self.quorum {
+            Ok(quorum) => QuorumState::Led(quorum.clone()),
+            Err(why) if why.is_unsupported() => QuorumState::Unsupported(why.to_string()),
+            Err(why) if why.is_denial() => QuorumState::Denied,
+            Err(why) => QuorumState::Lost(why.to_string()),
+        };
+        let denied = self.reports.iter().filter(|(_, report)| report.is_denied);
+
+        Observations {
+            brokers: self.brokers.clone(),
+            quorum,
+            reports: self.reports.iter().map(|(id, report)| (*id, status_of(report))).collect(),
+            silent: self.silent.iter().map(|(id, why)| (*id, why.to_string())).collect(),
+            denied: denied.map(|(id, _)| *id).collect(),
+        }
+    }
+
     /// Returns whether a broker does not answer because it is down, as far as the cluster knows.
     pub fn is_down(&self, broker: i32) -> bool {
         let is_missed =
             self.has_lost_quorum() || self.brokers.iter().any(|b| b.id == broker && b.fenced);
         is_missed && self.silent.contains_key(&broker) && !self.reports.is_empty()
-    }
-}
-
-impl QuorumView {
-    /// Returns all replicas that the leader knows, each with its role: `leader`, `follower` or
-    /// `observer`.
-    pub fn replicas(&self) -> impl Iterator<Item = (&'static str, &ReplicaState)> {
-        let role = |r: &ReplicaState| {
-            if r.replica_id == self.state.leader_id { "leader" } else { "follower" }
-        };
-        let voters = self.state.current_voters.iter().map(move |r| (role(r), r));
-        voters.chain(self.state.observers.iter().map(|r| ("observer", r)))
-    }
-
-    fn leader(&self) -> Option<&ReplicaState> {
-        self.state.current_voters.iter().find(|v| v.replica_id == self.state.leader_id)
-    }
-
-    /// Returns how many records the leader has and this replica lacks. `None` if the replica has
-    /// never fetched.
-    pub fn lag(&self, replica: &ReplicaState) -> Option<i64> {
-        let end = self.leader().map_or(self.state.high_watermark, |leader| leader.log_end_offset);
-        (replica.log_end_offset >= 0 && end >= 0).then(|| (end - replica.log_end_offset).max(0))
-    }
-
-    /// Returns how long ago a timestamp was, by the leader's clock, which has set it.
-    pub fn age_ms(&self, timestamp: i64) -> Option<i64> {
-        let now = self.leader()?.last_fetch_timestamp;
-        (timestamp >= 0 && now >= 0).then(|| (now - timestamp).max(0))
     }
 }
 
@@ -205,7 +199,7 @@ pub async fn quorum_at(cluster: &Connection, broker: i32) -> Result<QuorumView, 
 
 fn quorum_in(answer: Result<Response, CallError>) -> Result<QuorumView, QuorumError> {
     match answer {
-        Ok(Response::DescribeQuorum(response)) => QuorumView::read(response),
+        Ok(Response::DescribeQuorum(response)) => read_quorum(response),
         Ok(other) => Err(QuorumError::UnexpectedResponse(other.key())),
         Err(CallError::Unsupported(reason)) => {
             Err(QuorumError::Unsupported { reason: reason.to_string() })
@@ -214,23 +208,21 @@ fn quorum_in(answer: Result<Response, CallError>) -> Result<QuorumView, QuorumEr
     }
 }
 
-impl QuorumView {
-    fn read(response: DescribeQuorumResponse) -> Result<QuorumView, QuorumError> {
-        BrokerError::check(response.error_code, response.error_message.as_deref())?;
-        let state = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-        let state = state.ok_or(QuorumError::Missing)?;
-        BrokerError::check(state.error_code, state.error_message.as_deref())?;
+fn read_quorum(response: DescribeQuorumResponse) -> Result<QuorumView, QuorumError> {
+    BrokerError::check(response.error_code, response.error_message.as_deref())?;
+    let state = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let state = state.ok_or(QuorumError::Missing)?;
+    BrokerError::check(state.error_code, state.error_message.as_deref())?;
 
-        let mut listeners = BTreeMap::new();
-        for node in response.nodes {
-            let addresses = node
-                .listeners
-                .iter()
-                .map(|at| format!("{}://{}", at.name, host_and_port(&at.host, at.port)));
-            listeners.insert(node.node_id, addresses.collect());
-        }
-        Ok(QuorumView { state, listeners })
+    let mut listeners = BTreeMap::new();
+    for node in response.nodes {
+        let addresses = node
+            .listeners
+            .iter()
+            .map(|at| format!("{}://{}", at.name, host_and_port(&at.host, at.port)));
+        listeners.insert(node.node_id, addresses.collect());
     }
+    Ok(QuorumView { state, listeners })
 }
 
 /// Returns the fenced brokers. Kafka before 4.0 does not report them, and some clusters report them

@@ -1,6 +1,7 @@
 //! Says whether a broker can be stopped without any client noticing.
 
 use quipu_base::balancer::reasons::Exclusion;
+use quipu_base::health::voters;
 use quipu_client::maintenance::PlannedStop;
 pub use quipu_client::maintenance::{Hindrance, replicas_behind};
 
@@ -28,6 +29,6 @@ pub async fn hindrance(cluster: &Connection, broker: i32) -> Result<Option<Hindr
     let quorum = view.quorum.as_ref().map_err(|why| AdminError::QuorumUnknown(why.clone()))?;
 
     Ok(stop.hindrance_in_quorum(&quorum.state.current_voters, |voter| {
-        !view.silent.contains_key(&voter.replica_id) && health::keeps_up(quorum, voter)
+        !view.silent.contains_key(&voter.replica_id) && voters::keeps_up(quorum, voter)
     }))
 }

@@ -7,7 +7,6 @@ use clap::{Args, Subcommand};
 use quipu_admin::brokers::BrokerView;
 use quipu_admin::cluster_view::{ClusterView, QuorumView};
 use quipu_admin::health::Health;
-use quipu_admin::health::finding::Finding;
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::wire::messages::describe_quorum::ReplicaState;
 use serde_json::{Value, json};
@@ -16,6 +15,7 @@ use crate::balance::BalanceArgs;
 use crate::decommission::DecommissionArgs;
 use crate::elect::ElectArgs;
 use crate::error::CommandError;
+use crate::health_output;
 use crate::maintenance::MaintenanceArgs;
 use crate::reassign::ReassignArgs;
 use crate::remote::{Format, Remote, put};
@@ -104,13 +104,8 @@ async fn info(args: OverviewArgs) -> Result<(), CommandError> {
 async fn health(args: HealthArgs) -> Result<ExitCode, CommandError> {
     let health = Health::examine(&args.remote.reach().await?, &args.remote.bootstrap).await?;
     match args.remote.format {
-        Format::Json => put(health_json(&health)),
-        Format::Text => {
-            let line =
-                |f: &Finding| put(format!("{}  {}", if f.bad { "BAD " } else { "note" }, f.text));
-            health.findings.iter().for_each(line);
-            put(&health.verdict);
-        }
+        Format::Json => put(health_output::json(&health)),
+        Format::Text => health_output::text(&health).into_iter().for_each(put),
     }
 
     if !health.is_well() {
@@ -224,27 +219,5 @@ fn quorum_json(quorum: &QuorumView) -> Value {
         "leader_epoch": quorum.state.leader_epoch,
         "high_watermark": quorum.state.high_watermark,
         "replicas": quorum.replicas().map(replica).collect::<Vec<_>>(),
-    })
-}
-
-fn health_json(health: &Health) -> Value {
-    let finding = |f: &Finding| {
-        let partitions = f.partitions.iter().map(|(t, p)| json!({"topic": t, "partition": p}));
-        json!({
-            "kind": f.kind,
-            "partitions": partitions.collect::<Vec<_>>(),
-            "nodes": f.nodes,
-            "text": f.text,
-        })
-    };
-
-    let all = |bad: bool| {
-        health.findings.iter().filter(|f| f.bad == bad).map(finding).collect::<Vec<_>>()
-    };
-    json!({
-        "healthy": health.is_well() && !health.is_denied,
-        "problems": all(true),
-        "notes": all(false),
-        "text": health.verdict,
     })
 }

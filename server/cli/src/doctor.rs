@@ -252,11 +252,11 @@ impl Examination {
         }
 
         // Skips unreachable brokers: the check of their address below says more.
-        for finding in health.findings.into_iter().filter(|finding| finding.kind != UNREACHABLE) {
+        for finding in health.findings.iter().filter(|finding| finding.kind != UNREACHABLE) {
             self.note(
                 if finding.bad { Status::Bad } else { Status::Warning },
                 finding.kind,
-                finding.text,
+                finding.text.clone(),
             );
         }
 

@@ -29,6 +29,7 @@ mod exit_code;
 mod group;
 mod group_config;
 mod group_output;
+mod health_output;
 mod lines;
 pub mod local_broker;
 mod maintenance;

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
-use quipu_core::broker::metrics::Summary;
+use quipu_core::health::problem::Problem;
 use quipu_net::Phase;
 use quipu_net::monitor::Monitor;
 use quipu_security::certificate_status::CertificateStatus;
@@ -36,32 +36,8 @@ impl Health {
 
     /// Stores a sample. `behind` is the number of replicas that have not caught up since the start,
     /// once it is known.
-    pub(super) fn note(&self, summary: &Summary, behind: Option<usize>) {
-        let mut reasons = Vec::new();
-        if let Some(report) = &summary.lost_votes {
-            reasons.push(report.clone());
-        } else if summary.quorum.and_then(|quorum| quorum.leader).is_none() {
-            reasons.push(
-                "the metadata quorum has no leader: a majority of the voters must run and reach \
-                 each other, and all of them for a new cluster"
-                    .into(),
-            );
-        } else if !summary.refusal.is_empty() {
-            reasons.push(format!(
-                "the cluster has refused to register this broker: {}",
-                summary.refusal
-            ));
-        } else if !summary.takes_part {
-            reasons.push(
-                "the broker is fenced: it is reading the metadata, cannot reach the controller, \
-                 or was unregistered"
-                    .into(),
-            );
-        }
-
-        if summary.is_disk_stalled {
-            reasons.push("the disk is stalled: check the volume of the data directory".into());
-        }
+    pub(super) fn note(&self, problems: &[Problem], behind: Option<usize>) {
+        let mut reasons: Vec<String> = problems.iter().filter_map(Problem::why_not_ready).collect();
 
         match behind {
             Some(0) => {}

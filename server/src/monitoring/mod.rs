@@ -14,6 +14,7 @@ mod group_metrics;
 mod health;
 mod http;
 mod offset_ranges;
+mod problem_metrics;
 mod remote_metrics;
 mod sampler;
 mod share_group_metrics;

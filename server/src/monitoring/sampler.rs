@@ -16,8 +16,8 @@ use super::broker_metrics::{self, RecentRequests};
 use super::exposition::{Page, label};
 use super::health::Health;
 use super::{
-    client_metrics, group_metrics, offset_ranges, remote_metrics, share_group_metrics,
-    topic_metrics,
+    client_metrics, group_metrics, offset_ranges, problem_metrics, remote_metrics,
+    share_group_metrics, topic_metrics,
 };
 
 /// A request for the metrics page.
@@ -77,7 +77,7 @@ impl Sampler {
                 self.node.partitions().iter().filter(|partition| is_catching_up(partition)).count(),
             );
         }
-        self.health.note(&self.node.summary(), self.behind);
+        self.health.note(&self.node.readiness_problems(), self.behind);
         self.recent.advance(&self.node);
     }
 
@@ -101,6 +101,7 @@ impl Sampler {
                 .map(|(name, days)| (label("listener", name), days)),
         );
 
+        problem_metrics::write(&mut page, &self.node, &partitions);
         broker_metrics::write(&mut page, &self.node, &summary, &partitions);
         self.recent.write(&mut page, &self.node);
         client_metrics::write_totals(&mut page, &pushes, summary.refused_pushes);

@@ -71,6 +71,29 @@ fn connection_override_matches_by_name_and_by_ipv4_address() {
 }
 
 #[test]
+fn connection_override_takes_effect_without_a_restart() {
+    let place = Place::new();
+    let flags = ["--advertise=localhost", "--set=max.connections.per.ip=4"];
+    let broker = Process::ready(place.serve_at(":0", &flags));
+    let port = port_in(&broker.banner_value("listening"));
+
+    let mut alter = Command::new(env!("CARGO_BIN_EXE_quipu"));
+    alter.args([
+        "kafka",
+        "kafka-configs",
+        "--bootstrap-server",
+        &format!("127.0.0.1:{port}"),
+        "--alter",
+    ]);
+    alter.args(["--entity-type", "brokers", "--entity-default", "--add-config"]);
+    let altered = alter.arg("max.connections.per.ip.overrides=127.0.0.1:100").output().unwrap();
+    assert!(altered.status.success(), "{altered:?}");
+
+    let open = (0..10).filter_map(|_| served(Ipv4Addr::LOCALHOST.into(), port, API_VERSIONS));
+    assert_eq!(open.collect::<Vec<_>>().len(), 10);
+}
+
+#[test]
 fn cluster_runs_on_ipv6_alone() {
     if !has_ipv6() {
         return eprintln!("skipped: this machine has no IPv6");

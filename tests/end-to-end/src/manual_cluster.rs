@@ -25,6 +25,8 @@ pub const PATIENCE: Duration = Duration::from_secs(120);
 pub struct ManualCluster {
     /// The binary for the next starts. `None` is the binary under test.
     pub(crate) binary: Option<PathBuf>,
+    /// The most memory that a broker of the next starts may allocate.
+    pub memory_bytes: Option<u64>,
     directory: TempDir,
     configs: Vec<String>,
     members: Vec<Member>,
@@ -74,7 +76,7 @@ impl ManualCluster {
         };
         let members = addresses.chunks(2).map(member).collect();
         let configs = configs.iter().map(|config| (*config).to_string()).collect();
-        ManualCluster { binary: None, directory, configs, members }
+        ManualCluster { binary: None, memory_bytes: None, directory, configs, members }
     }
 
     /// Returns the value of `--voters` for these brokers.
@@ -135,6 +137,9 @@ impl ManualCluster {
         let log = self.directory.path().join(format!("broker-{id}-life-{lives}.log"));
 
         let mut command = self.binary.as_ref().map_or_else(quipu, Command::new);
+        if let Some(bytes) = self.memory_bytes {
+            command = with_memory(&command, bytes);
+        }
         command.args(words).envs(environment.iter().cloned()).stdin(Stdio::null());
         let mut process = Process::new(command, log);
         process.spawn();
@@ -288,4 +293,13 @@ pub fn copy_over(from: &Path, to: &Path) {
 
 fn place(id: i32) -> usize {
     id as usize - 1
+}
+
+/// Returns a command that runs the program of another one with a limit on its data.
+fn with_memory(command: &Command, bytes: u64) -> Command {
+    let script = format!(r#"ulimit -d {} && exec "$0" "$@""#, bytes / 1024);
+
+    let mut limited = Command::new("sh");
+    limited.args(["-c", &script]).arg(command.get_program());
+    limited
 }

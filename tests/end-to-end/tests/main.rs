@@ -3,6 +3,7 @@
 mod first_batch;
 mod kill9;
 mod librdkafka;
+mod limits;
 mod mistakes;
 mod observer;
 mod operating;

@@ -11,4 +11,5 @@ mod order;
 mod peer;
 mod peers;
 mod quotas;
+mod slow_links;
 mod slow_readers;

@@ -3,6 +3,9 @@
 use std::io::Write;
 
 use quipu_core::wire::messages::api_versions::ApiVersionsRequest;
+use quipu_core::wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use quipu_core::wire::messages::metadata::MetadataRequest;
 use quipu_core::wire::{ErrorCode, Request, Response};
 
@@ -22,6 +25,41 @@ fn responses_keep_the_order_of_waiting_requests() {
     assert!(client::fetched(&client.answer()) > 0, "the fetch was answered by the produce");
     assert_eq!(client::base_offset(&client.answer()), 0);
     assert!(matches!(client.answer(), Response::Metadata(_)));
+}
+
+#[test]
+fn end_offset_is_not_older_than_the_fetch_before_it() {
+    let server = Server::start(|_| {});
+    let mut reader = Client::connect(server.address);
+    reader.create_topic("t");
+
+    let latest = ListOffsetsPartition { timestamp: -1, ..Default::default() };
+    let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![latest] }];
+    let fetch = reader.encode(client::fetch("t", 0, 20_000), 11);
+    let list =
+        reader.encode(ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 5);
+
+    let before = server.counts().requests;
+    reader.socket.write_all(&[fetch, list].concat()).unwrap();
+    server.wait_until("the fetch has arrived", |counts| counts.requests > before);
+    Client::connect(server.address).produce("t", b"one");
+
+    assert!(client::fetched(&reader.answer()) > 0);
+    let Response::ListOffsets(listed) = reader.answer() else { panic!("another answer") };
+    assert_eq!(listed.topics[0].partitions[0].offset, 1);
+}
+
+#[test]
+fn client_that_leaves_while_its_request_waits_for_a_fetch_holds_nothing() {
+    let server = Server::start(|_| {});
+    let mut client = Client::connect(server.address);
+    client.create_topic("t");
+
+    client.send(client::fetch("t", 0, 300_000), 11);
+    client.send(MetadataRequest::default(), 9);
+    drop(client);
+
+    server.wait_until("its connection is gone", |counts| counts.connections_open == 0);
 }
 
 #[test]

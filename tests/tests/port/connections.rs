@@ -3,14 +3,21 @@
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
+use quipu_net::Limits;
+
 use super::{TestBroker, framed, header};
 use crate::client;
 use crate::server::Server;
 
+/// Any response that stays unread for a moment takes more memory than slow clients may have.
+fn with_scarce_memory(limits: &mut Limits) {
+    limits.stalled_answer = Duration::from_millis(300);
+    limits.answer_bytes = 4;
+}
+
 #[test]
 fn attack_22_a_million_requests_and_no_ear_for_answers() {
-    let mut broker =
-        TestBroker::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
+    let mut broker = TestBroker::of(Server::start(with_scarce_memory));
     let mut attacker = broker.attacker();
     let many = framed(&[&header(18, 0, false)]).repeat(1_000);
     let mut most = 0;
@@ -35,8 +42,7 @@ fn attack_22_a_million_requests_and_no_ear_for_answers() {
 
 #[test]
 fn attack_23_a_reader_of_one_byte_a_second() {
-    let mut broker =
-        TestBroker::of(Server::start(|limits| limits.stalled_answer = Duration::from_millis(300)));
+    let mut broker = TestBroker::of(Server::start(with_scarce_memory));
     for _ in 0..8 {
         broker.honest.produce("t", &vec![3; 900 * 1024]);
     }

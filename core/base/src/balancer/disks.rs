@@ -20,14 +20,30 @@ impl Load {
         let with_arrivals = disk.used_bytes.saturating_add(self.now.bytes).saturating_add(more);
         Some(DiskUsage { used_bytes: with_arrivals.saturating_sub(self.before.bytes), ..disk })
     }
+}
 
-    /// Returns whether so many more bytes leave a hundredth of its disks free.
-    pub(super) fn has_room(&self, bytes: u64) -> bool {
-        bytes == 0 || self.disk_with(bytes).is_none_or(|disk| disk.percent() < 100)
+impl DiskUsage {
+    /// Returns the bytes that moves may add to a broker whose logs have `own_bytes`: up to the limit.
+    /// On a disk that other files fill, its logs may also grow until they are as large as the free
+    /// space.
+    pub fn room_bytes(self, own_bytes: u64, limit_percent: u64) -> u64 {
+        let part = |percent: u64| (u128::from(self.total_bytes) * u128::from(percent) / 100) as u64;
+        let free = part(99).saturating_sub(self.used_bytes);
+        let below_limit = part(limit_percent.min(99)).saturating_sub(self.used_bytes);
+
+        below_limit.max(free.saturating_sub(own_bytes) / 2)
     }
 }
 
 impl Layout {
+    /// Returns whether a broker can take so many more bytes, and keep room for its producers.
+    pub(super) fn has_room(&self, broker: usize, bytes: u64) -> bool {
+        let load = &self.brokers[broker];
+        let room = |disk: DiskUsage| disk.room_bytes(load.now.bytes, self.tolerances.disk_percent);
+
+        load.disk_with(0).is_none_or(|disk| bytes <= room(disk))
+    }
+
     /// Returns whether a broker stays well below the limit with so many more bytes.
     pub(super) fn stays_below_limit(&self, broker: usize, bytes: u64) -> bool {
         let disk = self.brokers[broker].disk_with(bytes);
@@ -40,8 +56,7 @@ impl Layout {
         let source = self.brokers[from].disk.map_or(0, DiskUsage::percent);
         let target = self.brokers[to].disk_with(bytes).map_or(0, DiskUsage::percent);
 
-        self.stays_below_limit(to, bytes)
-            || target <= source + 1 && self.brokers[to].has_room(bytes)
+        self.stays_below_limit(to, bytes) || target <= source + 1 && self.has_room(to, bytes)
     }
 }
 
@@ -96,4 +111,13 @@ fn excess_bytes(layout: &Layout, broker: usize) -> u64 {
     let disk = layout.brokers[broker].disk_with(0);
 
     disk.map_or(0, |disk| disk.used_bytes.saturating_sub(disk.total_bytes / 100 * goal_percent))
+}
+
+#[test]
+fn moves_stop_at_the_limit_unless_other_files_fill_the_disk() {
+    let disk = |used_bytes| DiskUsage { used_bytes, total_bytes: 1_000 };
+
+    assert_eq!(disk(730).room_bytes(730, 80), 70);
+    assert_eq!(disk(850).room_bytes(850, 80), 0);
+    assert_eq!(disk(850).room_bytes(10, 80), 65);
 }

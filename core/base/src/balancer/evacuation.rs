@@ -13,7 +13,10 @@ pub(super) fn evacuate(
     partition: usize,
     reason: Reason,
 ) -> Vec<(usize, Obstacle)> {
-    let leaves = |broker: &usize| layout.brokers[*broker].standing == Standing::Leaving(reason);
+    let leaves = |broker: &usize| {
+        layout.brokers[*broker].standing == Standing::Leaving(reason)
+            || reason == Reason::Heal && layout.lost.contains(&(partition, *broker))
+    };
     let leaving: Vec<usize> =
         layout.partitions[partition].now.iter().copied().filter(leaves).collect();
 
@@ -71,7 +74,7 @@ fn successor(
         let is_tight = !layout.stays_below_limit(*to, placed.bytes);
         (Reverse(layout.racks_after(partition, from, *to)), is_tight, weight(load, placed.topic))
     };
-    let best = others.filter(|(_, load)| load.has_room(placed.bytes)).min_by_key(cost);
+    let best = others.filter(|(to, _)| layout.has_room(*to, placed.bytes)).min_by_key(cost);
 
     best.map(|(to, _)| to).ok_or(Obstacle::NoRoom)
 }

@@ -15,6 +15,8 @@ pub(super) struct Layout {
     pub(super) brokers: Vec<Load>,
     pub(super) partitions: Vec<Placed>,
     pub(super) tolerances: Tolerances,
+    /// The replicas on disks that are gone: their partitions and their brokers.
+    pub(super) lost: BTreeSet<(usize, usize)>,
     places: BTreeMap<BrokerId, usize>,
     /// The most urgent reason of any move so far.
     pub(super) first_reason: Option<Reason>,
@@ -60,6 +62,7 @@ impl Layout {
             brokers: Vec::new(),
             partitions: Vec::new(),
             tolerances,
+            lost: BTreeSet::new(),
             places: BTreeMap::new(),
             first_reason: None,
             work: Cell::new(0),
@@ -180,7 +183,7 @@ impl Layout {
     }
 
     /// Returns the place of a broker. One that was not listed is no longer in the cluster.
-    fn place(&mut self, id: BrokerId) -> usize {
+    pub(super) fn place(&mut self, id: BrokerId) -> usize {
         if !self.places.contains_key(&id) {
             self.add_broker(id, self.brokers.len(), Standing::Leaving(Reason::Heal), None);
         }

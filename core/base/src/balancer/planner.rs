@@ -111,6 +111,22 @@ impl Planner {
         self.layout.add(assignment);
     }
 
+    /// Notes that a replica of the partition that was added last is on a disk that is gone.
+    pub fn add_lost(&mut self, broker: BrokerId) {
+        let broker = self.layout.place(broker);
+
+        self.layout.lost.insert((self.partitions() - 1, broker));
+    }
+
+    /// Notes bytes that moves bring to a broker, and that the report of its disks may lack.
+    pub fn add_arriving(&mut self, broker: BrokerId, bytes: u64) {
+        let broker = self.layout.place(broker);
+
+        if let Some(disk) = &mut self.layout.brokers[broker].disk {
+            disk.used_bytes = disk.used_bytes.saturating_add(bytes);
+        }
+    }
+
     /// Returns the number of partitions.
     pub fn partitions(&self) -> usize {
         self.layout.partitions.len()

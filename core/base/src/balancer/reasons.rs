@@ -18,7 +18,7 @@ pub enum Exclusion {
 pub enum Reason {
     /// A broker is being decommissioned.
     Drain,
-    /// A broker has been gone for too long.
+    /// A broker, or one of its disks, has been gone for too long.
     Heal,
     /// A disk is too full.
     Disk,

@@ -127,7 +127,7 @@ impl MoveStatus {
 
         match self.reason {
             Reason::Drain => format!("broker {broker} is being decommissioned"),
-            Reason::Heal => format!("broker {broker} is gone"),
+            Reason::Heal => format!("broker {broker} or its disk is gone"),
             Reason::Disk => format!("the disk of broker {broker} is too full"),
             Reason::Racks => format!("the rack of broker {broker} has another replica"),
             Reason::TopicReplicas => format!("broker {broker} has more replicas of this topic"),

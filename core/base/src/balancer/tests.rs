@@ -223,6 +223,28 @@ fn full_disk_is_relieved_only_as_far_as_needed() {
 }
 
 #[test]
+fn healing_stops_at_the_limit_and_names_what_stays() {
+    let mut cluster = with_disks([66; 4]).with_bytes(|_| 22 * MB);
+    cluster.brokers[0].standing = Standing::Leaving(Reason::Heal);
+    let plan = cluster.plan();
+
+    // Each of three disks has room for 140 MB.
+    assert_eq!(plan.moves.len(), 18);
+    assert!(matches!(plan.stuck[..], [(BrokerId(0), _, Obstacle::NoRoom)]), "{:?}", plan.stuck);
+}
+
+#[test]
+fn replica_on_a_dead_disk_is_healed_alone() {
+    let cluster = Cluster::new(&[4], 4, 4);
+    let mut planner = cluster.planner();
+    planner.add_lost(BrokerId(3));
+
+    let [healed] = &planner.finish().moves[..] else { panic!("not one move") };
+    assert_eq!((healed.log, healed.reason), (cluster.partitions[3].log, Reason::Heal));
+    assert!(!healed.to.contains(&BrokerId(3)));
+}
+
+#[test]
 fn logs_that_are_larger_than_the_used_disk_cause_no_move() {
     assert_eq!(with_disks([1, 0, 2, 1]).plan().moves, []);
 }

@@ -16,6 +16,7 @@ use super::transactions::TransactionSettings;
 use super::value_validation::words;
 use crate::config::disks::DiskConfig;
 use crate::ids::BrokerId;
+use crate::record::Codec;
 
 /// When a record counts as stored, and can be acknowledged (`quipu.durability`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,6 +145,8 @@ pub struct GroupSettings {
     pub offset_metadata_max_bytes: i32,
     /// `offsets.commit.timeout.ms`.
     pub offsets_commit_timeout_ms: i32,
+    /// `offsets.topic.compression.codec`.
+    pub offsets_codec: Codec,
 }
 
 /// The limits for connections (`socket.*`, `max.connections*`, `queued.*`, `quipu.connection.*`).
@@ -330,6 +333,8 @@ impl GroupSettings {
             offsets_retention_check_ms: s.number("offsets.retention.check.interval.ms"),
             offset_metadata_max_bytes: s.number("offset.metadata.max.bytes"),
             offsets_commit_timeout_ms: s.number("offsets.commit.timeout.ms"),
+            offsets_codec: Codec::from_id(s.number("offsets.topic.compression.codec"))
+                .unwrap_or(Codec::None),
         }
     }
 }
@@ -371,12 +376,12 @@ mod tests {
     use crate::config::Settings;
 
     #[test]
-    fn the_defaults_are_kafkas_but_for_the_bounds_on_connections() {
+    fn the_defaults_are_kafkas() {
         let config = BrokerConfig::default();
         assert_eq!((config.num_partitions, config.default_replication_factor), (1, 1));
         assert_eq!(config.groups.offsets_partitions, 50);
         assert_eq!(config.groups.offsets_retention_ms, 604_800_000);
-        assert_eq!(config.limits.connections_per_ip, 1000);
+        assert_eq!(config.limits.connections_per_ip, 2_147_483_647);
         assert_eq!(config.limits.idle_ms, Some(600_000));
         assert_eq!(config.durability, Durability::Synced);
         assert!(config.check().is_empty());

@@ -25,6 +25,8 @@ pub const CONFIGS: [(&str, Kind, &str, &str); 3] = [
 
 /// The default of `interval.ms`. Clients without a subscription ask again after this time.
 pub const DEFAULT_INTERVAL_MS: i32 = 300_000;
+/// The most subscriptions. Every request about client metrics is matched with all of them.
+pub const MAX_SUBSCRIPTIONS: usize = 100;
 /// The prefix that stands for all metrics.
 pub const ALL_METRICS: &str = "*";
 

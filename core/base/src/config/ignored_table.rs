@@ -143,7 +143,6 @@ pub const KNOWN_CONFIGS: &[ConfigDef] = &[
     known("share.coordinator.write.timeout.ms", Int, "5000"),
     known("share.fetch.purgatory.purge.interval.requests", Int, "1000"),
     known("offsets.load.buffer.size", Int, "5242880"),
-    known("offsets.topic.compression.codec", Int, "0"),
     // Transactions.
     known("transaction.partition.verification.enable", Boolean, "true"),
     known("transaction.state.log.load.buffer.size", Int, "5242880"),

@@ -76,6 +76,19 @@ pub struct BatchHeader {
 }
 
 impl Codec {
+    /// Returns the codec with this number, if there is one.
+    #[inline]
+    pub fn from_id(id: i16) -> Option<Codec> {
+        match id {
+            0 => Some(Codec::None),
+            1 => Some(Codec::Gzip),
+            2 => Some(Codec::Snappy),
+            3 => Some(Codec::Lz4),
+            4 => Some(Codec::Zstd),
+            _ => None,
+        }
+    }
+
     /// Returns the codec's number in the attributes (Kafka: `CompressionType.id`).
     pub fn id(self) -> i16 {
         match self {
@@ -104,14 +117,7 @@ impl std::fmt::Display for Codec {
 impl BatchHeader {
     /// Returns the codec in the attributes, or `None` if its number is unknown.
     pub fn codec(&self) -> Option<Codec> {
-        match self.attributes & CODEC_MASK {
-            0 => Some(Codec::None),
-            1 => Some(Codec::Gzip),
-            2 => Some(Codec::Snappy),
-            3 => Some(Codec::Lz4),
-            4 => Some(Codec::Zstd),
-            _ => None,
-        }
+        Codec::from_id(self.attributes & CODEC_MASK)
     }
 
     /// Returns true if the timestamps were set by the broker (LogAppendTime) and not by the

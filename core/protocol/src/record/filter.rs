@@ -65,7 +65,8 @@ impl Unpacked {
     }
 
     /// Keeps the records for which `keep` returns true. With a `horizon`, it becomes the delete
-    /// horizon of the batch.
+    /// horizon of the batch, unless the format cannot store a record's distance to it. The batch's
+    /// tombstones then stay.
     ///
     /// # Errors
     /// A record does not follow the format.
@@ -74,12 +75,12 @@ impl Unpacked {
         horizon: Option<Timestamp>,
         mut keep: impl FnMut(KeyedRecord<'_>) -> bool,
     ) -> Result<Filtered, RecordError> {
+        let horizon = horizon.filter(|horizon| self.can_have(*horizon));
         let mut header = self.header;
         if let Some(horizon) = horizon {
             header.set_delete_horizon(horizon);
         }
 
-        let moved = self.header.base_timestamp.0.checked_sub(header.base_timestamp.0);
         let mut body = Vec::with_capacity(self.body.len());
         let mut count = 0;
         let mut newest = Timestamp(-1);
@@ -88,7 +89,7 @@ impl Unpacked {
                 return Ok(());
             }
 
-            let delta = moved.and_then(|moved| raw.timestamp_delta.checked_add(moved));
+            let delta = self.delta_from(header.base_timestamp, raw);
             let overflow =
                 RecordError::Malformed { record: raw.offset_delta, what: TIMESTAMP_OVERFLOW };
             let delta = delta.ok_or(overflow)?;
@@ -114,6 +115,24 @@ impl Unpacked {
             None | Some(Codec::None) => Batch::assemble(header, &body),
             Some(codec) => Batch::assemble(header, &compress::compress(codec, None, &body)),
         }))
+    }
+
+    /// Returns whether all timestamps can be stored relative to a delete horizon.
+    fn can_have(&self, horizon: Timestamp) -> bool {
+        let mut fits = true;
+        let read = self.each_raw(|raw| {
+            fits &= self.delta_from(horizon, raw).is_some();
+            Ok(())
+        });
+
+        read.is_ok() && fits
+    }
+
+    /// Returns the timestamp of a record relative to `base`.
+    fn delta_from(&self, base: Timestamp, raw: &RawRecord<'_>) -> Option<i64> {
+        let timestamp = i128::from(self.header.base_timestamp.0) + i128::from(raw.timestamp_delta);
+
+        i64::try_from(timestamp - i128::from(base.0)).ok()
     }
 
     /// Returns the batch with the same records, without their headers and not compressed.
@@ -189,6 +208,21 @@ mod tests {
     fn records(batch: &Batch) -> Vec<Record> {
         assert_eq!(batch.check_crc(), Ok(()));
         Records::read_all(batch, usize::MAX).expect("readable")
+    }
+
+    #[test]
+    fn tombstone_too_far_from_the_horizon_stays_without_one() {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(i64::MIN), Some(b"a"), Some(b"old"));
+        builder.push(Timestamp(i64::MIN), Some(b"a"), None);
+        let whole = builder.build();
+
+        let unpacked = Unpacked::open(&whole).expect("readable");
+        let kept = unpacked.retain(Some(Timestamp(1_000)), |record| record.offset_delta == 1);
+        let Ok(Filtered::Other(kept)) = kept else { panic!("{kept:?}") };
+
+        assert_eq!(records(&kept), records(&whole)[1..]);
+        assert_eq!(kept.header().delete_horizon(), None);
     }
 
     #[test]

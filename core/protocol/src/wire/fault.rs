@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+/// The most elements in all arrays of one request. The work and the memory for a request and for
+/// its response grow with them.
+pub const MAX_REQUEST_ELEMENTS: usize = 250_000;
+
 /// Why bytes cannot be decoded as a message, or why a message cannot be encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
@@ -21,6 +25,8 @@ pub enum Fault {
         /// Bytes left in the frame.
         left: usize,
     },
+    /// A request has more than [`MAX_REQUEST_ELEMENTS`].
+    TooManyEntries,
     /// A varint is longer than 32 bits.
     Varint,
     /// A string is not valid UTF-8, and is too long once the invalid bytes are replaced with
@@ -48,6 +54,12 @@ impl fmt::Display for Fault {
             Fault::BadLength(length) => write!(f, "has the impossible length {length}"),
             Fault::TooMany { count, left } => {
                 write!(f, "claims {count} elements but {left} bytes are left")
+            }
+            Fault::TooManyEntries => {
+                write!(
+                    f,
+                    "takes the request beyond {MAX_REQUEST_ELEMENTS} entries; send it in parts"
+                )
             }
             Fault::Varint => f.write_str("has a variable-length integer of more than 32 bits"),
             Fault::NotUtf8 => f.write_str("is not UTF-8 and too long to be mended"),

@@ -242,6 +242,7 @@ impl<T: Field> Nullable for Vec<T> {
         if count > input.left() / T::min_size(element) {
             return Err(Fault::TooMany { count, left: input.left() }.into());
         }
+        input.count_elements(count)?;
 
         let mut elements = Vec::with_capacity(count.min(RESERVE_BYTES / size_of::<T>()));
         for _ in 0..count {

@@ -155,7 +155,7 @@ fn read_request(
     key: ApiKey,
     version: i16,
 ) -> Result<(Option<String>, Request), WireError> {
-    let mut input = Reader::new(frame);
+    let mut input = Reader::of_request(frame);
     let header_version = key.request_header_version(version);
 
     // The client id has a two-byte length in every version, so the header is never read as

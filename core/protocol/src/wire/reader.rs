@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use crate::wire::fault::{Fault, WireError};
+use crate::wire::fault::{Fault, MAX_REQUEST_ELEMENTS, WireError};
 
 /// The longest string in Kafka's protocol, in bytes.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
@@ -17,11 +17,25 @@ type KnownTags<'a, 'f> = dyn FnMut(u32, &mut Reader<'a>) -> Result<bool, WireErr
 pub(crate) struct Reader<'a> {
     frame: &'a Bytes,
     rest: &'a [u8],
+    /// The elements that all further arrays may have together.
+    elements_left: usize,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(frame: &'a Bytes) -> Reader<'a> {
-        Reader { frame, rest: frame }
+        Reader { frame, rest: frame, elements_left: usize::MAX }
+    }
+
+    /// Returns a reader that accepts at most [`MAX_REQUEST_ELEMENTS`].
+    pub(crate) fn of_request(frame: &'a Bytes) -> Reader<'a> {
+        Reader { elements_left: MAX_REQUEST_ELEMENTS, ..Reader::new(frame) }
+    }
+
+    /// Counts the elements of an array.
+    #[inline]
+    pub(crate) fn count_elements(&mut self, count: usize) -> Result<(), Fault> {
+        self.elements_left = self.elements_left.checked_sub(count).ok_or(Fault::TooManyEntries)?;
+        Ok(())
     }
 
     /// Returns the number of unread bytes.
@@ -134,10 +148,11 @@ impl<'a> Reader<'a> {
         for _ in 0..count {
             let tag = self.uvarint()?;
             let size = self.uvarint()? as usize;
-            let mut inside = Reader { frame: self.frame, rest: self.take(size)? };
+            let mut inside = Reader { rest: self.take(size)?, ..*self };
             if known(tag, &mut inside)? && inside.left() > 0 {
                 return Err(Fault::Trailing(inside.left()).into());
             }
+            self.elements_left = inside.elements_left;
         }
 
         Ok(())

@@ -5,10 +5,10 @@
 //! must be asked for by name.
 
 use crate::broker::controller::config_owners;
-use crate::broker::history::History;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
 use crate::broker::{loggers, status_configs};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::image::Configs;
@@ -26,6 +26,12 @@ use crate::wire::messages::describe_configs::{
 };
 use crate::wire::resource_type::{BROKER_LOGGER, CLIENT_METRICS, GROUP};
 
+/// The most memory for the configs in one response, in bytes: those of about 15,000 topics. It also
+/// bounds the time for which the request holds the broker.
+const RESPONSE_BYTES: u64 = 128 << 20;
+/// What each resource, and each name of a config in it, counts besides.
+const WORK_BYTES: usize = 512;
+
 /// What a response shows of each config besides its value.
 #[derive(Clone, Copy)]
 struct Details {
@@ -39,12 +45,45 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         has_synonyms: request.include_synonyms,
         has_documentation: request.include_documentation,
     };
-    let history = context.step.history();
-    let resources = request.resources.into_iter();
-    let results =
-        resources.map(|asked| describe_resource(parts, history, asked, details)).collect();
+    let eighth = parts.metadata.memory_bytes().map_or(u64::MAX, |bytes| bytes / 8);
+    let mut room = eighth.min(RESPONSE_BYTES) as usize;
+    let mut results = Vec::new();
+
+    for asked in request.resources {
+        if room == 0 {
+            results.push(not_described(asked));
+            continue;
+        }
+
+        let keys = asked.configuration_keys.as_ref().map_or(0, Vec::len);
+        let result = describe_resource(parts, context.step, asked, details);
+        let bytes: usize = result.configs.iter().map(memory_bytes).sum();
+
+        room = room.saturating_sub(bytes + (1 + keys) * WORK_BYTES);
+        results.push(result);
+    }
 
     context.reply(&parts.metadata, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
+}
+
+fn memory_bytes(config: &DescribeConfigsResourceResult) -> usize {
+    let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+    let synonyms =
+        config.synonyms.iter().map(|it| size_of_val(it) + it.name.len() + length(&it.value));
+    let texts = config.name.len() + length(&config.value) + length(&config.documentation);
+
+    size_of_val(config) + texts + synonyms.sum::<usize>()
+}
+
+/// Returns the result for a resource that the response has no room for.
+fn not_described(asked: DescribeConfigsResource) -> DescribeConfigsResult {
+    DescribeConfigsResult {
+        error_code: ErrorCode::POLICY_VIOLATION,
+        error_message: Some("The response is full; ask for fewer resources at once.".into()),
+        resource_type: asked.resource_type,
+        resource_name: asked.resource_name,
+        configs: Vec::new(),
+    }
 }
 
 /// Returns the altered configs that are in no table. Their values may be secrets, as Kafka
@@ -77,7 +116,7 @@ fn unknown_configs(
 
 fn describe_resource(
     parts: &Parts,
-    history: &History,
+    step: &StepContext,
     asked: DescribeConfigsResource,
     show: Details,
 ) -> DescribeConfigsResult {
@@ -85,13 +124,14 @@ fn describe_resource(
         GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked),
         BROKER_LOGGER => describe_loggers(&parts.metadata, &asked.resource_name),
         CLIENT_METRICS => describe_subscription(&parts.metadata, &asked.resource_name, show),
-        _ => described(parts, history, &asked, show),
+        _ => described(parts, step, &asked, show),
     };
     let (error_code, error_message, configs) = match described {
         Ok(configs) => (ErrorCode::NONE, None, configs),
         Err((code, why)) => (code, Some(why), Vec::new()),
     };
-    let configs = configs.into_iter().filter(|config| wants(&asked, &config.name)).collect();
+    let mut configs: Vec<_> = configs.into_iter().filter(|it| wants(&asked, &it.name)).collect();
+    configs.shrink_to_fit();
 
     DescribeConfigsResult {
         error_code,
@@ -110,11 +150,11 @@ fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
 
 fn described(
     parts: &Parts,
-    history: &History,
+    step: &StepContext,
     asked: &DescribeConfigsResource,
     show: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
-    let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
+    let Parts { metadata, controller, .. } = parts;
     let DescribeConfigsResource { resource_type, resource_name: name, configuration_keys } = asked;
     let is_wanted = &|name: &str| wants(asked, name);
 
@@ -131,16 +171,13 @@ fn described(
             }
             ConfigOwner::Broker(id) if id == metadata.me() => {
                 let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
-                entries.extend(status_configs::status_entries(
-                    metadata,
-                    metadata_log,
-                    lifecycle,
-                    logs,
-                    is_wanted,
-                ));
-                entries.extend(status_configs::remote_entry(&parts.remote));
                 let named = configuration_keys.as_deref().unwrap_or_default();
-                entries.extend(status_configs::named_entries(metadata, logs, history, named));
+                entries.extend(status_configs::entries(
+                    parts,
+                    step.history(),
+                    step.now.mono,
+                    named,
+                ));
 
                 let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
                 (

@@ -88,7 +88,7 @@ pub(crate) fn explain_lost_votes(
 }
 
 /// Returns the error message of a broker that knows no leader of the quorum.
-fn leaderless(metadata: &Metadata, metadata_log: &MetadataLog) -> String {
+pub(crate) fn leaderless(metadata: &Metadata, metadata_log: &MetadataLog) -> String {
     if let Some(report) = metadata_log.lost_votes().report() {
         return report.to_string();
     }
@@ -148,7 +148,8 @@ fn quorums_of(
 }
 
 /// Returns the state of the quorum, as its leader sees it.
-fn metadata_quorum(
+/// Describes the quorum that this broker leads.
+pub(crate) fn metadata_quorum(
     metadata: &Metadata,
     lifecycle: &Lifecycle,
     logs: &Logs,

@@ -200,6 +200,9 @@ fn list_one(
     } else {
         partition.log.high_watermark()
     };
+    if logs.is_in_doubt(partition) && !BEHIND_THE_END.contains(&asked.timestamp) {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
     if !partition.knows_end() && !BEHIND_THE_END.contains(&asked.timestamp) {
         // A new leader may not know the high watermark yet. Offsets that clients have seen must
         // not seem to go back (KIP-207).

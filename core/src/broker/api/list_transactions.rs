@@ -1,9 +1,12 @@
 //! ListTransactions: the transactions that this broker coordinates (KIP-664).
 
+use crate::broker::coordinators::listings::Listing;
+use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::coordinators::transaction_requests;
+use crate::broker::coordinators::transactions;
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
+use crate::broker::step_context::StepContext;
 use crate::cluster::topic_names::TRANSACTION_STATE;
 use crate::security::acl::{Operation, ResourceType};
 use crate::wire::ErrorCode;
@@ -15,7 +18,30 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: ListTr
         let response = ListTransactionsResponse { error_code, ..Default::default() };
         return context.reply(&parts.metadata, response.into());
     }
-    transaction_requests::decide(context, parts, request.into());
+    let Coordinators { transactions: coordinator, listings, .. } = &mut parts.coordinators;
+    let RequestContext { step, to, .. } = context;
+    let mut filter = coordinator.id_filter(&request);
+
+    if let Ok(filter_or_none) = &mut filter
+        && let Some(unfinished) = filter_or_none.take_if(|filter| !filter.advance())
+    {
+        if !listings.is_full() {
+            return listings.push(Listing { to, request, filter: unfinished });
+        }
+        filter = Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    }
+
+    let outcome = coordinator.list_filtered(step.now, to, &request, filter);
+    transactions::carry_out_transactions(parts, step, outcome);
+}
+
+/// Goes on with the requests whose pattern takes long to match.
+pub(crate) fn wake(parts: &mut Parts, step: &mut StepContext) {
+    let Coordinators { transactions: coordinator, listings, .. } = &mut parts.coordinators;
+    let Some(Listing { to, request, filter }) = listings.advance(step.now.mono) else { return };
+
+    let outcome = coordinator.list_filtered(step.now, to, &request, Ok(Some(filter)));
+    transactions::carry_out_transactions(parts, step, outcome);
 }
 
 /// Tools take a producer that no coordinator lists for one whose transaction hangs, and abort it. So

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::caller::Client;
 use crate::cluster::image::MetadataImage;
 use crate::config::client_metrics::{
-    ALL_METRICS, DEFAULT_INTERVAL_MS, Subscription, SubscriptionConfigs,
+    ALL_METRICS, DEFAULT_INTERVAL_MS, MAX_SUBSCRIPTIONS, Subscription, SubscriptionConfigs,
 };
 use crate::ids::TopicId;
 use crate::record::batch::crc32c;
@@ -42,7 +42,10 @@ impl Subscriptions {
     ) -> Requested {
         if !Arc::ptr_eq(&self.configs, image.client_metrics()) {
             self.configs = Arc::clone(image.client_metrics());
-            self.parsed = self.configs.values().flat_map(Subscription::parse).collect();
+
+            // Earlier releases could store more than the limit.
+            let in_effect = self.configs.values().take(MAX_SUBSCRIPTIONS);
+            self.parsed = in_effect.flat_map(Subscription::parse).collect();
         }
 
         let instance = instance_text(instance_id);

@@ -1,6 +1,7 @@
 //! Decisions about altered configs of topics, groups and brokers, and what follows from them for
 //! partitions.
 
+use crate::broker::controller::config_limits::{self, Added};
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{activation, config_owners, config_subscriptions};
 use crate::broker::metadata::state::Metadata;
@@ -28,9 +29,7 @@ type Outcome = (Resource, ErrorCode, Option<String>);
 /// One alteration: the config name, the operation, and its value.
 type Alteration = (String, AlterOp, Option<String>);
 
-/// The most groups with configs, and the longest id of one. Configs outlive their group.
-const MAX_GROUPS: usize = 100_000;
-
+/// The longest id of a group with configs, in bytes.
 const MAX_ID_BYTES: usize = 1_000;
 
 /// A resource that has configs: its type and its name.
@@ -84,11 +83,17 @@ pub(crate) fn decide_resources(
     let twice = repeated_names::repeated(asked.iter().map(|(resource, _)| resource.clone()));
     repeated_names::keep_first(&mut asked, |(resource, _)| resource.clone());
     let mut records = Vec::new();
+    let mut added = Added::default();
+    let too_many = config_limits::check_request(asked.iter().map(|(resource, _)| resource.0)).err();
+
     let decided = asked.into_iter().map(|(resource, alterations)| {
-        let decided = if twice.contains(&resource) {
+        let decided = if let Some(refusal) = &too_many {
+            Err(refusal.clone())
+        } else if twice.contains(&resource) {
             Err((ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.".into()))
         } else {
             decide_alterations(metadata, controller, &resource, alterations, scope)
+                .and_then(|more| added.count(metadata.draft(), &more).map(|()| more))
         };
 
         match decided {
@@ -222,13 +227,9 @@ fn alter_group_configs(
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     metadata.check_consumer_groups()?;
     let all = metadata.draft().group_configs();
-    if !(1..=MAX_ID_BYTES).contains(&group.len())
-        || all.len() >= MAX_GROUPS && !all.contains_key(group)
-    {
-        return Err((
-            ErrorCode::INVALID_REQUEST,
-            format!("{MAX_GROUPS} groups can have configs, with ids of 1 to {MAX_ID_BYTES} bytes."),
-        ));
+    if !(1..=MAX_ID_BYTES).contains(&group.len()) {
+        let why = format!("A group with configs needs an id of 1 to {MAX_ID_BYTES} bytes.");
+        return Err((ErrorCode::INVALID_REQUEST, why));
     }
 
     let mut configs: Configs =

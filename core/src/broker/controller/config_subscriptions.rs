@@ -9,9 +9,7 @@ use crate::config::AlterOp;
 use crate::config::client_metrics::{Subscription, SubscriptionError, alter_subscription};
 use crate::wire::ErrorCode;
 
-/// The most subscriptions. Every request about client metrics is matched with all of them.
-const MAX_SUBSCRIPTIONS: usize = 100;
-/// The longest name of one.
+/// The longest name of a subscription.
 const MAX_NAME_BYTES: usize = 255;
 
 /// Applies alterations to `configs`, and returns the record that gives a subscription the result.
@@ -31,13 +29,8 @@ pub(super) fn alter(
     }
     Subscription::parse(&configs).map_err(refusal)?;
 
-    let all = metadata.draft().client_metrics();
-    let is_new = !configs.is_empty() && !all.contains_key(name);
-    if !(1..=MAX_NAME_BYTES).contains(&name.len()) || is_new && all.len() >= MAX_SUBSCRIPTIONS {
-        let why = format!(
-            "A cluster can have {MAX_SUBSCRIPTIONS} subscriptions, with names of 1 to \
-             {MAX_NAME_BYTES} bytes."
-        );
+    if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
+        let why = format!("A subscription needs a name of 1 to {MAX_NAME_BYTES} bytes.");
         return Err((ErrorCode::INVALID_REQUEST, why));
     }
 

@@ -70,6 +70,9 @@ pub(crate) fn handle(
         ToController::Compacted(run, reports) => compaction_watermarks::compactions_reported(
             metadata, controller, logs, step, from, run, reports,
         ),
+        ToController::Trouble(report) => {
+            balancer::reports::trouble_reported(controller, step.now.mono, from, report)
+        }
         ToController::Usage(report) => {
             balancer::reports::usage_reported(metadata, controller, step.now.mono, from, report)
         }

@@ -5,6 +5,7 @@ pub(super) mod balancer;
 pub(super) mod clock_checks;
 pub(super) mod compaction_watermarks;
 pub(super) mod config_changes;
+mod config_limits;
 pub(super) mod config_owners;
 mod config_subscriptions;
 pub(super) mod cordons;

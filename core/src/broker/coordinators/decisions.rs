@@ -69,6 +69,9 @@ fn append_records(
         Some((id, epoch)) => BatchBuilder::new().producer(id, epoch, NO_SEQUENCE).transactional(),
         None => BatchBuilder::new(),
     };
+    if topic == StateTopic::GroupOffsets {
+        batch = batch.compression(parts.metadata.config().groups.offsets_codec, None);
+    }
 
     records
         .iter()

@@ -1,16 +1,26 @@
 //! Requests and timers of the group coordinator.
 
+use crate::broker::authorization::refusals::refusal;
 use crate::broker::coordinators::decisions;
 use crate::broker::coordinators::group_topics::TopicsFor;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::disk_budget::{self, Writer};
 use crate::broker::parts::Parts;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::cluster::topic_names;
 use crate::coordinator::Decision;
+use crate::peer::frame::LARGEST_BATCH;
+use crate::record::Codec;
 use crate::wire::{ErrorCode, Request, Response};
+
+/// With compression, a group's record may be so many times as large. Its members' subscriptions
+/// repeat each other, and whether it fits must be known before it is written.
+const COMPRESSION_FACTOR: usize = 16;
+/// The size of the largest record, which followers can still fetch.
+const LARGEST_RECORD: usize = LARGEST_BATCH - (1 << 20);
 
 impl Coordinators {
     /// Tells a group whether its topics were created. Without a response, the group asks again.
@@ -51,6 +61,10 @@ pub(crate) fn member_request(
 /// Handles OffsetCommit, TxnOffsetCommit or OffsetFetch. Their newer versions name topics by id, and
 /// the coordinator knows only names.
 pub(crate) fn offset_request(context: RequestContext, parts: &mut Parts, mut request: Request) {
+    if !has_room_for(parts, &request) {
+        let refusal = refusal(&request, ErrorCode::COORDINATOR_NOT_AVAILABLE, "the disk is full");
+        return context.reply(&parts.metadata, refusal);
+    }
     if !context.version_flags.offsets_topic_ids {
         return group_request(context, parts, request);
     }
@@ -62,6 +76,17 @@ pub(crate) fn offset_request(context: RequestContext, parts: &mut Parts, mut req
     carry_out(context, parts, decision);
 }
 
+/// Returns false for a commit of offsets that would take the space that the metadata needs.
+fn has_room_for(parts: &Parts, request: &Request) -> bool {
+    let Request::OffsetCommit(commit) = request else { return true };
+    let shard = parts.coordinators.groups.shard_of(&commit.group_id);
+    let log = parts.metadata.shard_log(StateTopic::GroupOffsets, shard);
+
+    log.is_none_or(|log| {
+        disk_budget::has_room(&parts.logs, &parts.metadata, log, || Writer::Coordinator, 0)
+    })
+}
+
 fn decide(
     context: &RequestContext,
     metadata: &Metadata,
@@ -70,7 +95,10 @@ fn decide(
 ) -> Decision {
     if let Some(topic) = metadata.image().topic(topic_names::GROUP_OFFSETS) {
         let limit = metadata.topic_config(topic.id).max_message_bytes;
-        coordinators.groups.limit_records(limit as usize);
+        let is_compressed = metadata.config().groups.offsets_codec != Codec::None;
+        let factor = if is_compressed { COMPRESSION_FACTOR } else { 1 };
+
+        coordinators.groups.limit_records((limit as usize * factor).min(LARGEST_RECORD));
     }
     coordinators.groups.configure(metadata.image().group_configs());
 

@@ -6,6 +6,7 @@ pub(super) mod coordinator_lookup;
 pub(super) mod decisions;
 pub(super) mod group_topics;
 pub(super) mod groups;
+pub(super) mod listings;
 pub(super) mod producer_id_block;
 pub(super) mod producer_ids;
 pub(super) mod shard_loading;

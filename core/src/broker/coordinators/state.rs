@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::broker::coordinators::concurrent_transactions::ConcurrentTransactions;
 use crate::broker::coordinators::configs;
+use crate::broker::coordinators::listings::Listings;
 use crate::broker::coordinators::producer_id_block::ProducerIds;
 use crate::broker::coordinators::streams_topics::TopicCreations;
 use crate::broker::coordinators::undecided_markers::UndecidedMarkers;
@@ -22,6 +23,7 @@ pub(crate) struct Coordinators {
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions,
     pub(crate) concurrent_transactions: ConcurrentTransactions,
+    pub(crate) listings: Listings,
     pub(crate) undecided_markers: UndecidedMarkers,
     pub(crate) shares: ShareCoordinator,
     /// Its answers that wait until a log is committed up to an offset.
@@ -47,6 +49,7 @@ impl Coordinators {
                 config.transactions.partitions,
             ),
             concurrent_transactions: ConcurrentTransactions::default(),
+            listings: Listings::default(),
             undecided_markers: UndecidedMarkers::default(),
             shares: ShareCoordinator::new(config.groups.share.partitions),
             share_verdicts: BTreeMap::new(),

@@ -51,7 +51,6 @@ pub(crate) fn decide_transaction_request(
         }
         Request::EndTxn(r) => transactions.end_txn(step.now, to, version_flags, r),
         Request::DescribeTransactions(r) => transactions.describe(to, r),
-        Request::ListTransactions(r) => transactions.list(step.now, to, &r),
         other => panic!("{} is not for the transaction coordinator", other.key().name()),
     }
 }

@@ -1,6 +1,6 @@
 //! The active controller's responses to this broker's heartbeats and ISR proposals.
 
-use crate::broker::lifecycle::{clock_check, self_fencing, shutdown};
+use crate::broker::lifecycle::{clock_check, cut_off, self_fencing, shutdown};
 use crate::broker::partitions::usage_reports;
 use crate::broker::parts::Parts;
 use crate::broker::replication::leader_updates;
@@ -25,6 +25,10 @@ pub(crate) fn handle(parts: &mut Parts, step: &mut StepContext, message: FromCon
             shutdown::stop_at_once(parts, step);
         }
         FromController::Standing(run, standing) if run == parts.lifecycle.run => {
+            if standing.is_some() {
+                cut_off::controller_answered(parts, step);
+            }
+
             self_fencing::standing_received(
                 &mut parts.lifecycle,
                 &parts.logs,

@@ -3,7 +3,7 @@
 
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::lifecycle::stored_runs::Marks;
-use crate::broker::lifecycle::{cordon, disk_reports, handshakes, incarnations};
+use crate::broker::lifecycle::{cordon, cut_off, disk_reports, handshakes, incarnations};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::driver::drive_quorum;
 use crate::broker::metadata_log::state::MetadataLog;
@@ -26,6 +26,7 @@ const REPORTS: u16 = 3;
 /// Sends the next heartbeat, or the request to be registered, and schedules the one after it.
 pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
     recovery_survey::advance(parts, step);
+    cut_off::check(parts, step);
 
     let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
     let now = step.now;

@@ -5,6 +5,7 @@ pub(super) mod clock_verdict;
 pub(super) mod cluster_id;
 pub(super) mod controller_responses;
 pub(super) mod cordon;
+pub(super) mod cut_off;
 pub(super) mod disk_reports;
 pub(super) mod failure;
 pub(super) mod handshakes;

@@ -24,9 +24,6 @@ use crate::wire::Request as Api;
 /// The reason for closing a client's connection.
 const WITHDRAWN: &str = "this broker is fenced until its disk works again";
 
-const STRANDED: &str =
-    "this broker cannot reach the controller to register again, so its metadata is stale";
-
 impl Lifecycle {
     /// Returns for how long the next message of the active controller is overdue.
     pub(crate) fn controller_silence(
@@ -85,19 +82,12 @@ pub(crate) fn standing_received(
 /// Tools may still ask what is wrong.
 #[inline]
 pub(crate) fn turns_away(
-    metadata: &Metadata,
-    controller: &ActiveController,
     lifecycle: &Lifecycle,
     logs: &Logs,
     step: &mut StepContext,
     to: ReplyTo,
     request: &Request,
 ) -> bool {
-    if is_stranded(metadata, controller, lifecycle, logs, step.now.mono, request) && to.is_client()
-    {
-        step.close(to, STRANDED);
-        return true;
-    }
     if !lifecycle.has_withdrawn || !logs.cannot_write() || !to.is_client() {
         return false;
     }
@@ -108,21 +98,4 @@ pub(crate) fn turns_away(
         step.close(to, WITHDRAWN);
     }
     !is_served
-}
-
-/// Returns whether a request asks for leaders while this broker has ended its run and cannot
-/// register the next one. It would answer that its partitions have none, and clients keep
-/// asking a broker that answers.
-fn is_stranded(
-    metadata: &Metadata,
-    controller: &ActiveController,
-    lifecycle: &Lifecycle,
-    logs: &Logs,
-    now: Instant,
-    request: &Request,
-) -> bool {
-    matches!(request, Request::Api(Api::Metadata(_)))
-        && logs.is_ready()
-        && lifecycle.is_deaf(metadata, controller, now)
-        && !lifecycle.is_registered(metadata)
 }

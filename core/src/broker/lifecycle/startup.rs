@@ -100,6 +100,9 @@ fn open_partitions(
         }
     }
 
+    if logs.is_empty() {
+        stray_logs::all_reviewed(parts, step);
+    }
     for found in logs.values() {
         stray_logs::remove_stray_log(
             &parts.metadata,

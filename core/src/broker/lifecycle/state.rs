@@ -1,7 +1,7 @@
 //! This broker as a member of its cluster: its identity, its current run, and what it has heard
 //! from the others (Kafka: `BrokerLifecycleManager`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ use crate::broker::lifecycle::stored_runs::Marks;
 use crate::broker::metadata::state::peer_address;
 use crate::cluster::registered_broker::{DirectoryId, PeerAddress, incarnation};
 use crate::config::BrokerConfig;
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, ConnId};
 use crate::mix::mix;
 use crate::quorum::ElectionState;
 use crate::replica::messages::Incarnation;
@@ -72,6 +72,12 @@ pub(crate) struct Lifecycle {
     led_by: Option<(BrokerId, Instant)>,
     /// When the active controller last changed, or sent a message.
     pub(super) controller_heard: Option<Instant>,
+    /// When the active controller last answered a heartbeat, or the broker became ready.
+    pub(super) answered_at: Option<Instant>,
+    /// The first heartbeat of a start.
+    pub(super) starting_since: Option<Instant>,
+    /// The connections that have asked for metadata since this broker was cut off, and when.
+    pub(super) stale_askers: BTreeMap<ConnId, Instant>,
     /// Until when other brokers are not blamed for their silence, after this process was paused.
     pub(super) grace_until: Option<Instant>,
 }
@@ -113,6 +119,9 @@ impl Lifecycle {
             absent: BTreeSet::new(),
             led_by: None,
             controller_heard: None,
+            answered_at: None,
+            starting_since: None,
+            stale_askers: BTreeMap::new(),
             grace_until: None,
         }
     }
@@ -204,6 +213,11 @@ impl Lifecycle {
         if sender == Sender::Controller || self.led_by.is_some_and(|(last, _)| last == broker) {
             self.led_by = Some((broker, now));
         }
+    }
+
+    /// Forgets a closed connection.
+    pub(crate) fn gone(&mut self, conn: ConnId) {
+        self.stale_askers.remove(&conn);
     }
 
     /// Notes that another broker, or none, is the active controller now.

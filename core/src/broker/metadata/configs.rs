@@ -21,6 +21,7 @@ use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::config::{BrokerConfig, Settings, Source};
 use crate::ids::TopicId;
 use crate::log::roll_and_retention::Retention;
+use crate::peer::frame::LARGEST_BATCH;
 use crate::peer::message::TopicShape;
 use crate::record::check::{NodeIdentity, Rules, TopicRules};
 
@@ -94,11 +95,8 @@ impl Metadata {
         }
 
         let image = self.image();
-        let by_id: BTreeMap<TopicId, TopicRules> = self
-            .topic_configs
-            .iter()
-            .map(|(id, c)| (*id, c.rules(self.config.validation)))
-            .collect();
+        let by_id: BTreeMap<TopicId, TopicRules> =
+            self.topic_configs.iter().map(|(id, config)| (*id, self.topic_rules(config))).collect();
         let named = by_id
             .iter()
             .filter_map(|(id, rules)| Some((image.topic_by_id(*id)?.name.clone(), rules.clone())));
@@ -109,7 +107,7 @@ impl Metadata {
         };
 
         let rules = Rules {
-            default: self.default_topic_config.rules(self.config.validation),
+            default: self.topic_rules(&self.default_topic_config),
             topics: named.collect(),
             by_id,
             max_decompressed_bytes: self.config.limits.decompressed_bytes as usize,
@@ -117,6 +115,8 @@ impl Metadata {
             max_connections: is_altered("max.connections").then_some(limits.connections),
             max_connections_per_ip: is_altered("max.connections.per.ip")
                 .then_some(limits.connections_per_ip),
+            max_connections_per_ip_overrides: is_altered("max.connections.per.ip.overrides")
+                .then(|| limits.connections_per_ip_overrides.clone()),
             itself: self.itself(),
             identity: cluster_id
                 .map(|id| NodeIdentity { cluster_id: id.to_owned(), node_id: self.me }),
@@ -126,6 +126,16 @@ impl Metadata {
             Arc::clone(&image.security().quotas),
             self.config.security.quota_window,
         ));
+    }
+
+    /// Returns the rules of a topic. A cluster accepts no batch that followers could not fetch.
+    fn topic_rules(&self, config: &TopicConfig) -> TopicRules {
+        let mut rules = config.rules(self.config.validation);
+
+        if !self.is_alone() {
+            rules.max_message_bytes = rules.max_message_bytes.min(LARGEST_BATCH);
+        }
+        rules
     }
 
     pub(crate) fn share_rules(&self, group: &str) -> ShareRules {

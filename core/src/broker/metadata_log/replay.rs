@@ -23,6 +23,7 @@ use crate::broker::metadata_log::{batches, join_quorum, recovery_decision};
 use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::replica_type::Replica;
+use crate::broker::partitions::stray_logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
@@ -309,7 +310,7 @@ fn replayed(parts: &mut Parts, step: &mut StepContext) {
     };
     parts.logs.phase = Phase::Starting { logs };
     parts.metadata_log.end_at_start = parts.logs.partitions[&LogId::METADATA].log.end();
-    parts.metadata_log.level_at_start = parts.metadata.draft().level();
+    stray_logs::note_unreviewed(parts, step);
 
     // Other nodes may refuse the static keystore, and only they can tell how much of the log is
     // committed.

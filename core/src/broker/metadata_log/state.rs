@@ -6,7 +6,6 @@ use crate::broker::metadata_log::lost_votes::LostVotes;
 use crate::broker::metadata_log::recovery_state::Recovery;
 use crate::broker::metadata_log::stored_snapshots::{Kept, Snapshots};
 use crate::broker::startup_checks::StartOptions;
-use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, Offset};
 use crate::quorum::Quorum;
 use crate::storage::ops::{BothSlotsDamaged, Recovered, StateFile};
@@ -23,8 +22,9 @@ pub(crate) struct MetadataLog {
     pub(super) options: StartOptions,
     /// The log end offset when this run began, or the offset to which the log was truncated since.
     pub(super) end_at_start: Offset,
-    /// The feature level of the metadata that this run found on disk.
-    pub(super) level_at_start: FeatureLevel,
+    /// True if a log here may be one that a lowered replication factor has left behind below feature
+    /// level 14, when the other replicas were not checked first.
+    pub(crate) has_unreviewed_logs: bool,
     pub(super) recovery: Recovery,
     /// True if `--recover-quorum` had its turn in an earlier start, and every start since had the flag.
     pub(super) has_used_recovery_flag: bool,
@@ -44,7 +44,7 @@ impl MetadataLog {
             election_kept: found.election,
             options: StartOptions::default(),
             end_at_start: Offset(0),
-            level_at_start: FeatureLevel::FIRST,
+            has_unreviewed_logs: found.state_files.contains_key(&StateFile::UnreviewedLogs),
             recovery: Recovery::Unneeded,
             has_used_recovery_flag: found.state_files.contains_key(&StateFile::UsedRecoveryFlag)
                 && !found.is_copy,
@@ -83,11 +83,6 @@ impl MetadataLog {
     /// since.
     pub(crate) fn end_at_start(&self) -> Offset {
         self.end_at_start
-    }
-
-    /// Returns the feature level of the metadata that this run found on disk.
-    pub(crate) fn level_at_start(&self) -> FeatureLevel {
-        self.level_at_start
     }
 
     /// Returns whether too few voters have their votes to elect a leader.

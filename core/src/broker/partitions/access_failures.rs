@@ -52,11 +52,4 @@ impl Logs {
     ) {
         self.access_failed(metadata, step, log, Access::Read, why);
     }
-
-    /// Returns the partitions whose logs keep failing on this broker, as `topic-partition`.
-    pub(crate) fn failing_partitions(&self) -> Vec<String> {
-        let name =
-            |log: LogId| Some(format!("{}-{}", self.partitions.get(&log)?.topic, log.partition));
-        self.failing.lasting().into_iter().filter_map(name).collect()
-    }
 }

@@ -227,6 +227,7 @@ impl Logs {
         let log = current.log;
         let partition = self.partitions.get_mut(&log).filter(|_| !current.is_void)?;
         partition.log.compacted(done.to);
+        self.compactions.failed.remove(&log);
 
         let name = format!("{}-{}", partition.topic, log.partition);
         step.info(Subject::replica(partition).line(format!(
@@ -307,6 +308,9 @@ pub(crate) fn cleaned(
                     .line(format!("{name}-{} is not compacted: {why}", current.log.partition)),
             );
             parts.logs.compactions.left_out.insert(current.log, ROUNDS_LEFT_OUT);
+            if !current.is_void {
+                parts.logs.compactions.failed.insert(current.log, why);
+            }
 
             // The checkpoint also tells the broker of the space that the cleaner has given
             // back.

@@ -14,6 +14,8 @@ pub(crate) struct Compactions {
     pub(crate) current: Option<Current>,
     /// The logs that could not be compacted, with the rounds for which they are left out.
     pub(crate) left_out: BTreeMap<LogId, u32>,
+    /// The logs whose last compaction has failed, with the reason.
+    pub(crate) failed: BTreeMap<LogId, String>,
 }
 
 /// The compaction under way. It ends when a recovery point has stored all that it has done.
@@ -59,6 +61,7 @@ impl Compactions {
     /// Forgets a log that is removed or restarted.
     pub(crate) fn forget(&mut self, log: LogId) {
         self.left_out.remove(&log);
+        self.failed.remove(&log);
         self.best.take_if(|(best, _)| *best == log);
 
         if let Some(current) = self.current.as_mut().filter(|current| current.log == log) {

@@ -29,7 +29,7 @@ impl Logs {
     /// Returns the partitions with damaged logs on this broker, as `topic-partition`: those that
     /// are offline, and those with unreadable records. A log that has more than its leader's is
     /// offline, but not damaged. Nor is one whose directory is offline.
-    pub(crate) fn damaged_partitions(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn damaged_logs(&self) -> impl Iterator<Item = LogId> {
         let is_damaged = |log: &LogId, partition: &Replica| {
             if !self.dir_of(*log).is_online() {
                 return false;
@@ -43,7 +43,7 @@ impl Logs {
 
         let damaged =
             self.partitions.iter().filter(move |(log, partition)| is_damaged(log, partition));
-        damaged.map(|(log, partition)| format!("{}-{}", partition.topic, log.partition))
+        damaged.map(|(log, _)| *log)
     }
 
     /// Returns whether a log is in use, and has no known damage that another replica could repair.

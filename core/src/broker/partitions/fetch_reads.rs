@@ -1,4 +1,10 @@
 //! Reads for consumers: the response that a fetch would get now, from memory and disk.
+//!
+//! The size of records on disk is known only by segment, so they reserve their room. Each such
+//! partition first gets a small share. The room that is left then raises shares to the client's
+//! limit, and the partitions take turns in that.
+
+use bytes::Bytes;
 
 use crate::broker::authorization::fetch_topics::FetchTopics;
 use crate::broker::metadata::state::Metadata;
@@ -9,7 +15,8 @@ use crate::broker::replication::preferred_read_replica;
 use crate::broker::waiting::fetch_sessions::{LastSent, SessionId};
 use crate::broker::waiting::state::DelayedRequests;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, LogRange, Offset, TopicId};
-use crate::log::Slice;
+use crate::log::{Log, Slice};
+use crate::mix::mix;
 use crate::record::check::CompressionType;
 use crate::replica::Role;
 use crate::wire::ErrorCode;
@@ -29,10 +36,22 @@ pub(crate) struct Plan {
     pub(crate) response: FetchResponse,
     /// The number of bytes found. Records on disk count with the size that is reserved for them.
     bytes: usize,
+    /// The bytes that count towards `min_bytes`, which may be more than fit into the response.
+    available: usize,
+    /// The partitions on disk whose share is less than the client allows and the log may have.
+    narrowed: Vec<Narrowed>,
     /// True if the client should get the response at once: for an error, a diverging log or a
     /// preferred read replica.
     urgent: bool,
     pub(crate) logs: Vec<LogId>,
+}
+
+/// A partition of a response that could use more room.
+struct Narrowed {
+    /// The indexes of its topic and of itself in the response.
+    topic: usize,
+    partition: usize,
+    lacking_bytes: usize,
 }
 
 /// One requested partition.
@@ -49,6 +68,7 @@ pub(crate) struct RequestedPartition<'a> {
 pub(crate) struct Reader<'a> {
     committed: bool,
     knows_zstd: bool,
+    min_bytes: usize,
     /// The client's rack. `None` for a client that reads from leaders only.
     rack: Option<&'a str>,
 }
@@ -58,6 +78,7 @@ impl Reader<'_> {
         Reader {
             committed: request.isolation_level == READ_COMMITTED,
             knows_zstd: version_flags.fetch_zstd,
+            min_bytes: request.min_bytes.max(0) as usize,
             rack: version_flags.fetch_followers.then_some(request.rack_id.as_str()),
         }
     }
@@ -76,11 +97,23 @@ struct Read {
     marks: Option<(Offset, Offset)>,
     start: Offset,
     slice: Slice,
+    size: Size,
     /// The aborted transactions among records that are held in memory.
     aborted: Vec<AbortedTransaction>,
     diverging: Option<(LeaderEpoch, Offset)>,
     /// The replica to read from instead.
     preferred: Option<BrokerId>,
+}
+
+/// The size of a partition's records in a response, in bytes.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    /// The room that they take.
+    taken: usize,
+    /// The room that they could use besides.
+    lacking: usize,
+    /// What counts towards `min_bytes`.
+    available: usize,
 }
 
 impl Read {
@@ -93,7 +126,9 @@ impl Read {
         let log = &partition.log;
         // A consumer would take a high watermark that is too low for the end of the log.
         let marks = partition.knows_end().then(|| (log.high_watermark(), log.last_stable_offset()));
-        Read { marks, start, slice, aborted: Vec::new(), diverging, preferred: None }
+        let size = Size::default();
+
+        Read { marks, start, slice, size, aborted: Vec::new(), diverging, preferred: None }
     }
 }
 
@@ -111,7 +146,7 @@ impl Plan {
     }
 
     pub(crate) fn is_enough(&self, request: &FetchRequest) -> bool {
-        self.urgent || self.bytes >= request.min_bytes.max(0) as usize
+        self.urgent || self.available >= request.min_bytes.max(0) as usize
     }
 
     /// Adds a partition to the response.
@@ -122,6 +157,30 @@ impl Plan {
             None => {
                 let topic = topic.to_string();
                 all.push(FetchableTopicResponse { topic, topic_id, partitions: vec![data] });
+            }
+        }
+    }
+
+    /// Notes that the partition that was added last could use more room.
+    fn note_narrowed(&mut self, lacking_bytes: usize) {
+        let topic = self.response.responses.len() - 1;
+        let partition = self.response.responses[topic].partitions.len() - 1;
+
+        self.narrowed.push(Narrowed { topic, partition, lacking_bytes });
+    }
+
+    /// Gives the room that is left to the partitions that could use it. `turn` chooses the first.
+    fn widen(&mut self, most: usize, turn: u64) {
+        let first = turn.checked_rem(self.narrowed.len() as u64).unwrap_or(0);
+        self.narrowed.rotate_left(first as usize);
+
+        for narrowed in self.narrowed.drain(..) {
+            let data = &mut self.response.responses[narrowed.topic].partitions[narrowed.partition];
+            let more = narrowed.lacking_bytes.min(most.saturating_sub(self.bytes));
+
+            if let Some(Records::OnDisk(range)) = &mut data.records {
+                range.max_bytes += more;
+                self.bytes += more;
             }
         }
     }
@@ -149,10 +208,8 @@ impl Plan {
             Slice::OnDisk(range) => Records::OnDisk(range),
         };
 
-        self.bytes += match &records {
-            Records::OnDisk(range) => range.max_bytes.max(1),
-            held => held.held_bytes(),
-        };
+        self.bytes += read.size.taken;
+        self.available = self.available.saturating_add(read.size.available);
 
         let (high, stable) = read.marks.map_or((-1, -1), |(high, stable)| (high.0, stable.0));
         let (epoch, end) = read.diverging.map_or((-1, -1), |(epoch, end)| (epoch.0, end.0));
@@ -210,6 +267,7 @@ pub(crate) fn plan(
     let mut plan = Plan::with_room_for(request);
     let reader = Reader::of(request, version_flags);
     let mut topic = None;
+    let mut offsets = 0_u64;
 
     for asked in asked(waiting, request, session) {
         let named = (asked.topic, asked.topic_id);
@@ -227,12 +285,19 @@ pub(crate) fn plan(
             }
         };
 
+        let lacking = read.as_ref().map_or(0, |read| read.size.lacking);
         let data = plan.take(log, reader, read);
         if asked.last_sent.is_none_or(|last_sent| last_sent.is_changed(&data)) {
             plan.add(asked.topic, asked.topic_id, data);
         }
+        if lacking > 0 {
+            plan.note_narrowed(lacking);
+        }
+        offsets = offsets.wrapping_add_signed(asked.partition.fetch_offset);
     }
 
+    // The offsets change with each fetch that has brought records.
+    plan.widen(most, mix(offsets));
     plan
 }
 
@@ -249,7 +314,7 @@ pub(crate) fn available_bytes(
     let room = Room { bytes: usize::MAX, at_least_one: true };
     plan.take(log, reader, read(metadata, logs, asked, log, reader, room));
 
-    if plan.urgent { u64::from(u32::MAX) } else { plan.bytes as u64 }
+    if plan.urgent { u64::from(u32::MAX) } else { plan.available as u64 }
 }
 
 fn read(
@@ -267,9 +332,10 @@ fn read(
     if let Some(diverging) = diverges(partition, asked.last_fetched_epoch, from) {
         return Ok(Read::of(partition, start, Slice::Empty, Some(diverging)));
     }
-    if let Some(nearer) =
-        preferred_read_replica::nearer_replica(metadata, partition, reader.rack, from)
-    {
+
+    // Without a controller, followers send consumers back to their leader.
+    let rack = reader.rack.filter(|_| logs.lost_contact.is_none());
+    if let Some(nearer) = preferred_read_replica::nearer_replica(metadata, partition, rack, from) {
         return Ok(Read {
             preferred: Some(nearer),
             ..Read::of(partition, start, Slice::Empty, None)
@@ -280,36 +346,56 @@ fn read(
     // on disk yet.
     let end = partition.log.high_watermark().min(partition.log.flushed());
 
+    let below = if reader.committed { partition.log.last_stable_offset().min(end) } else { end };
+
+    // A stale replica serves the records that it has, and then sends the consumer to look for more.
+    if from >= below && logs.may_be_stale(metadata, partition) {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
+
     // An offset between the high watermark and the log end offset is valid: its records are not
     // committed yet.
     if from < start || from > partition.log.end() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
 
-    let below = if reader.committed { partition.log.last_stable_offset().min(end) } else { end };
     let max_bytes = room.bytes.min(asked.partition_max_bytes.max(0) as usize);
-    let slice = if room.bytes == 0 && !room.at_least_one {
-        Slice::Empty
+    let range = LogRange { log, from, below, max_bytes, at_least_one: room.at_least_one };
+    let (slice, size) = if room.bytes == 0 && !room.at_least_one {
+        // Waiting cannot add anything to a full response.
+        (Slice::Empty, Size { available: reader.min_bytes, ..Size::default() })
     } else {
-        match partition.log.read(LogRange {
-            log,
-            from,
-            below,
-            max_bytes,
-            at_least_one: room.at_least_one,
-        }) {
-            Slice::OnDisk(range) => {
-                let max_bytes = max_bytes.min(metadata.bounds().fetch_from_disk_bytes);
-                // The read may go on into the tail: compaction may have left no record before it.
-                Slice::OnDisk(LogRange { max_bytes, below, ..range })
-            }
-            held => held,
-        }
+        records(&partition.log, range, reader, metadata.bounds().fetch_from_disk_bytes)
     };
 
     let aborted =
         if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
-    Ok(Read { aborted, ..Read::of(partition, start, slice, None) })
+    Ok(Read { aborted, size, ..Read::of(partition, start, slice, None) })
+}
+
+/// Returns the records of a range and their size. Those on disk get at most `share` bytes for now.
+fn records(log: &Log, range: LogRange, reader: Reader<'_>, share: usize) -> (Slice, Size) {
+    let slice = log.read(range);
+    let held = match &slice {
+        Slice::Empty => 0,
+        Slice::Held(chunks) => chunks.iter().map(Bytes::len).sum(),
+        Slice::OnDisk(_) => {
+            let enough = range.max_bytes.max(reader.min_bytes);
+            let available = log.most_bytes_from(range.from, enough).max(1);
+            let wanted = available.min(range.max_bytes).max(1);
+            let taken = wanted.min(share);
+
+            // The read may go on into the tail: compaction may have left no record before it.
+            let range = LogRange { max_bytes: range.max_bytes.min(share), ..range };
+            return (Slice::OnDisk(range), Size { taken, lacking: wanted - taken, available });
+        }
+    };
+
+    // A consumer that does not get all that there is must not wait for more.
+    let is_behind = (1..reader.min_bytes).contains(&held) && log.held_exceeds(&range);
+    let available = if is_behind { reader.min_bytes } else { held };
+
+    (slice, Size { taken: held, lacking: 0, available })
 }
 
 /// Returns the partition, if this broker may serve it to this reader.

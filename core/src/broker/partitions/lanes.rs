@@ -10,6 +10,7 @@ use crate::broker::partitions::placements::Placements;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LaneId, LogDirId, LogId, Offset, WriteSequence};
 use crate::storage::lanes::{FIRST_LANE, LaneLayout};
+use crate::storage::ops::StateFile;
 use crate::storage::ops::StoreOp;
 
 /// All operations under way.
@@ -96,6 +97,8 @@ impl Lanes {
     /// Returns the lane of an operation that concerns no log.
     fn of_broker_op(&self, op: &StoreOp) -> LaneId {
         match op {
+            // It must be on disk before the metadata that follows it.
+            StoreOp::Remember(StateFile::UnreviewedLogs, _) => self.layout.metadata(),
             StoreOp::HighWatermarks { .. } | StoreOp::Remember(..) => FIRST_LANE,
             StoreOp::Election { .. } | StoreOp::Directory { .. } | StoreOp::Place(_) => {
                 self.layout.metadata()

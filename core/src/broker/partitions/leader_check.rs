@@ -10,6 +10,10 @@ use crate::ids::LogId;
 use crate::replica::Role;
 use crate::wire::ErrorCode;
 
+/// Why a leader in doubt refuses a request.
+pub(crate) const IN_DOUBT: &str = "this broker reaches neither a controller nor all in-sync \
+                                   followers, so another broker may lead the partition";
+
 impl Logs {
     /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
     /// it.
@@ -46,6 +50,35 @@ impl Logs {
             Some(state) => elsewhere(state),
             None => (ErrorCode::NOT_LEADER_OR_FOLLOWER, "another broker leads it".into()),
         })
+    }
+
+    /// Returns the partition for a request that only its current leader may serve.
+    pub(crate) fn surely_led(
+        &self,
+        metadata: &Metadata,
+        log: LogId,
+    ) -> Result<&Replica, (ErrorCode, String)> {
+        let partition = self.usable(metadata, log)?;
+
+        match self.is_in_doubt(partition) {
+            true => Err((ErrorCode::NOT_LEADER_OR_FOLLOWER, IN_DOUBT.into())),
+            false => Ok(partition),
+        }
+    }
+
+    /// Returns whether this broker may have been replaced as the leader of a partition.
+    #[inline]
+    pub(crate) fn is_in_doubt(&self, partition: &Replica) -> bool {
+        self.lost_contact.as_ref().is_some_and(|lost| lost.doubts(partition))
+    }
+
+    /// Returns whether a replica may miss new records for long: a leader in doubt, or a follower
+    /// that is out of sync or cannot know whether it is.
+    pub(crate) fn may_be_stale(&self, metadata: &Metadata, partition: &Replica) -> bool {
+        let Role::Follows(_) = partition.role else { return self.is_in_doubt(partition) };
+        let state = metadata.image().partition(partition.log.id());
+
+        self.lost_contact.is_some() || state.is_none_or(|it| !it.isr.contains(&metadata.me()))
     }
 
     /// Returns the partition for a consumer, which may also read committed records from a follower

@@ -32,6 +32,8 @@ pub(crate) struct LogDir {
     pub(crate) free: u64,
     pub(crate) total: u64,
     pub(super) was_low: bool,
+    /// Whether its budget has refused a write since the last measurement.
+    pub(super) has_refused: bool,
     /// For how long the checks have found that only this directory hangs.
     pub(super) hung_for: Duration,
 }
@@ -95,7 +97,16 @@ impl LogDir {
     fn new(found: FoundLogDir) -> LogDir {
         let FoundLogDir { path, id, state, space: (free, total) } = found;
 
-        LogDir { path, id, state, free, total, was_low: false, hung_for: Duration::ZERO }
+        LogDir {
+            path,
+            id,
+            state,
+            free,
+            total,
+            was_low: false,
+            has_refused: false,
+            hung_for: Duration::ZERO,
+        }
     }
 
     pub(crate) fn is_online(&self) -> bool {

@@ -12,6 +12,7 @@ use crate::broker::partitions::forgotten_producers::ForgottenProducers;
 use crate::broker::partitions::known_damage::DamagedLogs;
 use crate::broker::partitions::lanes::Lanes;
 use crate::broker::partitions::log_dirs::{LogDir, LogDirs};
+use crate::broker::partitions::lost_contact::LostContact;
 use crate::broker::partitions::move_state::Moves;
 use crate::broker::partitions::pending_truncations::TruncateRetries;
 use crate::broker::partitions::replica_map::ReplicaMap;
@@ -64,6 +65,8 @@ pub(crate) struct Logs {
     pub(crate) moves: Moves,
     pub(crate) stall: DiskStall,
     pub(crate) failing: FailingLogs,
+    /// Set while no controller answers this broker.
+    pub(crate) lost_contact: Option<LostContact>,
     /// True if the metadata log has changed since the quorum last looked at it.
     pub(crate) metadata_changed: bool,
     /// Answers to decisions of this step, which wait until those are committed.
@@ -117,6 +120,7 @@ impl Logs {
             moves: Moves::default(),
             stall: DiskStall::default(),
             failing: FailingLogs::default(),
+            lost_contact: None,
             metadata_changed: false,
             answers: VecDeque::new(),
         }

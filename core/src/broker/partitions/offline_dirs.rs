@@ -15,6 +15,7 @@ use crate::broker::partitions::{disk_errors, disk_timing, moves};
 use crate::broker::parts::Parts;
 use crate::broker::read_completions;
 use crate::broker::step_context::StepContext;
+use crate::health::problem::{NamedPartition, Problem};
 use crate::ids::{LogDirId, LogId};
 use crate::storage::error::ReadError;
 use crate::storage::lanes::METADATA_DIR;
@@ -72,9 +73,9 @@ pub(crate) fn dir_failed(
     waiting
 }
 
-/// Returns a line for each offline directory, with the partitions in it that this broker still leads.
+/// Returns a problem for each offline directory, with the partitions in it that this broker still leads.
 /// The metadata of other brokers does not show that they are unavailable.
-pub(crate) fn reports(metadata: &Metadata, logs: &Logs) -> Vec<String> {
+pub(crate) fn problems(metadata: &Metadata, logs: &Logs) -> Vec<Problem> {
     let is_led = |log: LogId| {
         metadata.image().partition(log).is_some_and(|state| state.leader == Some(metadata.me()))
     };
@@ -83,18 +84,21 @@ pub(crate) fn reports(metadata: &Metadata, logs: &Logs) -> Vec<String> {
         let report = dir.offline_report()?;
         let led = logs.lanes.placements.iter().filter(|(log, at)| at.dir == id && is_led(*log));
         let name = |(log, _): (LogId, _)| {
-            Some(format!("{}-{}", logs.partitions.get(&log)?.topic, log.partition))
+            Some((logs.partitions.get(&log)?.topic.to_string(), log.partition))
         };
-        let names: Vec<String> = led.filter_map(name).collect();
+        let led: Vec<NamedPartition> = led.filter_map(name).collect();
+        let shown =
+            led.iter().take(NAMED_PARTITIONS).map(|(topic, index)| format!("{topic}-{index}"));
+        let named = shown.collect::<Vec<_>>().join(", ");
 
-        let named = names[..names.len().min(NAMED_PARTITIONS)].join(", ");
-        Some(match names.len() {
+        let report = match led.len() {
             0 => report,
             count => format!(
                 "partitions cannot be read or written, {count} in all: {named}. Their only \
                  in-sync replica is here, and {report}"
             ),
-        })
+        };
+        Some(Problem::LogDirOffline { report, led })
     };
     logs.dirs.iter().filter_map(report).collect()
 }

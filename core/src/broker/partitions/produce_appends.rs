@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::broker::interface::Produce;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata::topic_ids;
+use crate::broker::partitions::disk_budget::{self, Writer};
 use crate::broker::partitions::log_dirs::LogDir;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::produce_acks::{ALL, Waits, acknowledge};
@@ -328,6 +329,11 @@ fn validate_and_append(
         return Ok((log, placed));
     }
 
+    if !disk_budget::has_room(logs, metadata, log, || Writer::InSync, batch.size()) {
+        logs.measure_again(step.now.mono, log);
+        return Err(nearly_full(logs.dir_of(log)));
+    }
+
     let batch = match step.corrected_wall.filter(|_| batch.header().is_log_append_time()) {
         Some(max_timestamp) => batch.with_header(BatchHeader { max_timestamp, ..*batch.header() }),
         None => batch,
@@ -363,7 +369,7 @@ fn writable(
 
     let log = LogId { topic: state.id, partition: index };
     let min_isr = metadata.min_isr(log);
-    let enough = match &logs.usable(metadata, log)?.role {
+    let enough = match &logs.surely_led(metadata, log)?.role {
         Role::Leads(leading) if acks == ALL => leading.check_isr(min_isr),
         _ => Ok(()),
     };

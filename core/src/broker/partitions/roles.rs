@@ -156,6 +156,7 @@ pub(crate) fn take_role(
     if partition.epoch >= state.leader_epoch {
         if let Role::Leads(leading) = &mut partition.role {
             if leading.reassigned(&state.replicas) {
+                leading.reassigned_at(step.now.mono);
                 logs.changed_for_followers.push(log);
                 logs.touched.insert(log);
             }
@@ -358,7 +359,7 @@ fn close_log(parts: &mut Parts, step: &mut StepContext, log: LogId, why: &str) -
 
 /// Takes the requests that wait for a partition that is given up. The batches that are not
 /// committed yet count as refused with a retriable error.
-fn who_waits(
+pub(crate) fn who_waits(
     partition: &mut Partition<AnswerPart, FetchId>,
     now: Instant,
     gaps: &mut Gaps,

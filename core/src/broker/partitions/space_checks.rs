@@ -7,9 +7,10 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::ids::{LogDirId, LogId};
 use crate::storage::ops::StoreOp;
+use crate::time::Instant;
 
 /// How often the space is measured while it is below the reserve, in milliseconds.
-const MEASURE_MS: i64 = 1_000;
+pub(crate) const MEASURE_MS: i64 = 1_000;
 
 impl Logs {
     /// Handles a new measurement: logs when the space crosses the reserve, and sets the timer while
@@ -22,6 +23,8 @@ impl Logs {
     ) {
         let are_several = self.dirs.are_several();
         let dir = self.dirs.get_mut(id);
+        dir.has_refused = false;
+
         let low = dir.is_low(metadata.config());
         let was_low = std::mem::replace(&mut dir.was_low, low);
 
@@ -45,13 +48,21 @@ impl Logs {
         }
     }
 
+    /// Has the space in the directory of a log measured soon, although nothing may be written there.
+    pub(crate) fn measure_again(&mut self, now: Instant, log: LogId) {
+        let dir = self.lanes.placements.dir_of(log);
+
+        self.dirs.get_mut(dir).has_refused = true;
+        self.dirs.measure_at.get_or_insert(now.after_ms(MEASURE_MS / 2));
+    }
+
     /// Starts an empty round in each directory whose space is due to be measured.
     pub(crate) fn measure_space(&mut self, step: &mut StepContext) {
         if self.dirs.measure_at.take_if(|at| *at <= step.now.mono).is_none() || !self.is_ready() {
             return;
         }
 
-        for (dir, _) in self.dirs.online().filter(|(_, dir)| dir.was_low) {
+        for (dir, _) in self.dirs.online().filter(|(_, dir)| dir.was_low || dir.has_refused) {
             let lane = self.lanes.layout.first_of(dir);
             self.lanes.store_in(step, lane, StoreOp::Tidy { logs: Vec::new() });
         }

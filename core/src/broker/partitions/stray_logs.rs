@@ -1,5 +1,7 @@
 //! Stray logs, which a start finds on disk but the metadata does not assign to this broker.
 
+use bytes::Bytes;
+
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -7,11 +9,13 @@ use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::deletions::Deletion;
 use crate::broker::partitions::log_removal::{self, Contents, Doubt, Proof};
 use crate::broker::partitions::logs::Logs;
+use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::RecoveredLog;
+use crate::storage::ops::{StateFile, StoreOp};
 
 /// Removes a stray log if its topic was deleted, or if other brokers have taken it over. Otherwise
 /// sets it aside.
@@ -31,6 +35,28 @@ pub(crate) fn remove_stray_log(
         )));
     }
     log_removal::remove_or_keep(logs, step, log, proof);
+}
+
+/// Notes that this start has found logs beside metadata below feature level 14. That is stored: the
+/// level may rise, and the broker crash, before it has judged its logs.
+pub(crate) fn note_unreviewed(parts: &mut Parts, step: &mut StepContext) {
+    let Parts { metadata, metadata_log, logs, .. } = parts;
+    let has_logs = matches!(&logs.phase, Phase::Starting { logs } if !logs.is_empty());
+    if !has_logs || metadata.draft().level() >= FeatureLevel::SAFEGUARDS {
+        return;
+    }
+
+    let was_noted = std::mem::replace(&mut metadata_log.has_unreviewed_logs, true);
+    if !was_noted && !metadata.is_alone() {
+        logs.lanes.store(step, StoreOp::Remember(StateFile::UnreviewedLogs, Some(Bytes::new())));
+    }
+}
+
+/// Notes that a start has found no log that this broker is no replica of.
+pub(crate) fn all_reviewed(parts: &mut Parts, step: &mut StepContext) {
+    if std::mem::take(&mut parts.metadata_log.has_unreviewed_logs) && !parts.metadata.is_alone() {
+        parts.logs.lanes.store(step, StoreOp::Remember(StateFile::UnreviewedLogs, None));
+    }
 }
 
 /// Notes the deletion of a topic that has logs here, while the broker starts. Below feature level 14,
@@ -77,7 +103,7 @@ fn prove_unneeded(
         compared_in: None,
         is_offline: found.damage.is_some(),
         // A broker that was away cannot tell a move from a lowered replication factor.
-        successors: (metadata_log.level_at_start() < FeatureLevel::SAFEGUARDS).then(Vec::new),
+        successors: metadata_log.has_unreviewed_logs.then(Vec::new),
     };
     contents.prove_reassigned(image, found.log)
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use crate::broker::step_context::StepContext;
 use crate::cluster::image::MetadataImage;
 use crate::cluster::topic_names::CLUSTER_METADATA;
+use crate::health::problem::Problem;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::{RecoveredLog, SyncedEnd, TailKind, TruncatedTail};
 
@@ -211,12 +212,6 @@ impl Truncations {
         self.diverged.insert(log, description);
     }
 
-    /// Returns the descriptions of the records that this broker has given up because the cluster
-    /// lacks them.
-    pub(crate) fn diverged_tails(&self) -> Vec<String> {
-        self.diverged.values().take(SHOWN).cloned().collect()
-    }
-
     /// Notes that a log has committed records which its leader lacks.
     pub(crate) fn ahead(&mut self, log: LogId, description: String) {
         self.ahead.insert(log, description);
@@ -225,11 +220,6 @@ impl Truncations {
     /// Returns whether a log has committed records which its leader lacks.
     pub(super) fn is_ahead(&self, log: LogId) -> bool {
         self.ahead.contains_key(&log)
-    }
-
-    /// Returns the descriptions of the logs that have committed records which their leaders lack.
-    pub(crate) fn logs_ahead(&self) -> Vec<String> {
-        self.ahead.values().take(SHOWN).cloned().collect()
     }
 
     /// Forgets a removed log.
@@ -243,16 +233,38 @@ impl Truncations {
 
     /// Returns the descriptions of the losses that no other replica has made up for. `logs` are
     /// those of this broker.
-    pub(crate) fn losses(
+    pub(crate) fn problems(
         &self,
         image: &MetadataImage,
         mut logs: impl Iterator<Item = LogId>,
-    ) -> Vec<String> {
+    ) -> Vec<Problem> {
         let is_only_copy =
             |log: LogId| image.partition(log).is_some_and(|state| state.replicas.len() == 1);
         let journal = self.damaged_journal().filter(|_| logs.any(is_only_copy));
 
-        journal.into_iter().chain(self.lost.values().cloned()).take(SHOWN).collect()
+        let named = |(log, report): (&LogId, &String)| {
+            let topic = image.topic_by_id(log.topic);
+            (topic.map(|topic| (topic.name.clone(), log.partition)), report.clone())
+        };
+        let lost =
+            journal.map(|report| (None, report)).into_iter().chain(self.lost.iter().map(named));
+        let ahead = self.ahead.iter().take(SHOWN).map(named);
+        let diverged = self.diverged.iter().take(SHOWN).map(named);
+
+        lost.take(SHOWN)
+            .map(|(partition, report)| Problem::RecordsLost { partition, report })
+            .chain(
+                ahead.map(|(partition, report)| Problem::LeaderLacksRecords { partition, report }),
+            )
+            .chain(
+                diverged.map(|(partition, report)| Problem::RecordsDiverged { partition, report }),
+            )
+            .collect()
+    }
+
+    /// Returns whether a log has committed records that its leader lacks.
+    pub(crate) fn has_logs_ahead(&self) -> bool {
+        !self.ahead.is_empty()
     }
 }
 

@@ -1,16 +1,22 @@
 //! This broker's reports to the balancer: the sizes of the logs that it leads, and how full its disks
 //! are.
 
+use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::state::MetadataLog;
+use crate::broker::partitions::log_dirs::LogDir;
 use crate::broker::partitions::logs::Logs;
+use crate::broker::partitions::stalled_moves;
 use crate::broker::partitions::task_schedule::PeriodicTask;
 use crate::broker::peers::to_controller;
 use crate::broker::step_context::StepContext;
 use crate::cluster::balancer::plan::DiskUsage;
+use crate::cluster::features::FeatureLevel;
 use crate::ids::LogId;
+use crate::peer::message::TroubleReport;
 use crate::peer::message::{ToController, UsageReport};
 use crate::replica::Role;
 use crate::storage::ops::StoreOp;
+use crate::storage::placement::LogDirState;
 use crate::time::Instant;
 
 /// Begins a report, unless one is under way.
@@ -41,6 +47,7 @@ fn disk_usage(logs: &Logs) -> DiskUsage {
 
 /// Sends the part of a report that is about these logs.
 pub(crate) fn report(
+    metadata: &Metadata,
     metadata_log: &MetadataLog,
     logs: &mut Logs,
     step: &mut StepContext,
@@ -48,6 +55,12 @@ pub(crate) fn report(
     is_last: bool,
 ) {
     let Some(asked_at) = logs.tasks.usage_asked_at else { return };
+    if metadata.image().level() >= FeatureLevel::SAFEGUARDS
+        && let Some(trouble) = trouble(metadata, logs, step.now.mono, slice, asked_at)
+    {
+        to_controller::send(metadata_log, step, ToController::Trouble(trouble));
+    }
+
     let size = |log: &LogId| {
         let led = logs.partitions.get(log).filter(|it| matches!(it.role, Role::Leads(_)))?;
         Some((*log, led.log.segments().bytes()))
@@ -62,4 +75,29 @@ pub(crate) fn report(
     );
 
     logs.tasks.usage_asked_at.take_if(|_| is_last);
+}
+
+/// Returns what is wrong with these logs, if anything is.
+fn trouble(
+    metadata: &Metadata,
+    logs: &Logs,
+    now: Instant,
+    slice: &[LogId],
+    asked_at: Instant,
+) -> Option<TroubleReport> {
+    let is_offline = |dir: &LogDir| matches!(dir.state, LogDirState::Offline(_));
+    let has_offline_dir = logs.dirs.iter().any(|(_, dir)| is_offline(dir));
+    let offline = slice.iter().copied().filter(|log| is_offline(logs.dir_of(*log))).collect();
+
+    let stalled = |log: &LogId| {
+        Some((*log, stalled_moves::stalled_replica(metadata, logs.partitions.get(log)?, now, 1)?))
+    };
+    let stalled: Vec<_> = slice.iter().filter_map(stalled).collect();
+
+    (has_offline_dir || !stalled.is_empty()).then_some(TroubleReport {
+        asked_at,
+        has_offline_dir,
+        offline,
+        stalled,
+    })
 }

@@ -34,9 +34,6 @@ use crate::wire::{ApiKey, ErrorCode, Request as Api};
 /// that the client asks again and finds out.
 const PATIENCE_MS: i64 = 30_000;
 
-/// The size in bytes of the largest frame that is forwarded.
-const LARGEST_FRAME: usize = 2 << 20;
-
 /// The error message for requests that this broker cannot answer any more.
 pub(crate) const DEPOSED: &str = "another broker is the active controller now";
 
@@ -112,7 +109,11 @@ pub(crate) fn forwarded(
         ForwardOutcome::Answer(frame) => {
             decode_response(key, frames::newest(key), &Bytes::from(frame))
                 .map(|(_, response)| response)
-                .map_err(|why| format!("its answer cannot be read: {why}"))
+                .map_err(|why| {
+                    format!(
+                        "its answer cannot be read: {why}; do all brokers run the same version?"
+                    )
+                })
         }
         ForwardOutcome::NotController => return,
         ForwardOutcome::Unanswerable(why) => Err(why),
@@ -120,14 +121,9 @@ pub(crate) fn forwarded(
 
     match read {
         Ok(response) => reply(metadata, step, to, response),
-        Err(why) => step.close(
-            to,
-            format!(
-                "{}: the active controller cannot answer, {why}; do all brokers run the same \
-                 version?",
-                key.name()
-            ),
-        ),
+        Err(why) => {
+            step.close(to, format!("{}: the active controller cannot answer, {why}", key.name()))
+        }
     }
 }
 
@@ -155,7 +151,7 @@ pub(crate) fn forward(
     }
 
     match frames::framed(api, &context.client.client_id) {
-        Ok(frame) if frame.len() <= LARGEST_FRAME => {
+        Ok(frame) if frame.len() <= frames::largest_forwarded(metadata.image().level()) => {
             forwards.next += 1;
             let deadline = context.step.now.mono.after_ms(PATIENCE_MS);
             let Client { user, former_user, has_token, host, .. } = Client::clone(context.client);
@@ -167,14 +163,13 @@ pub(crate) fn forward(
             forwards.waiting.insert(forwards.next, waiting);
             send_forwards(metadata, metadata_log, lifecycle, forwards, context.step);
         }
-        Ok(frame) => context.step.close(
-            context.to,
-            format!(
-                "a {} request of {} bytes is too large to be forwarded to the active controller",
-                key.name(),
+        Ok(frame) => {
+            let why = format!(
+                "a request of {} bytes is too large for the active controller; send it in parts",
                 frame.len()
-            ),
-        ),
+            );
+            context.reply(metadata, refusal(api, ErrorCode::POLICY_VIOLATION, &why))
+        }
         Err(why) => context
             .step
             .close(context.to, format!("a {} request cannot be forwarded: {why}", key.name())),
@@ -365,9 +360,17 @@ pub(crate) fn ask_for_topics(
 pub(crate) fn wake_forwards(forwards: &mut Forwards, step: &mut StepContext) {
     let now = step.now.mono;
     while let Some(oldest) = forwards.waiting.first_entry().filter(|w| w.get().deadline <= now) {
-        let waiting = oldest.remove();
-        let why =
-            "the active controller has not answered: check that a majority of the voters runs";
-        step.close(waiting.to, format!("{}: {why}", waiting.key.name()));
+        give_up(&oldest.remove(), step);
     }
+}
+
+/// Closes the connections of all waiting requests, so that their clients ask another broker.
+pub(crate) fn give_up_all(forwards: &mut Forwards, step: &mut StepContext) {
+    std::mem::take(&mut forwards.waiting).values().for_each(|waiting| give_up(waiting, step));
+}
+
+fn give_up(waiting: &ForwardedRequest, step: &mut StepContext) {
+    let why = "the active controller has not answered: check that a majority of the voters runs";
+
+    step.close(waiting.to, format!("{}: {why}", waiting.key.name()));
 }

@@ -1,5 +1,7 @@
 //! Kafka's requests and responses as frames inside messages between brokers.
 
+use crate::cluster::features::FeatureLevel;
+use crate::peer::message::{LARGEST_FORWARDED, LARGEST_FORWARDED_BEFORE};
 use crate::wire::frame::{RequestHeader, encode_request};
 use crate::wire::{ApiKey, Out, Request as Api};
 use crate::wire::{Response, WireError, encode_response};
@@ -15,6 +17,11 @@ const VERSIONS: [(ApiKey, i16); 4] = [
 
 /// The size in bytes of a frame's length field.
 const LENGTH_BYTES: usize = 4;
+
+/// Returns the size of the largest request or response that brokers at this level forward.
+pub(crate) fn largest_forwarded(level: FeatureLevel) -> usize {
+    if level >= FeatureLevel::SAFEGUARDS { LARGEST_FORWARDED } else { LARGEST_FORWARDED_BEFORE }
+}
 
 pub(crate) fn version(key: ApiKey) -> i16 {
     let known = VERSIONS.iter().find(|(known, _)| *known == key);

@@ -15,7 +15,9 @@ use crate::broker::shares::{dead_letter_reminders, dead_letter_topic};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::leader_doubts;
 use crate::broker::{controller, replication};
+use crate::cluster::features::FeatureLevel;
 use crate::ids::BrokerId;
+use crate::peer::message::Channel;
 use crate::peer::message::{Origin, PeerMessage};
 use crate::quorum::messages::{Body, Message, QuorumRequest};
 use crate::replica::messages::ReplicaFlushed;
@@ -160,6 +162,30 @@ pub(crate) fn receive(
             if leads { Sender::Controller } else { Sender::Other },
             step.now.mono,
         );
+    }
+}
+
+/// Handles the progress of a long message. It is, or holds up, the answer that this broker awaits on
+/// that connection, and asking again would only put another copy on the link.
+pub(crate) fn arriving(
+    parts: &mut Parts,
+    step: &mut StepContext,
+    from: BrokerId,
+    channel: Channel,
+) {
+    if parts.logs.has_ended() {
+        return;
+    }
+
+    // Without windows, records share the other connection.
+    let has_records =
+        channel == Channel::Records || parts.metadata.image().level() < FeatureLevel::WINDOWS;
+    if has_records && let Some(asking) = parts.replication.asking.get_mut(&from) {
+        asking.answer_arrives(step.now.mono);
+    }
+
+    if channel == Channel::Control {
+        drive_quorum(parts, step, |quorum, now, _, _| quorum.answer_arrives(now, from));
     }
 }
 

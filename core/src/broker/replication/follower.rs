@@ -169,7 +169,7 @@ fn follow_step(parts: &mut Parts, step: &mut StepContext, log: LogId, action: Fo
 
     match action {
         FollowerStep::Take(batches) => {
-            follower_log::take_batches(metadata, logs, step, log, &batches)
+            follower_log::take_batches(metadata, logs, replication, step, log, &batches)
         }
         FollowerStep::Cut(to) => {
             logs.keep_diverged_tail(metadata, lifecycle, step, log, to);

@@ -91,7 +91,7 @@ pub(crate) fn old_records_read(
         log.partition,
         last.header().last_offset()
     )));
-    follower_log::take_batches(metadata, logs, step, log, &batches);
+    follower_log::take_batches(metadata, logs, replication, step, log, &batches);
     replication.followed_changed(leader, log);
 }
 

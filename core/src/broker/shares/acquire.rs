@@ -294,5 +294,5 @@ pub(crate) fn check_share_log(
     }
 
     refused.map_or(Ok(()), Err)?;
-    logs.usable(metadata, log).map(|partition| partition.epoch).map_err(|(code, _)| code)
+    logs.surely_led(metadata, log).map(|partition| partition.epoch).map_err(|(code, _)| code)
 }

@@ -21,6 +21,7 @@ use crate::broker::peers::pending_requests::RequestPurpose;
 use crate::broker::peers::{broker_requests, to_controller};
 use crate::broker::shares::dead_letter_topic::{self, Unusable};
 use crate::broker::shares::reads;
+use crate::broker::shares::state::FIRST_LOGGED;
 use crate::broker::shares::state::{Archiver, DeadLetterWrite, Key, Shares};
 use crate::broker::step_context::StepContext;
 use crate::config::group_protocols::ShareRules;
@@ -45,8 +46,6 @@ const READ_BYTES_EACH: usize = 64 << 10;
 const FIRST_PAUSE_MS: i64 = 50;
 /// The failures in a row after which the pause stays at 3.2 seconds.
 const MAX_DOUBLINGS: u32 = 6;
-/// The failure in a row that is the first to be logged: a failover or a new topic causes some.
-const FIRST_LOGGED: u32 = 5;
 /// How many failures pass until the next one is logged: about a minute.
 const LOGGED_EVERY: u32 = 20;
 

@@ -205,7 +205,18 @@ impl ShareRequest {
     }
 }
 
+/// After so many failures in a row, dead letters count as blocked, and the log says so. A failover
+/// or a new topic causes fewer.
+pub(super) const FIRST_LOGGED: u32 = 5;
+
 impl Shares {
+    /// Returns the groups and logs whose dead letters keep failing to be written.
+    pub(crate) fn blocked_dead_letters(&self) -> impl Iterator<Item = (&str, LogId)> {
+        let blocked = self.partitions.iter().filter(|(_, it)| it.archiver_failures >= FIRST_LOGGED);
+
+        blocked.map(|((log, group), _)| (&**group, *log))
+    }
+
     /// Returns a number that is higher than all earlier ones.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.last += 1;

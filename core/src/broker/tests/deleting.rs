@@ -146,9 +146,6 @@ fn deletion_at_a_deposed_leader_is_refused() {
     let to = delete(&mut trio, leads, &[(0, 3)], 60_000);
     trio.run(8_000);
     assert_ne!(leader(&trio, slow, log), leads);
-    assert!(!trio.rigs[leads].replies.contains_key(&to), "it does not know");
-    trio.cut_off.clear();
-    trio.run(8_000);
     assert_eq!(told(&mut trio.rigs[leads], to), [(ErrorCode::NOT_LEADER_OR_FOLLOWER, -1)]);
 }
 

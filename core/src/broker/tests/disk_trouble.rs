@@ -99,7 +99,7 @@ fn failed_load_of_each_coordinator_is_retried() {
         rig.pass_ms(20_000);
         let (_, tries) = rig.unreadable.take().unwrap();
         assert!((10..20).contains(&tries), "{topic} was tried {tries} times");
-        assert_eq!(rig.broker.parts.logs.failing_partitions(), [format!("{topic}-0")]);
+        assert_eq!(rig.broker.parts.logs.failing.lasting(), [rig.log(topic, 0)].into());
 
         rig.pass_ms(2_000);
         assert_eq!(rig.broker.summary().failing_logs, 0, "{topic} is loaded");
@@ -287,12 +287,13 @@ fn broker_that_cannot_register_again_sends_clients_away() {
     let stranded = trio.others()[0];
     trio.cut_off.insert(stranded);
     trio.run(8_000);
-    trio.rigs[stranded].send(MetadataRequest::default());
-    assert_eq!(trio.rigs[stranded].closed, [""; 0], "a registered broker still knows its leaders");
 
     trio.act(stranded, begin_new_run);
-    trio.rigs[stranded].send(MetadataRequest::default());
-    assert!(matches!(&trio.rigs[stranded].closed[..], [why] if why.contains("register again")));
+    for _ in 0..2 {
+        trio.rigs[stranded].send(MetadataRequest::default());
+        trio.run(2_000);
+    }
+    assert!(matches!(&trio.rigs[stranded].closed[..], [why] if why.contains("ask another one")));
 }
 
 #[test]

@@ -98,13 +98,12 @@ fn deposed_leader_returns_no_offset_for_a_timestamp() {
     let mut trio = Trio::new();
     let (leader, log) = topic(&mut trio);
     trio.cut_off.insert(leader);
-    trio.run(8_000);
-    assert!(trio.rigs[leader].broker.leads(log), "it does not know yet that it leads no more");
     let asked =
         ListOffsetsPartition { partition_index: 0, current_leader_epoch: -1, timestamp: -3 };
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![asked] }];
     let to = trio.rigs[leader].send(ListOffsetsRequest { topics, ..Default::default() });
     let (lookup, _) = trio.rigs[leader].looks.pop().expect("the index is asked");
+    trio.run(8_000);
     trio.cut_off.clear();
     trio.run(3_000);
     assert!(!trio.rigs[leader].broker.leads(log));

@@ -8,6 +8,7 @@ use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
+use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 fn is_active(trio: &Trio, at: usize) -> bool {
     trio.rigs[at].broker.parts.metadata_log.quorum().is_some_and(|quorum| quorum.is_leader())
@@ -120,4 +121,24 @@ fn truncation_without_room_is_retried_after_a_pause() {
         rig.complete(&[]);
         assert_eq!(rig.broker.log(log).unwrap().flushed(), Offset(if begins_anew { 7 } else { 0 }));
     }
+}
+
+#[test]
+fn full_followers_keep_room_for_the_deletion_that_frees_them() {
+    let mut trio = Trio::new();
+    trio.create_on("t", &[1, 2, 3]);
+    let log = trio.rigs[0].log("t", 0);
+
+    // Less than half of the reserve of 64 MiB. The next round measures it.
+    trio.rigs[1..].iter_mut().for_each(|rig| rig.free_bytes = 20 << 20);
+    create(&mut trio, 0, "u", 1);
+    trio.rigs[0].produce("t", 1, batch(&["a"]));
+    trio.run(3_000);
+    assert_eq!(trio.rigs[0].disk[&log].len(), 1);
+    assert!(trio.rigs[1..].iter().all(|rig| rig.disk.get(&log).is_none_or(Vec::is_empty)));
+
+    let topics = vec![DeleteTopicState { name: Some("t".into()), ..Default::default() }];
+    trio.rigs[0].send(DeleteTopicsRequest { topics, ..Default::default() });
+    trio.run(3_000);
+    assert!(trio.rigs.iter().all(|rig| rig.broker.log(log).is_none()));
 }

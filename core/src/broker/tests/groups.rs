@@ -8,6 +8,7 @@ use super::start::restart;
 use super::trio::Trio;
 use crate::broker::interface::Note;
 use crate::ids::{LeaderEpoch, LogId};
+use crate::record::Codec;
 use crate::record::build::BatchBuilder;
 use crate::time::Timestamp;
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -71,6 +72,21 @@ fn offset_commit_on_a_full_disk_leaves_nothing_behind() {
     rig.complete(&[]);
     assert_eq!(offset(&mut rig), (ErrorCode::NONE, Some(3)), "what was not stored is not in force");
     assert_eq!(committed(rig.ask(commit(8))), ErrorCode::NONE, "and the shard goes on");
+}
+
+#[test]
+fn compressed_offsets_are_read_without_the_codec_being_set() {
+    let mut rig = Rig::new(&[("offsets.topic.compression.codec", "4")]);
+    rig.create("__consumer_offsets", 1, &[]);
+    rig.create("t", 1, &[]);
+    assert_eq!(committed(rig.ask(commit(3))), ErrorCode::NONE);
+
+    let stored = &rig.disk[&rig.log("__consumer_offsets", 0)];
+    assert_eq!(stored[0].header().codec(), Some(Codec::Zstd));
+
+    let mut rig = restart(rig);
+    rig.wake();
+    assert_eq!(offset(&mut rig), (ErrorCode::NONE, Some(3)));
 }
 
 #[test]

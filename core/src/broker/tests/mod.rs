@@ -9,6 +9,7 @@ mod client_metrics;
 mod cluster_id;
 mod compaction;
 mod config_requests;
+mod cut_off;
 mod dead_letters;
 mod delayed_metadata;
 mod deleting;
@@ -19,6 +20,7 @@ mod disk_trouble;
 mod elsewhere;
 mod epochs;
 mod failures;
+mod fetch_plans;
 mod fetch_sessions;
 mod fetching;
 mod finding;
@@ -27,6 +29,7 @@ mod found;
 mod full_disks;
 mod gaps;
 mod groups;
+mod healing;
 mod history;
 mod in_sync;
 mod loggers;
@@ -39,6 +42,7 @@ mod quorum;
 mod reading;
 mod refusals;
 mod replicas;
+mod rig_requests;
 mod samples;
 mod scrubbing;
 mod security;
@@ -67,26 +71,20 @@ use found::recovered;
 use samples::{batch, idempotent, io_error};
 
 use crate::broker::Broker;
-use crate::broker::interface::{
-    Caller, Client, Effect, Input, Note, Produce, ProduceTopic, Request,
-};
+use crate::broker::interface::{Caller, Client, Effect, Input, Note, Request};
 use crate::config::{BrokerConfig, Settings};
 use crate::ids::{
     BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
 };
 use crate::peer::message::PeerMessage;
 use crate::record::Batch;
-use crate::record::check::Refused;
 use crate::storage::compaction::progress::CleanerOrder;
 use crate::storage::ops::BothSlotsDamaged;
 use crate::storage::ops::{Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored};
 use crate::time::{Instant, Now, Timestamp};
 use crate::wire::by_id::newest_version;
-use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use crate::wire::messages::produce::PartitionProduceResponse;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, ApiKey, Response};
+use crate::wire::{self, Response};
 
 /// A broker with a disk that completes operations when the test says so.
 struct Rig {
@@ -421,83 +419,5 @@ impl Rig {
     fn ask_in(&mut self, version: i16, request: impl Into<wire::Request>) -> Response {
         let to = self.send_in(version, request);
         self.answer(to)
-    }
-
-    fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-        let configs = configs.iter().map(|(name, value)| {
-            wire::messages::create_topics::CreatableTopicConfig {
-                name: name.to_string(),
-                value: Some(value.to_string()),
-            }
-        });
-        let topic = CreatableTopic {
-            name: name.into(),
-            num_partitions: partitions,
-            replication_factor: 1,
-            configs: configs.collect(),
-            ..Default::default()
-        };
-        let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        let Response::CreateTopics(made) = self.ask(request) else {
-            panic!("not an answer to CreateTopics")
-        };
-        assert_eq!(
-            made.topics[0].error_code,
-            wire::ErrorCode::NONE,
-            "{:?}",
-            made.topics[0].error_message
-        );
-    }
-
-    fn log(&self, topic: &str, partition: i32) -> LogId {
-        self.broker.parts.metadata.log_of(topic, partition).unwrap()
-    }
-
-    fn produce(&mut self, topic: &str, acks: i16, batch: Batch) -> Caller {
-        self.produce_in(topic, 0, acks, Ok(batch))
-    }
-
-    fn produce_in(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        acks: i16,
-        batch: Result<Batch, Refused>,
-    ) -> Caller {
-        let topics = vec![ProduceTopic {
-            name: topic.into(),
-            id: None,
-            partitions: vec![(partition, batch)],
-        }];
-        let produce =
-            Produce { transactional_id: None, acks, timeout_ms: 1_000, frame_bytes: 0, topics };
-        self.send_as("test", Request::Produce(produce), VersionFlags::of(ApiKey::Produce, 11))
-    }
-
-    fn produced(&mut self, to: Caller) -> PartitionProduceResponse {
-        let Response::Produce(mut response) = self.answer(to) else {
-            panic!("not an answer to Produce")
-        };
-        response.responses.remove(0).partition_responses.remove(0)
-    }
-
-    fn fetch_from(&self, topic: &str, offset: i64) -> FetchRequest {
-        let partition = FetchPartition {
-            partition: 0,
-            fetch_offset: offset,
-            partition_max_bytes: 1 << 20,
-            current_leader_epoch: -1,
-            last_fetched_epoch: -1,
-            ..Default::default()
-        };
-        let topic_id =
-            self.broker.parts.metadata.image().topic(topic).map(|t| t.id).unwrap_or_default();
-        FetchRequest {
-            max_wait_ms: 500,
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            topics: vec![FetchTopic { topic: topic.into(), topic_id, partitions: vec![partition] }],
-            ..Default::default()
-        }
     }
 }

@@ -71,7 +71,7 @@ fn deposed_leader_neither_delivers_nor_confirms() {
             .map(|(epoch, done)| fetch(&mut trio, 1, epoch, done)),
         ["NONE [(0, 2)]", "NONE [(1, 1)]", "NONE []"]
     );
-    assert_eq!(fetch(&mut trio, 0, 2, Some(0)), "REQUEST_TIMED_OUT []");
+    assert_eq!(fetch(&mut trio, 0, 2, Some(0)), "NOT_LEADER_OR_FOLLOWER []");
 }
 
 #[test]

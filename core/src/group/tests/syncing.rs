@@ -111,7 +111,7 @@ fn an_assignment_too_large_to_be_stored_starts_a_rebalance() {
     }
     assert_eq!((w.log.len(), w.state("g").as_str()), (0, "PreparingRebalance"));
     assert!(
-        w.warnings.concat().contains("max.message.bytes of __consumer_offsets is 700"),
+        w.warnings.concat().contains("max.message.bytes of __consumer_offsets allows 700"),
         "{:?}",
         w.warnings
     );

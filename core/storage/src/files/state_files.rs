@@ -17,6 +17,7 @@ fn name(file: StateFile) -> &'static str {
     match file {
         StateFile::ScrubPosition => "scrub-position",
         StateFile::UsedRecoveryFlag => "recover-quorum-used",
+        StateFile::UnreviewedLogs => "logs-unreviewed",
     }
 }
 
@@ -36,7 +37,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 
     let saved = match file {
         StateFile::ScrubPosition => write(Durability::Unsynced),
-        StateFile::UsedRecoveryFlag => {
+        StateFile::UsedRecoveryFlag | StateFile::UnreviewedLogs => {
             write(Durability::Synced).and_then(|()| disk.sync(&[], &[""]))
         }
     };
@@ -47,7 +48,7 @@ pub(crate) fn save<D: Disk>(disk: &D, file: StateFile, contents: Option<&[u8]>) 
 pub(crate) fn load<D: Disk>(disk: &D) -> DiskResult<BTreeMap<StateFile, Bytes>> {
     let mut found = BTreeMap::new();
 
-    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag] {
+    for file in [StateFile::ScrubPosition, StateFile::UsedRecoveryFlag, StateFile::UnreviewedLogs] {
         let contents = checksummed_file::read_sealed(disk, name(file), VERSION)?;
         found.extend(contents.map(|contents| (file, contents)));
     }

@@ -1,10 +1,12 @@
 //! The findings for clusters in all states of health.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_client::{CallError, Failure};
 use quipu_protocol::wire::ErrorCode;
-use quipu_protocol::wire::messages::describe_quorum::DescribeQuorumResponsePartition;
+use quipu_protocol::wire::messages::describe_quorum::{
+    DescribeQuorumResponsePartition, ReplicaState,
+};
 use quipu_protocol::wire::messages::metadata::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
@@ -13,6 +15,8 @@ use super::finding::UNREACHABLE;
 use super::*;
 use crate::broker_reports::BrokerReport;
 use crate::brokers::BrokerView;
+use crate::cluster_view::QuorumView;
+use crate::error::QuorumError;
 
 /// The leader's clock.
 const NOW: i64 = 1_700_000_100_000;
@@ -59,7 +63,7 @@ fn view(quorum: Result<QuorumView, QuorumError>, fenced: &[i32]) -> ClusterView 
     }
 }
 
-pub(super) fn well() -> ClusterView {
+pub(crate) fn well() -> ClusterView {
     view(Ok(quorum(vec![voter(2, 100, 300, 300), voter(3, 99, 200, 700)])), &[])
 }
 
@@ -203,7 +207,9 @@ fn partitions_with_the_same_problem_are_grouped() {
         [(4, &[1, 3]), (0, &[1, 3]), (1, &[3, 1]), (2, &[1, 3, 2]), (3, &[1])];
     let partitions = faults.into_iter().map(partition).collect();
     let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
-    let found = partitions::of_topic(&well(), &topic, &Expectations::default(), &BTreeSet::new());
+    let metadata = MetadataResponse { topics: vec![topic], ..Default::default() };
+    let health = Health::of(&well(), &metadata, &Expectations::default());
+    let found: Vec<_> = health.findings.iter().filter(|it| it.bad).collect();
     let lacks =
         |who, isr| format!("under-replicated; not in sync: {who}; in sync: {isr}; replicas: 1,2,3");
     let texts: Vec<&str> = found.iter().map(|f| f.text.as_str()).collect();
@@ -231,13 +237,13 @@ fn missing_broker_is_a_problem_if_it_has_replicas() {
     let view = view(well().quorum, &[2, 3]);
     let health = found(&view, partition(1, &[1, 3, 9], &[1, 3, 9]), 1);
     let expected = [
-        ("broker_missing", false, vec![2]),
         ("broker_missing", true, vec![3]),
         ("broker_missing", true, vec![9]),
+        ("broker_missing", false, vec![2]),
     ];
     assert_eq!(kinds(&health), expected);
-    assert!(health.findings[1].text.contains("host-3:9092"), "{}", health.findings[1].text);
-    assert!(health.findings[2].text.contains("not in the cluster"), "{}", health.findings[2].text);
+    assert!(health.findings[0].text.contains("host-3:9092"), "{}", health.findings[0].text);
+    assert!(health.findings[1].text.contains("not in the cluster"), "{}", health.findings[1].text);
 }
 
 #[test]
@@ -389,4 +395,39 @@ fn topic_error_is_a_problem() {
         "{}",
         health.findings[0].text
     );
+}
+
+#[test]
+fn dead_broker_is_one_problem_and_clients_go_on() {
+    let mut view = view(Ok(quorum(vec![voter(2, 100, 0, 0), voter(3, 90, 60_000, 60_000)])), &[3]);
+    view.reports.remove(&3);
+    let health = found(&view, partition(1, &[1, 2, 3], &[1, 2]), 2);
+
+    let (cause, effects) = health.causes().next().expect("a problem");
+    let effects: Vec<&str> = effects.iter().map(|it| it.kind).collect();
+    assert_eq!((cause.kind, effects), ("broker_missing", vec!["voter_silent", "under_replicated"]));
+
+    assert!(health.verdict.starts_with("unhealthy: 1 problem;"), "{}", health.verdict);
+    assert_eq!(health.service.map(|it| (it.unreadable, it.unwritable)), Some((0, 0)));
+}
+
+#[test]
+fn replica_that_lags_for_no_known_cause_stays_a_problem() {
+    let health = found(&view(well().quorum, &[3]), partition(1, &[1, 2, 3], &[1]), 2);
+    let causes: Vec<&str> = health.causes().map(|(cause, _)| cause.kind).collect();
+
+    assert_eq!(causes, ["broker_missing", "under_min_isr"]);
+    assert_eq!(health.service.map(|it| (it.unreadable, it.unwritable)), Some((0, 1)));
+}
+
+#[test]
+fn full_disk_explains_failing_logs_and_missing_replicas() {
+    let mut view = well();
+    let failing = [("t".to_owned(), 0)].into();
+    view.reports.insert(3, BrokerReport { disk: Some((1, 2)), failing, ..Default::default() });
+    let health = found(&view, partition(1, &[1, 2, 3], &[1, 2]), 2);
+
+    let causes: Vec<_> =
+        health.causes().map(|(cause, effects)| (cause.kind, effects.len())).collect();
+    assert_eq!(causes, [("disk_full", 2)]);
 }

@@ -7,4 +7,5 @@ pub(crate) mod decoder;
 pub(crate) mod json;
 mod protobuf;
 mod protobuf_imports;
+mod protobuf_size;
 mod registry;

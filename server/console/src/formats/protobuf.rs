@@ -15,7 +15,7 @@ use protox::prost_reflect::prost_types::FileDescriptorProto;
 use serde_json::ser::Formatter;
 
 use crate::formats::json::{DECODED_BYTES, DECODED_DEPTH};
-use crate::formats::protobuf_imports;
+use crate::formats::{protobuf_imports, protobuf_size};
 
 /// The name that the schema itself gets among those that it imports.
 const MAIN: &str = "registered-schema.proto";
@@ -41,6 +41,8 @@ pub(super) enum ProtobufError {
     Schema(#[from] protox::Error),
     #[error("the schema is too large")]
     SchemaTooLarge,
+    #[error("it is too large or nested too deeply to be shown")]
+    TooLarge,
     #[error("it names a message that the schema lacks")]
     UnknownMessage,
     #[error(transparent)]
@@ -118,6 +120,10 @@ fn decode_with(
     mut bytes: &[u8],
 ) -> Result<String, ProtobufError> {
     let descriptor = take_descriptor(file, text, &mut bytes)?;
+    if !protobuf_size::fits(&descriptor, bytes) {
+        return Err(ProtobufError::TooLarge);
+    }
+
     let message = DynamicMessage::decode(descriptor, bytes)?;
 
     let options = SerializeOptions::new()
@@ -225,6 +231,16 @@ mod tests {
 
         assert_eq!(decode(&schema(), &bytes).unwrap(), r#"{"order_id":{"n":9223372036854775807}}"#);
         assert!(matches!(decode(&schema(), &[2, 4]), Err(ProtobufError::UnknownMessage)));
+    }
+
+    #[test]
+    fn many_empty_messages_are_not_decoded() {
+        let text = "syntax = 'proto3'; message List { repeated List items = 1; }";
+        let schema = compile(text, [].into_iter()).unwrap();
+        let list = |items: usize| [vec![0], [0x0a, 0].repeat(items)].concat();
+
+        assert_eq!(decode(&schema, &list(2)).unwrap(), r#"{"items":[{},{}]}"#);
+        assert!(matches!(decode(&schema, &list(500_000)), Err(ProtobufError::TooLarge)));
     }
 
     #[test]

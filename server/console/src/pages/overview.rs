@@ -6,6 +6,7 @@ use quipu_admin::brokers::BrokerView;
 use quipu_admin::cluster_view::QuorumView;
 use quipu_admin::error::{AdminError, QuorumError};
 use quipu_admin::text::size;
+use quipu_base::health::verdict::describe_effects;
 use quipu_protocol::wire::messages::describe_log_dirs::DescribeLogDirsResult;
 
 use crate::cluster::catalog::Catalog;
@@ -66,8 +67,14 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
 fn health(checkup: &Checkup) -> Html {
     let health = &checkup.health;
     let texts = |is_problem: bool| {
-        let all: Vec<_> = health.findings.iter().filter(|it| it.bad == is_problem).collect();
-        let mut texts: Vec<String> = all.iter().take(FINDINGS).map(|it| it.text.clone()).collect();
+        let all: Vec<_> = health.causes().filter(|(it, _)| it.bad == is_problem).collect();
+        let service = health.service.filter(|_| is_problem && !all.is_empty());
+        let mut texts = Vec::from_iter(service.map(|service| service.describe()));
+
+        for (cause, effects) in all.iter().take(FINDINGS) {
+            texts.push(cause.text.clone());
+            texts.extend(describe_effects(effects).iter().map(|effect| format!("so {effect}")));
+        }
         if all.len() > FINDINGS {
             texts.push(format!(
                 "{} more: `quipu cluster health` lists all.",

@@ -45,6 +45,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::HandOver(..) => "hand-over",
             ToController::NoRoom(..) => "no-room",
             ToController::Compacted(..) => "compacted",
+            ToController::Trouble(_) => "trouble",
             ToController::Usage(..) => "usage",
             ToController::Remote(_) => "remote",
             ToController::ManifestAhead(_) => "manifest-ahead",

@@ -1,6 +1,7 @@
 //! The broker configs of the group coordinator and the share coordinator.
 
 use crate::config::definition::Kind::{Boolean, Class, Int, List, Long, Short, String};
+use crate::config::definition::Valid;
 use crate::config::definition::{ConfigDef, def, unset};
 
 /// Classic groups and committed offsets.
@@ -36,6 +37,10 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
     def("offset.metadata.max.bytes", Int, "4096")
         .at_least(0)
         .doc("The most text that may go with a committed offset."),
+    def("offsets.topic.compression.codec", Int, "0").valid(Valid::Between(0, 4)).at_start().doc(
+        "Compresses __consumer_offsets, so that groups may be larger: 1 is gzip, 2 snappy, 3 lz4, \
+         4 zstd.",
+    ),
     def("offsets.commit.timeout.ms", Int, "5000")
         .at_least(1)
         .doc("How long an offset commit may wait for its replicas."),

@@ -62,11 +62,10 @@ pub(super) const REQUESTS: &[ConfigDef] = &[
     def("max.connections", Int, "2147483647")
         .at_least(1)
         .doc("The most connections in all; never more than the file descriptors allow."),
-    def("max.connections.per.ip", Int, "1000")
+    def("max.connections.per.ip", Int, "2147483647")
         .at_least(0)
-        .doc("The most connections of one address. Kafka's default is no limit."),
+        .doc("The most connections of one address."),
     def("max.connections.per.ip.overrides", String, "")
-        .at_start()
         .doc("max.connections.per.ip by address: address:limit,..."),
     def("queued.max.request.bytes", Long, "268435456").at_least(-1).at_start().doc(
         "The most bytes of requests under way, in all; -1 is no limit, as in Kafka by default.",

@@ -34,6 +34,8 @@ pub struct Rules {
     pub max_connections: Option<u32>,
     /// `max.connections.per.ip`, if it was altered at run time.
     pub max_connections_per_ip: Option<u32>,
+    /// `max.connections.per.ip.overrides`, if it was altered at run time.
+    pub max_connections_per_ip_overrides: Option<Vec<(String, u32)>>,
     /// Facts about the broker that connections report without asking the machine.
     pub itself: Itself,
     /// The broker and its cluster, once it belongs to one.
@@ -86,6 +88,7 @@ impl Default for Rules {
             max_telemetry_bytes: 1 << 20,
             max_connections: None,
             max_connections_per_ip: None,
+            max_connections_per_ip_overrides: None,
             itself: Itself::default(),
             identity: None,
         }

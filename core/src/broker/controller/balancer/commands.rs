@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::broker::controller::balancer::drain_room;
 use crate::broker::controller::balancer::standings::Standings;
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
@@ -56,7 +57,7 @@ pub(crate) fn decide(
                 image.topic(&name).ok_or_else(|| (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why()))?;
             vec![BalancerRecord::Released(Some(topic.id))]
         }
-        BalancerCommand::Drain(brokers) => drain(image, &brokers.into_iter().collect())?,
+        BalancerCommand::Drain(brokers) => drain(standings, &brokers.into_iter().collect())?,
         BalancerCommand::Maintain(broker) => vec![maintain(image, broker)?],
         BalancerCommand::Include(broker) => {
             if image.balancer().exclusion(broker).is_none() {
@@ -94,11 +95,12 @@ pub(super) fn standings_for<'a>(
     })
 }
 
-/// Drains brokers, unless a partition would lose a replica or its records.
+/// Drains brokers, unless a partition would lose a replica or its records, or has no room.
 fn drain(
-    image: &MetadataImage,
+    standings: Standings<'_>,
     brokers: &BTreeSet<BrokerId>,
 ) -> Result<Vec<BalancerRecord>, ApiError> {
+    let image = standings.image;
     let can_take = |id: &BrokerId| {
         let is_broker = image.brokers().get(id).is_some_and(|it| !it.is_controller_only());
         is_broker
@@ -141,6 +143,7 @@ fn drain(
         }
     }
 
+    drain_room::check(standings, brokers, can_take).map_err(invalid)?;
     image
         .check_retention_without(&Vec::from_iter(brokers.iter().copied()))
         .map_err(|why| invalid(why.to_string()))?;

@@ -7,6 +7,7 @@
 //! A step does a bounded part of that. A new controller has only the metadata, and plans again.
 
 pub(crate) mod commands;
+mod drain_room;
 mod leader_turns;
 mod moves;
 pub(crate) mod reports;
@@ -15,3 +16,4 @@ mod standings;
 pub(crate) mod state;
 pub(crate) mod status;
 pub(crate) mod tick;
+mod trouble;

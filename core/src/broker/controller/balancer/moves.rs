@@ -136,12 +136,16 @@ impl<'a> Mover<'a> {
             || turns.take(config, topic, partitions, now)
     }
 
-    /// Counts for each broker the replicas that are being copied from or to it.
+    /// Counts for each broker the replicas that are being copied from or to it. Stalled moves take
+    /// no turn from others.
     fn copies_in_progress(&self) -> BTreeMap<BrokerId, usize> {
         let image = self.view.image;
         let mut copies = BTreeMap::new();
 
-        for state in image.balancer().moves().keys().filter_map(|log| image.partition(*log)) {
+        let moving =
+            |log: &LogId| image.partition(*log).filter(|it| self.standings.is_moving(*log, it));
+
+        for state in image.balancer().moves().keys().filter_map(moving) {
             let mut behind = state.adding.iter().filter(|id| !state.isr.contains(id)).peekable();
             let source = behind.peek().and(state.leader);
             behind.copied().chain(source).for_each(|id| *copies.entry(id).or_default() += 1);
@@ -155,9 +159,10 @@ impl<'a> Mover<'a> {
         let moves_for = rounds::moves_for(standings.image.balancer(), planned.log, state);
         let is_open = |id: BrokerId| standings.of(id) == Standing::Open;
         let has_cause = match planned.reason {
-            Reason::Drain | Reason::Heal => {
-                planned.sources().all(|id| standings.of(id) == Standing::Leaving(planned.reason))
-            }
+            Reason::Drain | Reason::Heal => planned.sources().all(|id| {
+                standings.of(id) == Standing::Leaving(planned.reason)
+                    || standings.is_lost(planned.log, state, id)
+            }),
             Reason::Leaders => is_open(planned.to[0]),
             _ => planned.to.iter().all(|id| standings.image.is_active(*id)),
         };

@@ -1,16 +1,19 @@
 //! What the balancer learns: from committed records, and from the reports that it asks brokers for.
 
 use crate::broker::controller::balancer::state::{Balancer, report_period_ms};
+use crate::broker::controller::balancer::state::{Usage, Wait};
 use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::step_context::StepContext;
 use crate::cluster::balancer::plan::DiskUsage;
 use crate::cluster::balancer::state::BalancerRecord;
+use crate::cluster::balancer::state::Exclusion;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
 use crate::config::balancer::{BALANCER, BalancerConfig, BalancerMode};
 use crate::config::cordon::CORDONED_LOG_DIRS;
 use crate::ids::BrokerId;
+use crate::peer::message::TroubleReport;
 use crate::peer::message::{FromController, UsageReport};
 use crate::time::Instant;
 
@@ -24,8 +27,11 @@ pub(crate) fn ask_if_due(
     let Some(active) = &mut controller.active else { return };
     let image = metadata.image();
     let config = &active.config.cluster.balancer;
+    let is_draining =
+        || image.balancer().exclusions().values().any(|it| *it == Exclusion::Draining);
+
     if image.level() < FeatureLevel::BALANCER
-        || image.balancer().mode(config) == BalancerMode::Off
+        || image.balancer().mode(config) == BalancerMode::Off && !is_draining()
         || !image.is_active(broker)
         || metadata.is_controller_only(broker)
     {
@@ -51,10 +57,7 @@ pub(crate) fn usage_reported(
     let Some(active) = &mut controller.active else { return };
     let Some(usage) = active.balancer.usage.get_mut(&from) else { return };
 
-    // The time is of this controller's clock only if this controller has asked.
-    if usage.asked_at.is_none_or(|at| at < report.asked_at)
-        || usage.reported_at.is_some_and(|at| at >= report.asked_at)
-    {
+    if !usage.awaits(report.asked_at) {
         return;
     }
 
@@ -66,10 +69,43 @@ pub(crate) fn usage_reported(
     let is_too_full = |disk: DiskUsage| disk.percent() > config.disk_percent;
     let has_filled = is_too_full(disk) && usage.disk.is_some_and(|before| !is_too_full(before));
 
-    usage.reported_at = Some(report.asked_at);
+    let is_first = usage.reported_at.replace(report.asked_at).is_none();
     usage.disk = Some(disk).filter(|disk| disk.total_bytes > 0);
+    usage.trouble.report_ended(report.asked_at);
+
+    // A report has the measurement that the request before it has caused.
+    let period_ms = report_period_ms(config);
+    usage.arrived.retain(|ended_at, _| ended_at.after_ms(period_ms) > report.asked_at);
+
+    let plan = active.balancer.plan.as_ref();
+    if is_first && plan.is_some_and(|plan| plan.wait == Some(Wait::Report(from))) {
+        active.balancer.plan_by(now);
+    }
     if has_filled {
         active.balancer.cluster_changed(config, now);
+    }
+}
+
+/// Takes a part of a broker's report about offline replicas and stalled moves.
+pub(crate) fn trouble_reported(
+    controller: &mut ActiveController,
+    now: Instant,
+    from: BrokerId,
+    report: TroubleReport,
+) {
+    let usage = controller.active.as_mut().and_then(|active| active.balancer.usage.get_mut(&from));
+
+    if let Some(usage) = usage.filter(|usage| usage.awaits(report.asked_at)) {
+        usage.trouble.reported(now, report);
+    }
+}
+
+impl Usage {
+    /// Returns whether a report is new. Its time is of this controller's clock only if this
+    /// controller has asked.
+    fn awaits(&self, report: Instant) -> bool {
+        self.asked_at.is_some_and(|at| at >= report)
+            && self.reported_at.is_none_or(|at| at < report)
     }
 }
 

@@ -33,12 +33,20 @@ pub(super) fn begin(standings: Standings<'_>) -> Round {
         is_exact: false,
     };
 
+    let mut planner = Planner::new(standings.brokers().map(planned).collect(), tolerances);
+    for (id, usage) in &balancer.usage {
+        planner.add_arriving(*id, usage.arrived.values().sum());
+    }
+
+    let has_reported = |id| balancer.usage.get(&id).is_some_and(|it| it.reported_at.is_some());
     Round {
-        planner: Planner::new(standings.brokers().map(planned).collect(), tolerances),
+        planner,
         begun_at: now,
         scanned: None,
         is_scanned: false,
         has_seen_reassignment: false,
+        has_seen_own_move: false,
+        unknown: standings.brokers().find(|id| image.is_active(*id) && !has_reported(*id)),
         unreported: standings.brokers().find(|id| image.is_active(*id) && !is_current(*id)),
     }
 }
@@ -62,7 +70,18 @@ pub(super) fn scan(
             bytes: balancer.size_of(log),
             moves_for: moves_for(image.balancer(), log, state),
         });
-        round.has_seen_reassignment |= state.is_reassigning();
+        for id in state.target_replicas().into_iter().filter(|id| !state.isr.contains(id)) {
+            if standings.is_lost(log, state, id) {
+                round.planner.add_lost(id);
+            } else if state.adding.contains(&id) {
+                round.planner.add_arriving(id, balancer.size_of(log));
+            }
+        }
+
+        if standings.is_moving(log, state) {
+            round.has_seen_reassignment = true;
+            round.has_seen_own_move |= image.balancer().moves().contains_key(&log);
+        }
         round.scanned = Some(log);
         scanned += 1;
 
@@ -85,8 +104,7 @@ pub(super) fn moves_for(
 
     match () {
         () if state.leader.is_none() || state.is_reassigning() && !is_own_move => None,
-        () if balancer.pinned().contains(&log) => Some(Reason::Drain),
-        () if is_own_move => Some(Reason::Heal),
+        () if is_own_move || balancer.pinned().contains(&log) => Some(Reason::Heal),
         () if state.isr.len() < state.replicas.len() => Some(Reason::Disk),
         () => Some(Reason::Leaders),
     }
@@ -135,16 +153,17 @@ impl Balancer {
 fn wait(standings: Standings<'_>, round: &Round, reason: Option<Reason>) -> Option<Wait> {
     let Standings { image, config, balancer, .. } = standings;
     if reason.is_some_and(Reason::is_evacuation) {
-        return None;
+        return round.unknown.map(Wait::Report);
     }
 
     let is_asked_for = image.balancer().is_applying();
     let needs_calm = reason != Some(Reason::Disk);
+    let is_moving = if needs_calm { round.has_seen_reassignment } else { round.has_seen_own_move };
     let settling_ms = if needs_calm && !is_asked_for { config.interval_ms } else { 0 };
 
     if let Some(broker) = standings.expected_back().filter(|_| needs_calm) {
         Some(Wait::Absent(broker))
-    } else if round.has_seen_reassignment || balancer.moved_at > round.begun_at {
+    } else if is_moving || balancer.moved_at > round.begun_at {
         Some(Wait::Reassignments)
     } else if balancer.changed_at.after_ms(settling_ms) > round.begun_at {
         Some(Wait::Settling)

@@ -1,12 +1,15 @@
 //! Which brokers may get replicas, and which must give theirs up.
 
 use crate::broker::controller::balancer::state::Balancer;
+use crate::broker::controller::balancer::trouble::Trouble;
 use crate::broker::controller::state::ActiveController;
 use crate::cluster::balancer::plan::Standing;
 use crate::cluster::balancer::state::{Exclusion, Reason};
 use crate::cluster::image::MetadataImage;
+use crate::cluster::partition::PartitionState;
 use crate::config::balancer::BalancerConfig;
 use crate::ids::BrokerId;
+use crate::ids::LogId;
 use crate::time::Instant;
 
 /// The state of all brokers at one moment.
@@ -60,6 +63,9 @@ impl<'a> Standings<'a> {
             None if self.controller.has_disk_trouble(broker, self.now) => {
                 (Standing::Closed, "its disk is full or failing")
             }
+            None if self.trouble(broker).is_some_and(Trouble::has_offline_dir) => {
+                (Standing::Closed, "a log directory is offline")
+            }
             None => (Standing::Open, "active"),
         }
     }
@@ -77,6 +83,33 @@ impl<'a> Standings<'a> {
 
             is_broker && !is_excluded && !self.is_gone(*broker)
         })
+    }
+
+    /// Returns whether a replica has been in an offline directory for as long as a broker may be gone.
+    pub(super) fn is_lost(self, log: LogId, state: &PartitionState, broker: BrokerId) -> bool {
+        let since = || self.trouble(broker)?.offline_since(log);
+
+        !state.isr.contains(&broker)
+            && since().is_some_and(|since| since.after_ms(self.config.heal_after_ms) <= self.now)
+            && !self.image.is_in_maintenance(broker)
+    }
+
+    /// Returns the replica that a reassignment waits for in vain, as its leader has reported.
+    pub(super) fn stalled_on(self, log: LogId, state: &PartitionState) -> Option<BrokerId> {
+        let replica = self.trouble(state.leader?)?.stalled_on(log)?;
+
+        (state.target_replicas().contains(&replica) && !state.isr.contains(&replica))
+            .then_some(replica)
+            .filter(|_| state.is_reassigning())
+    }
+
+    /// Returns whether a partition has a reassignment that is worth waiting for.
+    pub(super) fn is_moving(self, log: LogId, state: &PartitionState) -> bool {
+        state.is_reassigning() && state.leader.is_some() && self.stalled_on(log, state).is_none()
+    }
+
+    fn trouble(self, broker: BrokerId) -> Option<&'a Trouble> {
+        self.balancer.usage.get(&broker).map(|usage| &usage.trouble)
     }
 
     fn is_gone(self, broker: BrokerId) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::broker::controller::balancer::leader_turns::LeaderTurns;
+use crate::broker::controller::balancer::trouble::Trouble;
 use crate::cluster::balancer::plan::{DiskUsage, Obstacle, PlannedMove, Totals};
 use crate::cluster::balancer::planner::Planner;
 use crate::cluster::balancer::state::Reason;
@@ -44,13 +45,16 @@ pub(crate) struct Balancer {
 }
 
 /// The reports of one broker.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Usage {
     /// When it was last asked.
     pub(super) asked_at: Option<Instant>,
     /// When it was asked for its last complete report.
     pub(super) reported_at: Option<Instant>,
     pub(super) disk: Option<DiskUsage>,
+    /// The bytes of the moves to it that ended too late for that report, by the time of their end.
+    pub(super) arrived: BTreeMap<Instant, u64>,
+    pub(super) trouble: Trouble,
 }
 
 /// A plan in the making.
@@ -61,9 +65,13 @@ pub(super) struct Round {
     /// The last partition that was added.
     pub(super) scanned: Option<LogId>,
     pub(super) is_scanned: bool,
+    /// Whether a reassignment makes progress, and whether one of the balancer's does.
     pub(super) has_seen_reassignment: bool,
+    pub(super) has_seen_own_move: bool,
     /// A broker whose report was missing or old at the beginning.
     pub(super) unreported: Option<BrokerId>,
+    /// A broker that had not reported at all.
+    pub(super) unknown: Option<BrokerId>,
 }
 
 /// The result of the last round.

@@ -13,6 +13,7 @@ use crate::cluster::balancer::status::{BalancerStatus, BrokerStatus, MoveStatus,
 use crate::config::balancer::BalancerMode;
 use crate::ids::{BrokerId, LogId};
 use crate::security::acl::Operation;
+use crate::time::Instant;
 use crate::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResourceResult, DescribeConfigsResponse,
     DescribeConfigsResult,
@@ -82,9 +83,8 @@ fn status(standings: Standings<'_>) -> BalancerStatus {
     let running = balancer.running.values().map(|it| move_status(standings, it, true));
     let queued =
         shown.iter().flat_map(|plan| &plan.queue).map(|it| move_status(standings, it, false));
-    let stuck = plan.iter().flat_map(|plan| &plan.stuck);
-    let obstacles =
-        stuck.filter_map(|(id, log, it)| Some((*id, explain(standings, *id, *log, *it)?)));
+
+    let held_up = held_up_moves(standings).or_else(|| stalled_move(standings));
 
     BalancerStatus {
         mode,
@@ -97,8 +97,26 @@ fn status(standings: Standings<'_>) -> BalancerStatus {
         completed: balancer.completed,
         elapsed_ms: now.since(balancer.idle_at).as_millis() as u64,
         pinned: image.balancer().pinned().len(),
-        obstacles: held_up_moves(standings).into_iter().chain(obstacles).collect(),
+        obstacles: held_up.into_iter().chain(obstacles(standings)).collect(),
     }
+}
+
+/// Returns why the active controller cannot take replicas away from brokers or disks that are gone
+/// or drained.
+pub(crate) fn blocked_replicas(
+    metadata: &Metadata,
+    controller: &ActiveController,
+    now: Instant,
+) -> Vec<(BrokerId, String)> {
+    let standings = Standings::new(metadata.draft(), controller, now);
+
+    standings.map(|standings| obstacles(standings).collect()).unwrap_or_default()
+}
+
+fn obstacles(standings: Standings<'_>) -> impl Iterator<Item = (BrokerId, String)> {
+    let stuck = standings.balancer.plan.iter().flat_map(|plan| &plan.stuck);
+
+    stuck.filter_map(move |(id, log, it)| Some((*id, explain(standings, *id, *log, *it)?)))
 }
 
 fn broker_status(standings: Standings<'_>, id: BrokerId) -> BrokerStatus {
@@ -165,8 +183,14 @@ fn explain(
     let state = image.partition(log).filter(|state| state.replicas.contains(&broker))?;
 
     let why = match obstacle {
-        Obstacle::TooFewBrokers => "every active broker has a replica of it: add a broker".into(),
-        Obstacle::NoRoom => "no disk has room for it: add a broker, or free some space".into(),
+        Obstacle::TooFewBrokers => {
+            "every broker that can take replicas has one of it: add a broker".into()
+        }
+        Obstacle::NoRoom => format!(
+            "no disk would stay within {} % with it (quipu.balancer.disk.percent): add a broker, \
+             or free some space",
+            standings.config.disk_percent
+        ),
         Obstacle::Immovable if state.leader.is_none() => {
             "it has no leader to copy from: `quipu cluster health` says what to do".into()
         }
@@ -175,9 +199,6 @@ fn explain(
         {
             "another reassignment of it is in progress: `quipu cluster reassign --list`".into()
         }
-        Obstacle::Immovable if image.balancer().pinned().contains(&log) => format!(
-            "an operator has chosen its replicas: run `quipu cluster balance --release {name}`"
-        ),
         Obstacle::Immovable => return None,
     };
     Some(format!("{name}-{} stays on broker {broker}, since {why}", log.partition))
@@ -200,5 +221,23 @@ fn held_up_moves(standings: Standings<'_>) -> Option<(BrokerId, String)> {
             running.log.partition
         );
         Some((source, why))
+    })
+}
+
+/// Names a reassignment that makes no progress.
+fn stalled_move(standings: Standings<'_>) -> Option<(BrokerId, String)> {
+    let Standings { image, balancer, .. } = standings;
+
+    balancer.usage.values().flat_map(|usage| usage.trouble.stalled()).find_map(|log| {
+        let state = image.partition(log)?;
+        let replica = standings.stalled_on(log, state)?;
+        let name = &image.topic_by_id(log.topic)?.name;
+
+        let why = format!(
+            "the move of {name}-{} is stuck, since its replica on broker {replica} copies nothing: \
+             `quipu cluster health` says why",
+            log.partition
+        );
+        Some((state.removing.first().copied().unwrap_or(replica), why))
     })
 }

@@ -86,9 +86,11 @@ fn follow_moves(
     let mut mover = Mover::new(metadata, standings);
     let running = mover.running();
     let mut completed = standings.balancer.completed;
+    let mut arrived = Vec::new();
     for (log, ended) in &standings.balancer.running {
         if !running.contains_key(log) && mover.complete(ended) {
             completed.add(ended.copied_bytes());
+            arrived.extend(ended.targets().map(|id| (id, ended.bytes)));
         }
     }
     mover.call_off_stuck(&running);
@@ -100,6 +102,12 @@ fn follow_moves(
     if running.is_empty() {
         active.balancer.plan_by(now.after_ms(MOVES_MS));
     }
+    for (id, bytes) in arrived {
+        if let Some(usage) = active.balancer.usage.get_mut(&id) {
+            *usage.arrived.entry(now).or_default() += bytes;
+        }
+    }
+
     active.balancer.running = running;
     active.balancer.completed = completed;
 }

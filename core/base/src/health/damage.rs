@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use crate::wire::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
-use super::finding::{Finding, bad, partitions};
-use crate::cluster_view::ClusterView;
+use crate::health::code::Code;
+use crate::health::finding::{Finding, finding, partitions};
+use crate::health::observations::Observations;
 use crate::text::named;
 
 /// Finds logs with unreadable records. Those of one broker share a finding if they have the same
 /// remedy.
-pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
+pub(super) fn of_damage(view: &Observations, metadata: &MetadataResponse) -> Vec<Finding> {
     let states: BTreeMap<(&str, i32), &MetadataResponsePartition> = partitions(metadata)
         .map(|(topic, state)| ((topic, state.partition_index), state))
         .collect();
 
     let mut damaged: BTreeMap<(i32, &str), Vec<(String, i32)>> = BTreeMap::new();
-    for (id, settings) in &view.reports {
+    for (id, status) in &view.reports {
         let is_fenced = view.brokers.iter().any(|broker| broker.id == *id && broker.fenced);
 
-        for (topic, index) in &settings.damaged {
+        for (topic, index) in status.damaged() {
             let remedy = remedy(states.get(&(topic.as_str(), *index)).copied(), is_fenced);
             damaged.entry((*id, remedy)).or_default().push((topic.clone(), *index));
         }
@@ -30,7 +31,7 @@ pub(super) fn of_damage(view: &ClusterView, metadata: &MetadataResponse) -> Vec<
             "the disk of broker {id} has damaged records in {}. {remedy}",
             named(&partitions)
         );
-        Finding { partitions, ..bad("log_damaged", vec![id], text) }
+        Finding { partitions, ..finding(Code::LogDamaged, vec![id], text) }
     });
     findings.collect()
 }

@@ -2,26 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use quipu_protocol::wire::messages::metadata::{
+use crate::health::code::{Code, Severity};
+use crate::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 
 /// The config for the number of in-sync replicas that a write with acks=all requires.
-pub(super) const MIN_INSYNC: &str = "min.insync.replicas";
+pub const MIN_INSYNC: &str = "min.insync.replicas";
 
 /// The kind of a finding about a broker that is not fenced, but that clients cannot reach.
-pub const UNREACHABLE: &str = "broker_unreachable";
+pub const UNREACHABLE: &str = Code::BrokerUnreachable.name();
 
 /// The kind of a note about a check that the user lacks an ACL for.
-pub const NOT_AUTHORIZED: &str = "not_authorized";
+pub const NOT_AUTHORIZED: &str = Code::NotAuthorized.name();
 
 /// A problem, or a note worth knowing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// True for a problem, which makes the cluster unhealthy. False for a note.
     pub bad: bool,
-    /// The kind of the finding, for programs.
+    /// Its code.
+    pub code: Code,
+    /// The name of the code.
     pub kind: &'static str,
+    /// True if it follows from the last finding before it that is no effect.
+    pub is_effect: bool,
     /// The affected partitions.
     pub partitions: Vec<(String, i32)>,
     /// The affected brokers or voters.
@@ -32,27 +37,32 @@ pub struct Finding {
 
 /// What the checks need to know beyond the metadata and the view of the cluster.
 #[derive(Debug, Default)]
-pub(super) struct Expectations {
+pub struct Expectations {
     /// `min.insync.replicas` by topic. Topics that do not report it are missing.
-    pub(super) min_insync: BTreeMap<String, i32>,
+    pub min_insync: BTreeMap<String, i32>,
     /// The topics whose configs the user may not describe.
-    pub(super) denied_topics: Vec<String>,
+    pub denied_topics: Vec<String>,
     /// The replicas that are not expected to be in sync yet.
-    pub(super) adding: AddedReplicas,
+    pub adding: AddedReplicas,
 }
 
 /// The brokers that a reassignment gives a replica, by topic and partition.
-pub(super) type AddedReplicas = BTreeMap<(String, i32), Vec<i32>>;
+pub type AddedReplicas = BTreeMap<(String, i32), Vec<i32>>;
 
-pub(super) fn bad(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
-    Finding { bad: true, kind, partitions: Vec::new(), nodes, text: text.into() }
+pub(super) fn finding(code: Code, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
+    Finding {
+        bad: code.severity() != Severity::Note,
+        code,
+        kind: code.name(),
+        is_effect: false,
+        partitions: Vec::new(),
+        nodes,
+        text: text.into(),
+    }
 }
 
-pub(super) fn note(kind: &'static str, nodes: Vec<i32>, text: impl Into<String>) -> Finding {
-    Finding { bad: false, ..bad(kind, nodes, text) }
-}
-
-pub(crate) fn partitions(
+/// Returns the partitions in a response, each with the name of its topic.
+pub fn partitions(
     metadata: &MetadataResponse,
 ) -> impl Iterator<Item = (&str, &MetadataResponsePartition)> {
     let of = |t: &MetadataResponseTopic| t.name.is_some();

@@ -1,42 +1,44 @@
-//! Resolves the hosts in `max.connections.per.ip.overrides`, once at the start, as Kafka does.
+//! Resolves the hosts in `max.connections.per.ip.overrides`, whenever it is set, as Kafka does.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use tracing::warn;
 
-use crate::addresses;
+use crate::names;
 
 /// Returns the limit of each address. An entry for an address takes precedence over one for a name.
-pub(super) fn by_address(overrides: &[(String, u32)]) -> BTreeMap<IpAddr, usize> {
-    let mut limits = BTreeMap::new();
+/// Blocks while names are looked up.
+pub fn by_address(overrides: &[(String, u32)]) -> BTreeMap<IpAddr, usize> {
+    let mut limits = without_names(overrides);
 
-    for (host, limit) in overrides {
-        let host = host.trim_matches(['[', ']']);
-        let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
-
-        if let Ok(ip) = host.parse::<IpAddr>() {
-            limits.insert(ip.to_canonical(), limit);
-            continue;
-        }
-
+    for (host, limit) in overrides.iter().filter(|(host, _)| address(host).is_none()) {
         for ip in look_up(host) {
-            limits.entry(ip).or_insert(limit);
+            limits.entry(ip).or_insert(*limit as usize);
         }
     }
 
     limits
 }
 
+/// Returns the limits of the entries that are addresses.
+pub(crate) fn without_names(overrides: &[(String, u32)]) -> BTreeMap<IpAddr, usize> {
+    overrides.iter().filter_map(|(host, limit)| Some((address(host)?, *limit as usize))).collect()
+}
+
+fn address(host: &str) -> Option<IpAddr> {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
+}
+
 /// Returns the addresses of a name. A client's host that is gone must not keep a broker down.
 fn look_up(host: &str) -> Vec<IpAddr> {
-    match addresses::of_host(host, 0) {
+    match names::all_addresses_of(host, 0) {
         Ok(found) => found.iter().map(|at| at.ip().to_canonical()).collect(),
         Err(error) => {
             warn!(
                 %error,
                 "max.connections.per.ip.overrides: {host:?} has no address ({error}), so \
-                 max.connections.per.ip applies to it; correct the name, and restart"
+                 max.connections.per.ip applies to it; correct the name"
             );
             Vec::new()
         }

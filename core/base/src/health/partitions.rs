@@ -2,28 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_protocol::wire::messages::metadata::{
+use crate::health::problem::Problem;
+use crate::wire::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 
-use super::finding::{Expectations, Finding, MIN_INSYNC, bad, note, partitions};
-use crate::cluster_view::ClusterView;
-use crate::error::BrokerError;
+use crate::health::code::Code;
+use crate::health::finding::{Expectations, Finding, MIN_INSYNC, finding, partitions};
+use crate::health::observations::Observations;
 use crate::text::{counted, list, named};
-
-const UNDER_REPLICATED: &str = "under_replicated";
 
 /// Finds the problems of a topic's partitions. Partitions with the same problem share a finding.
 pub(super) fn of_topic(
-    view: &ClusterView,
+    view: &Observations,
     topic: &MetadataResponseTopic,
     expected: &Expectations,
     dead: &BTreeSet<i32>,
 ) -> Vec<Finding> {
     let name = topic.name.as_deref().unwrap_or_default();
     if topic.error_code.is_err() {
-        let text = format!("topic {name}: {}", BrokerError::new(topic.error_code, None));
-        return vec![bad("topic_error", Vec::new(), text)];
+        let text = format!("topic {name}: {}: {}", topic.error_code, topic.error_code.message());
+        return vec![finding(Code::TopicError, Vec::new(), text)];
     }
 
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
@@ -53,12 +52,12 @@ pub(super) fn of_topic(
 
 /// Returns a note in place of a finding, if the only replicas out of sync are those that a
 /// reassignment is adding on running brokers.
-fn of_planned_move(view: &ClusterView, found: &Finding, adding: &[i32]) -> Option<Finding> {
+fn of_planned_move(view: &Observations, found: &Finding, adding: &[i32]) -> Option<Finding> {
     let is_running = |id: &i32| {
         view.brokers.iter().any(|b| b.id == *id && !b.fenced) && !view.silent.contains_key(id)
     };
     let is_planned = found.nodes.iter().all(|id| adding.contains(id) && is_running(id));
-    if found.kind != UNDER_REPLICATED || !is_planned {
+    if found.code != Code::UnderReplicated || !is_planned {
         return None;
     }
 
@@ -67,13 +66,13 @@ fn of_planned_move(view: &ClusterView, found: &Finding, adding: &[i32]) -> Optio
         list(&found.nodes)
     );
     let partitions = found.partitions.clone();
-    Some(Finding { partitions, ..note("reassigning", found.nodes.clone(), text) })
+    Some(Finding { partitions, ..finding(Code::Reassigning, found.nodes.clone(), text) })
 }
 
 /// Returns the worst problem of a partition. Its text is the same for all partitions with the same
 /// problem.
 fn of_partition(
-    view: &ClusterView,
+    view: &Observations,
     topic: &str,
     p: &MetadataResponsePartition,
     needed: Option<i32>,
@@ -91,12 +90,12 @@ fn of_partition(
     let all = list(&all);
     let isr = list(&isr);
     let lacks = format!("not in sync: {}; in sync: {isr}; replicas: {all}", list(&missing));
-    let finding = |kind, text: String| {
+    let found = |code, text: String| {
         let partitions = vec![(topic.to_string(), p.partition_index)];
-        Some(Finding { partitions, ..bad(kind, missing.clone(), text) })
+        Some(Finding { partitions, ..finding(code, missing.clone(), text) })
     };
     if let Some(text) = without_leader(view, topic, p, dead, &all, &isr) {
-        return finding("no_leader", format!("it cannot be read or written: {text}"));
+        return found(Code::NoLeader, format!("it cannot be read or written: {text}"));
     }
 
     if let Some(needed) = needed.filter(|needed| in_sync < *needed) {
@@ -115,11 +114,11 @@ fn of_partition(
             ),
         };
 
-        return finding("under_min_isr", text);
+        return found(Code::UnderMinIsr, text);
     }
 
     if !missing.is_empty() {
-        return finding(UNDER_REPLICATED, format!("under-replicated; {lacks}"));
+        return found(Code::UnderReplicated, format!("under-replicated; {lacks}"));
     }
     None
 }
@@ -127,7 +126,7 @@ fn of_partition(
 /// Describes why a partition has no leader, and what to do. Returns `None` if it has one. `all` and
 /// `isr` are its replicas and its in-sync replicas.
 fn without_leader(
-    view: &ClusterView,
+    view: &Observations,
     topic: &str,
     p: &MetadataResponsePartition,
     dead: &BTreeSet<i32>,
@@ -135,10 +134,12 @@ fn without_leader(
     isr: &str,
 ) -> Option<String> {
     let partition = (topic.to_string(), p.partition_index);
-    let is_damaged =
-        |id: &i32| view.reports.get(id).is_some_and(|broker| broker.damaged.contains(&partition));
-    let has_offline_dir =
-        |id: &i32| view.reports.get(id).is_some_and(|broker| !broker.offline_dirs.is_empty());
+    let is_damaged = |id: &i32| {
+        view.reports
+            .get(id)
+            .is_some_and(|broker| broker.damaged().binary_search(&partition).is_ok())
+    };
+    let has_offline_dir = |id: &i32| view.has_reported(*id, |it| it.code() == Code::LogDirOffline);
 
     let mut absent: Vec<i32> =
         p.replica_nodes.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
@@ -179,7 +180,7 @@ fn without_leader(
 
 /// Finds partitions whose preferred leader is in sync but does not lead. Returns a note for each
 /// such broker, since it carries too little load, unless it is in maintenance.
-pub(super) fn unled(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
+pub(super) fn unled(view: &Observations, metadata: &MetadataResponse) -> Vec<Finding> {
     let mut waiting: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
     for (topic, p) in partitions(metadata).filter(|(_, p)| p.leader_id >= 0) {
         let preferred = p.replica_nodes.first().filter(|id| p.isr_nodes.contains(id));
@@ -188,15 +189,19 @@ pub(super) fn unled(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Find
         }
     }
 
-    waiting.retain(|id, _| view.reports.values().all(|it| !it.in_maintenance.contains(id)));
+    waiting.retain(|id, _| {
+        view.reports
+            .values()
+            .all(|it| !it.problems.contains(&Problem::InMaintenance { broker: *id }))
+    });
 
-    let finding = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
+    let found = |(id, mut partitions): (i32, Vec<(String, i32)>)| {
         partitions.sort();
         let names = named(&partitions);
         let text =
             format!("broker {id} is the preferred leader and in sync, but others lead: {names}");
-        Finding { partitions, ..note("not_preferred_leader", vec![id], text) }
+        Finding { partitions, ..finding(Code::NotPreferredLeader, vec![id], text) }
     };
 
-    waiting.into_iter().map(finding).collect()
+    waiting.into_iter().map(found).collect()
 }

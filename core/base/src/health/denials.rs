@@ -1,29 +1,29 @@
 //! Names the checks that the user lacks an ACL for, so that their silence is not taken for health.
 
-use super::finding::{Expectations, Finding, MIN_INSYNC, NOT_AUTHORIZED, note};
-use crate::cluster_view::ClusterView;
-use crate::error::QuorumError;
+use crate::health::code::Code;
+use crate::health::finding::{Expectations, Finding, MIN_INSYNC, finding};
+use crate::health::observations::Observations;
+use crate::health::observations::QuorumState;
 
 /// The most topics that a note names.
 const TOPICS_NAMED: usize = 5;
 
 /// Returns a note for each ACL that is missing.
-pub(super) fn of_denials(view: &ClusterView, expected: &Expectations) -> Vec<Finding> {
+pub(super) fn of_denials(view: &Observations, expected: &Expectations) -> Vec<Finding> {
     let mut findings = Vec::new();
 
-    if view.quorum.as_ref().is_err_and(QuorumError::is_denial) {
+    if matches!(view.quorum, QuorumState::Denied) {
         let text = "not authorized to check the metadata quorum: this user needs an ACL for \
                     Describe on the cluster. Topics that it may not describe are not checked \
                     either";
-        findings.push(note(NOT_AUTHORIZED, Vec::new(), text));
+        findings.push(finding(Code::NotAuthorized, Vec::new(), text));
     }
 
-    let denied = view.reports.iter().filter(|(_, report)| report.is_denied);
-    let brokers: Vec<i32> = denied.map(|(id, _)| *id).collect();
+    let brokers = view.denied.clone();
     if !brokers.is_empty() {
         let text = "not authorized to check disks, clocks and damaged logs: this user needs an \
                     ACL for DescribeConfigs on the cluster";
-        findings.push(note(NOT_AUTHORIZED, brokers, text));
+        findings.push(finding(Code::NotAuthorized, brokers, text));
     }
 
     if !expected.denied_topics.is_empty() {
@@ -32,7 +32,7 @@ pub(super) fn of_denials(view: &ClusterView, expected: &Expectations) -> Vec<Fin
              DescribeConfigs on the topics",
             first_names(&expected.denied_topics)
         );
-        findings.push(note(NOT_AUTHORIZED, Vec::new(), text));
+        findings.push(finding(Code::NotAuthorized, Vec::new(), text));
     }
 
     findings

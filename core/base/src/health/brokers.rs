@@ -3,18 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_base::topic_names::GROUP_OFFSETS;
-use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use crate::health::problem::Problem;
+use crate::topic_names::GROUP_OFFSETS;
+use crate::wire::messages::metadata::MetadataResponse;
 
-use super::finding::{Finding, UNREACHABLE, bad, note, partitions};
-use crate::broker_reports::BrokerReport;
-use crate::brokers::BrokerView;
-use crate::cluster_view::ClusterView;
-use crate::error::QuorumError;
+use crate::health::code::Code;
+use crate::health::finding::{Finding, finding, partitions};
+use crate::health::observations::BrokerView;
+use crate::health::observations::Observations;
+use crate::health::status::BrokerStatus;
 use crate::text::{counted, list};
 
 /// Describes a metadata quorum without a leader.
-pub(super) fn of_lost_quorum(view: &ClusterView, none: &QuorumError) -> Finding {
+pub(super) fn of_lost_quorum(view: &Observations, none: &str) -> Finding {
     let voters = voters(view);
     let silent: Vec<i32> =
         voters.iter().copied().filter(|id| !view.reports.contains_key(id)).collect();
@@ -40,13 +41,13 @@ pub(super) fn of_lost_quorum(view: &ClusterView, none: &QuorumError) -> Finding 
         ),
     };
 
-    bad("quorum_unknown", silent, text)
+    finding(Code::QuorumUnknown, silent, text)
 }
 
 /// Returns the voters that the brokers report. If none does, returns those in their `--voters`,
 /// where a removed voter may still be listed.
-fn voters(view: &ClusterView) -> BTreeSet<i32> {
-    let all = |ids: fn(&BrokerReport) -> &BTreeSet<i32>| -> BTreeSet<i32> {
+fn voters(view: &Observations) -> BTreeSet<i32> {
+    let all = |ids: fn(&BrokerStatus) -> &BTreeSet<i32>| -> BTreeSet<i32> {
         view.reports.values().flat_map(ids).copied().collect()
     };
     let reported = all(|broker| &broker.quorum_voters);
@@ -54,7 +55,7 @@ fn voters(view: &ClusterView) -> BTreeSet<i32> {
 }
 
 /// Finds brokers that are fenced, or that do not answer at their advertised address.
-pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec<Finding> {
+pub(super) fn of_brokers(view: &Observations, metadata: &MetadataResponse) -> Vec<Finding> {
     let mut kept: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
     for (topic, partition) in partitions(metadata) {
         let of = (topic.to_string(), partition.partition_index);
@@ -65,27 +66,31 @@ pub(super) fn of_brokers(view: &ClusterView, metadata: &MetadataResponse) -> Vec
     let is_well =
         |id: &i32| known.get(id).is_some_and(|b| !b.fenced) && !view.silent.contains_key(id);
     let all: BTreeSet<i32> = kept.keys().chain(known.keys()).copied().collect();
-    let finding = |id: i32| {
+    let found = |id: i32| {
         let partitions = kept.get(&id).cloned().unwrap_or_default();
-        let (kind, what) = describe_broker(view, id, known.get(&id).copied());
+        let (code, what) = describe_broker(view, id, known.get(&id).copied());
         match partitions.len() {
             // An unreachable broker is a problem even without replicas, because clients are sent to
             // it.
-            0 if kind == "broker_missing" => {
-                note(kind, vec![id], format!("{what}. It has no replicas"))
+            0 if code == Code::BrokerMissing => {
+                let text = format!("{what}. It has no replicas");
+                Finding { bad: false, ..finding(code, vec![id], text) }
             }
             n => {
                 let text = format!("{what}. It has replicas of {}", counted(n, "partition"));
-                Finding { partitions, ..bad(kind, vec![id], text) }
+                Finding { partitions, ..finding(code, vec![id], text) }
             }
         }
     };
 
-    all.into_iter().filter(|id| !is_well(id)).map(finding).collect()
+    all.into_iter().filter(|id| !is_well(id)).map(found).collect()
 }
 
 /// Returns a finding if groups cannot work, because their topic waits for more brokers.
-pub(super) fn of_offsets_topic(view: &ClusterView, metadata: &MetadataResponse) -> Option<Finding> {
+pub(super) fn of_offsets_topic(
+    view: &Observations,
+    metadata: &MetadataResponse,
+) -> Option<Finding> {
     if partitions(metadata).any(|(topic, _)| topic == GROUP_OFFSETS) {
         return None;
     }
@@ -93,8 +98,12 @@ pub(super) fn of_offsets_topic(view: &ClusterView, metadata: &MetadataResponse) 
     // A single broker, which has no voters, ignores the setting.
     let in_cluster = view.reports.values().filter(|report| !report.voters.is_empty());
     let factor = in_cluster.filter_map(|report| report.offsets_factor).max()?;
-    let is_leaving = |id| view.reports.values().any(|report| report.decommissioning.contains(id));
-    let staying = view.brokers.iter().filter(|broker| !is_leaving(&broker.id)).count();
+    let is_leaving = |id| {
+        view.reports
+            .values()
+            .any(|report| report.problems.contains(&Problem::Decommissioning { broker: id }))
+    };
+    let staying = view.brokers.iter().filter(|broker| !is_leaving(broker.id)).count();
     let others =
         if staying < view.brokers.len() { " that are not being decommissioned" } else { "" };
     let text = format!(
@@ -103,15 +112,11 @@ pub(super) fn of_offsets_topic(view: &ClusterView, metadata: &MetadataResponse) 
         counted(staying, "broker")
     );
 
-    (factor > staying).then(|| bad("too_few_brokers", Vec::new(), text))
+    (factor > staying).then(|| finding(Code::TooFewBrokers, Vec::new(), text))
 }
 
-/// Returns the kind of the finding, and a description that says what to do.
-fn describe_broker(
-    view: &ClusterView,
-    id: i32,
-    known: Option<&BrokerView>,
-) -> (&'static str, String) {
+/// Returns the code of the finding, and a description that says what to do.
+fn describe_broker(view: &Observations, id: i32, known: Option<&BrokerView>) -> (Code, String) {
     let is_quipu = view.reports.values().any(|report| !report.quorum_voters.is_empty());
     let command = if is_quipu { "decommission" } else { "reassign --from" };
     let for_good = format!(
@@ -123,16 +128,17 @@ fn describe_broker(
             "broker {id} is missing: it is down, or not in the cluster any more. Start it. \
              {for_good}"
         );
-        return ("broker_missing", text);
+        return (Code::BrokerMissing, text);
     };
 
     let at = broker.address();
     match view.silent.get(&id) {
-        Some(why) if broker.fenced => {
-            ("broker_missing", format!("broker {id} ({at}) is down: {why}. Start it. {for_good}"))
-        }
-        None if view.reports.get(&id).is_some_and(|settings| settings.is_stalled) => (
-            "broker_missing",
+        Some(why) if broker.fenced => (
+            Code::BrokerMissing,
+            format!("broker {id} ({at}) is down: {why}. Start it. {for_good}"),
+        ),
+        None if view.has_reported(id, |it| *it == Problem::DiskStalled) => (
+            Code::BrokerMissing,
             format!("broker {id} ({at}) is running but fenced, until its disk works again"),
         ),
         None => {
@@ -140,10 +146,10 @@ fn describe_broker(
                 "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the \
                  active controller. Its log says which"
             );
-            ("broker_missing", text)
+            (Code::BrokerMissing, text)
         }
         Some(why) if view.has_lost_quorum() => {
-            ("broker_missing", format!("broker {id} ({at}) does not answer: {why}. Start it"))
+            (Code::BrokerMissing, format!("broker {id} ({at}) does not answer: {why}. Start it"))
         }
         Some(why) => {
             let text = format!(
@@ -151,7 +157,7 @@ fn describe_broker(
                  running: it went down just now, or clients here cannot reach it at that address \
                  (advertised.listeners, quipu serve --advertise)"
             );
-            (UNREACHABLE, text)
+            (Code::BrokerUnreachable, text)
         }
     }
 }

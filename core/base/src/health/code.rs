@@ -1,0 +1,197 @@
+//! The codes of all problems and notes. Their names are stable: scripts, metrics and alerts use them.
+
+/// How urgent a finding is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Clients fail, or records are lost or in danger.
+    Critical,
+    /// The cluster has less redundancy than it should, or a task makes no progress.
+    Warning,
+    /// It is worth knowing, and the cluster is healthy.
+    Note,
+}
+
+impl Severity {
+    /// Returns the word for programs.
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+            Severity::Note => "note",
+        }
+    }
+}
+
+macro_rules! codes {
+    ($($(#[$doc:meta])* $code:ident: $name:literal, $severity:ident, $remedy:literal;)*) => {
+        /// The kind of a finding. Causes come before the effects that they may have.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Code {
+            $($(#[$doc])* $code,)*
+        }
+
+        impl Code {
+            /// All codes.
+            pub const ALL: &[Code] = &[$(Code::$code,)*];
+
+            /// Returns the name for programs.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Code::$code => $name,)*
+                }
+            }
+
+            /// Returns how urgent it is.
+            pub fn severity(self) -> Severity {
+                match self {
+                    $(Code::$code => Severity::$severity,)*
+                }
+            }
+
+            /// Returns what to do. The text of a finding says it for the case at hand.
+            pub fn remedy(self) -> &'static str {
+                match self {
+                    $(Code::$code => $remedy,)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    /// The metadata quorum has no leader.
+    QuorumUnknown: "quorum_unknown", Critical,
+        "Start a majority of the voters, and let them reach each other.";
+    /// A disk needs longer than `quipu.disk.timeout.ms`.
+    DiskStalled: "disk_stalled", Critical,
+        "Check the volume.";
+    /// A log directory has failed or is missing.
+    LogDirOffline: "log_dir_offline", Critical,
+        "Repair or mount its disk and restart the broker, or declare it replaced.";
+    /// A disk is below `quipu.disk.reserve.bytes`.
+    DiskFull: "disk_full", Critical,
+        "Free some space, delete topics or shorten their retention.";
+    /// No controller answers a broker.
+    BrokerCutOff: "broker_cut_off", Critical,
+        "Check the network between the broker and the voters.";
+    /// A broker is down or fenced.
+    BrokerMissing: "broker_missing", Warning,
+        "Start it, or decommission it if it is gone for good.";
+    /// A broker does not answer at its advertised address.
+    BrokerUnreachable: "broker_unreachable", Warning,
+        "Start it, or correct advertised.listeners.";
+    /// Reads or writes of a log keep failing.
+    LogFailing: "log_failing", Critical,
+        "Check the disk, its free space and the limit on open files.";
+    /// A log has damaged records.
+    LogDamaged: "log_damaged", Critical,
+        "Let its other replicas run, so that it is copied again. Without any, restore or \
+         salvage it.";
+    /// A start has truncated records that no other replica had.
+    RecordsLost: "records_lost", Critical,
+        "Check the disk, and repeat the lost writes.";
+    /// A replica has committed records that its leader lacks.
+    LeaderLacksRecords: "leader_lacks_records", Critical,
+        "Save the directory of that replica before anything else.";
+    /// Logs that may be the only copy are set aside.
+    LogsSetAside: "logs_set_aside", Critical,
+        "Read them with `quipu log print`, and then remove them with `quipu log remove`.";
+    /// A voter does not fetch the metadata.
+    VoterSilent: "voter_silent", Warning,
+        "Start it, or remove its vote.";
+    /// A voter does not catch up.
+    VoterLags: "voter_lags", Warning,
+        "Check its disk and its network.";
+    /// Brokers have different `--voters`.
+    VoterListsDiffer: "voter_lists_differ", Warning,
+        "Give all brokers the same list.";
+    /// A broker in `--voters` has no vote.
+    VoterWithoutVote: "voter_without_vote", Warning,
+        "Start it, or remove it from the list.";
+    /// A voter is in no `--voters`.
+    VoterNotListed: "voter_not_listed", Warning,
+        "Add it to the list, or remove its vote.";
+    /// A clock differs from the others.
+    ClockWrong: "clock_wrong", Warning,
+        "Set the clocks of all machines, for example with NTP.";
+    /// The topic of group offsets needs more brokers.
+    TooFewBrokers: "too_few_brokers", Critical,
+        "Start more brokers, or lower offsets.topic.replication.factor.";
+    /// The bucket fails, or lacks objects.
+    RemoteStorage: "remote_storage", Warning,
+        "Check the bucket and its credentials.";
+    /// The compaction of a log fails.
+    CompactionStalled: "compaction_stalled", Warning,
+        "Remove the cause that the log of the broker names, which mostly is a lack of space.";
+    /// Records of a share group wait for its dead-letter topic.
+    DeadLettersBlocked: "dead_letters_blocked", Warning,
+        "Create or repair that topic.";
+    /// A reassignment copies nothing.
+    MoveStalled: "move_stalled", Warning,
+        "Repair the broker that it waits for, or cancel it.";
+    /// Replicas cannot leave a broker or disk that is gone or drained.
+    HealingBlocked: "healing_blocked", Warning,
+        "Add a broker, or free some space.";
+    /// A broker answers with an error for a topic.
+    TopicError: "topic_error", Warning,
+        "Read the error, and the log of the broker.";
+    /// A partition has no leader.
+    NoLeader: "no_leader", Critical,
+        "Start its brokers.";
+    /// A partition has fewer in-sync replicas than `min.insync.replicas`.
+    UnderMinIsr: "under_min_isr", Critical,
+        "Start its brokers, or give it more replicas.";
+    /// A replica is out of sync.
+    UnderReplicated: "under_replicated", Warning,
+        "Start its broker, or wait until it has caught up.";
+    /// Not all voters keep up.
+    QuorumMargin: "quorum_margin", Note,
+        "Stop no further voter.";
+    /// A broker has kept records that the cluster lacks.
+    RecordsDiverged: "records_diverged", Note,
+        "Read them with `quipu log print`.";
+    /// Truncated or replaced records are set aside.
+    RecordsSetAside: "records_set_aside", Note,
+        "Remove them with `quipu log remove` once they are not needed.";
+    /// Not all replicas are read within `quipu.scrub.interval.ms`.
+    ScrubBehind: "scrub_behind", Note,
+        "Raise quipu.scrub.bytes.per.second.";
+    /// Brokers differ in a setting of the cluster.
+    SettingsDiffer: "settings_differ", Note,
+        "Give all brokers the same setting.";
+    /// Retention and compaction are paused.
+    CleanupPaused: "cleanup_paused", Note,
+        "Check the configs of all topics, and delete the config quipu.cleanup.paused.";
+    /// A broker is in maintenance.
+    InMaintenance: "in_maintenance", Note,
+        "End it with `quipu cluster maintenance ID --end`.";
+    /// A broker is being decommissioned.
+    Decommissioning: "decommissioning", Note,
+        "Complete it with `quipu cluster decommission ID`.";
+    /// Replicas are being copied.
+    Reassigning: "reassigning", Note,
+        "Follow it with `quipu cluster reassign --list`.";
+    /// A preferred leader is in sync, and does not lead.
+    NotPreferredLeader: "not_preferred_leader", Note,
+        "Run `quipu cluster elect`.";
+    /// The user may not make a check.
+    NotAuthorized: "not_authorized", Note,
+        "Give the user the ACL that the note names.";
+    /// A broker of a newer release reports a problem.
+    Unknown: "unknown", Warning,
+        "Use the command line of that release.";
+}
+
+impl Code {
+    /// Returns whether only a tool can find this, since it compares brokers or is about itself.
+    pub fn needs_a_tool(self) -> bool {
+        matches!(
+            self,
+            Code::BrokerUnreachable
+                | Code::VoterListsDiffer
+                | Code::TopicError
+                | Code::NotAuthorized
+                | Code::Unknown
+        )
+    }
+}

@@ -1,0 +1,18 @@
+//! The health of a cluster: the typed status that each broker reports, and the one function that
+//! judges these. The command line, the console, the metrics and the simulator all use it.
+
+mod brokers;
+mod causes;
+pub mod code;
+mod damage;
+mod denials;
+pub mod finding;
+pub mod observations;
+mod partitions;
+pub mod problem;
+mod reported_problems;
+pub mod service;
+pub mod status;
+pub mod verdict;
+mod voter_lists;
+pub mod voters;

@@ -1,0 +1,143 @@
+//! The problems and notes in the status of a broker.
+
+use serde::{Deserialize, Serialize};
+
+use crate::health::code::Code;
+
+/// A partition: the name of its topic, and its index.
+pub type NamedPartition = (String, i32);
+
+/// A problem or note that a broker reports. Add new ones at the end, and change none: tools of other
+/// releases read them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum Problem {
+    /// A problem that this release does not know.
+    Unknown,
+    /// It knows no leader of the metadata quorum. There is a report if that needs an operator.
+    NoQuorum { report: Option<String> },
+    /// The cluster has refused to register it.
+    NotRegistered { reason: String },
+    /// It is fenced, or not registered yet.
+    Fenced,
+    /// No controller answers it.
+    CutOff,
+    /// Its clock is so far ahead of the others. `None` if no majority of the clocks agrees.
+    ClockWrong { ahead_ms: Option<i64> },
+    /// Its fullest disk is below the reserve.
+    DiskFull { free_bytes: u64, reserve_bytes: u64 },
+    /// A disk needs longer than `quipu.disk.timeout.ms`.
+    DiskStalled,
+    /// A log directory is offline. The broker is still named as the leader of these partitions in it.
+    LogDirOffline { report: String, led: Vec<NamedPartition> },
+    /// Reads or writes of these logs keep failing.
+    LogFailing { partitions: Vec<NamedPartition> },
+    /// These logs have damaged records. They are in order.
+    LogDamaged { partitions: Vec<NamedPartition> },
+    /// Its start has truncated records that no other replica had, of a partition or of the metadata
+    /// or a journal.
+    RecordsLost { partition: Option<NamedPartition>, report: String },
+    /// A log is offline, because it has committed records that its leader lacks.
+    LeaderLacksRecords { partition: Option<NamedPartition>, report: String },
+    /// It has put records aside that the cluster lacks. They may have been acknowledged.
+    RecordsDiverged { partition: Option<NamedPartition>, report: String },
+    /// It has set logs aside that may be the only copy of their records.
+    LogsSetAside { paths: Vec<String> },
+    /// It has set other records aside.
+    RecordsSetAside { paths: Vec<String> },
+    /// The remote storage does not work.
+    RemoteStorage { report: String },
+    /// It cannot read all its logs within `quipu.scrub.interval.ms`.
+    ScrubBehind,
+    /// The last compaction of these logs has failed, the first of them for this reason.
+    CompactionStalled { partitions: Vec<NamedPartition>, reason: String },
+    /// Records of these partitions wait for the dead-letter topic of a share group.
+    DeadLettersBlocked { group: String, partitions: Vec<NamedPartition> },
+    /// The reassignments of these partitions, which it leads, wait for a replica that copies nothing.
+    MoveStalled { replica: i32, partitions: Vec<NamedPartition> },
+    /// Its balancer cannot move a replica away from a broker.
+    HealingBlocked { broker: i32, report: String },
+    /// Brokers differ in a setting of the cluster.
+    SettingsDiffer { report: String },
+    /// Retention and compaction are paused.
+    CleanupPaused,
+    /// A broker is in maintenance.
+    InMaintenance { broker: i32 },
+    /// A broker is being decommissioned.
+    Decommissioning { broker: i32 },
+}
+
+impl Problem {
+    /// Returns its code.
+    pub fn code(&self) -> Code {
+        match self {
+            Problem::Unknown => Code::Unknown,
+            Problem::NoQuorum { .. } => Code::QuorumUnknown,
+            Problem::NotRegistered { .. } | Problem::Fenced => Code::BrokerMissing,
+            Problem::CutOff => Code::BrokerCutOff,
+            Problem::ClockWrong { .. } => Code::ClockWrong,
+            Problem::DiskFull { .. } => Code::DiskFull,
+            Problem::DiskStalled => Code::DiskStalled,
+            Problem::LogDirOffline { .. } => Code::LogDirOffline,
+            Problem::LogFailing { .. } => Code::LogFailing,
+            Problem::LogDamaged { .. } => Code::LogDamaged,
+            Problem::RecordsLost { .. } => Code::RecordsLost,
+            Problem::LeaderLacksRecords { .. } => Code::LeaderLacksRecords,
+            Problem::RecordsDiverged { .. } => Code::RecordsDiverged,
+            Problem::LogsSetAside { .. } => Code::LogsSetAside,
+            Problem::RecordsSetAside { .. } => Code::RecordsSetAside,
+            Problem::RemoteStorage { .. } => Code::RemoteStorage,
+            Problem::ScrubBehind => Code::ScrubBehind,
+            Problem::CompactionStalled { .. } => Code::CompactionStalled,
+            Problem::DeadLettersBlocked { .. } => Code::DeadLettersBlocked,
+            Problem::MoveStalled { .. } => Code::MoveStalled,
+            Problem::HealingBlocked { .. } => Code::HealingBlocked,
+            Problem::SettingsDiffer { .. } => Code::SettingsDiffer,
+            Problem::CleanupPaused => Code::CleanupPaused,
+            Problem::InMaintenance { .. } => Code::InMaintenance,
+            Problem::Decommissioning { .. } => Code::Decommissioning,
+        }
+    }
+
+    /// Returns the partitions that it is about.
+    pub fn partitions(&self) -> &[NamedPartition] {
+        match self {
+            Problem::LogDirOffline { led: partitions, .. }
+            | Problem::LogFailing { partitions }
+            | Problem::LogDamaged { partitions }
+            | Problem::CompactionStalled { partitions, .. }
+            | Problem::DeadLettersBlocked { partitions, .. }
+            | Problem::MoveStalled { partitions, .. } => partitions,
+            Problem::RecordsLost { partition, .. }
+            | Problem::LeaderLacksRecords { partition, .. }
+            | Problem::RecordsDiverged { partition, .. } => partition.as_slice(),
+            _ => &[],
+        }
+    }
+
+    /// Returns why a broker with this problem is not ready, if it is not. Apart from the quorum, no
+    /// cause counts that all brokers may share: Kubernetes would take them all out of service.
+    pub fn why_not_ready(&self) -> Option<String> {
+        Some(match self {
+            Problem::NoQuorum { report: Some(report) } => report.clone(),
+            Problem::NoQuorum { report: None } => {
+                "the metadata quorum has no leader: a majority of \
+                the voters must run and reach each other, and all of them for a new cluster"
+                    .into()
+            }
+            Problem::NotRegistered { reason } => {
+                format!("the cluster has refused to register this broker: {reason}")
+            }
+            Problem::Fenced => {
+                "the broker is fenced: it is reading the metadata, cannot reach the \
+                controller, or was unregistered"
+                    .into()
+            }
+            Problem::CutOff => "no controller answers the broker: check its network".into(),
+            Problem::DiskStalled => {
+                "the disk is stalled: check the volume of the data directory".into()
+            }
+            _ => return None,
+        })
+    }
+}

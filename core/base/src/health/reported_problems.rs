@@ -1,0 +1,174 @@
+//! The findings for the problems that brokers report about themselves.
+
+use crate::health::finding::{Finding, finding};
+use crate::health::observations::Observations;
+use crate::health::problem::Problem;
+use crate::text::named;
+
+/// The most paths that a finding names.
+const PATHS_SHOWN: usize = 3;
+
+/// Returns a finding for each problem. One that several brokers report about the cluster counts once.
+pub(super) fn of_reports(view: &Observations) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = Vec::new();
+
+    for (id, status) in &view.reports {
+        for problem in &status.problems {
+            let (nodes, text) = match of_cluster(problem) {
+                Some((_, text)) if findings.iter().any(|it| it.text == text) => continue,
+                Some(found) => found,
+                None => {
+                    let text = of_broker(*id, problem).or_else(|| of_records(*id, problem));
+                    let Some(text) = text.or_else(|| of_tasks(*id, problem)) else { continue };
+                    (vec![*id], text)
+                }
+            };
+
+            let partitions = problem.partitions().to_vec();
+            findings.push(Finding { partitions, ..finding(problem.code(), nodes, text) });
+        }
+    }
+    findings
+}
+
+/// Describes a problem that is not about the broker which reports it. Returns its brokers too.
+fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
+    Some(match problem {
+        // A note, since a rolling change waits for a healthy cluster after each broker.
+        Problem::SettingsDiffer { report } => {
+            (Vec::new(), format!("{report}. Give all brokers the same setting"))
+        }
+        Problem::CleanupPaused => {
+            let text = "retention and compaction are paused, as after a recovery of the quorum, so \
+                        disks fill up. Check that the configs of all topics are current, then run \
+                        `quipu kafka kafka-configs --entity-type brokers --entity-default --alter \
+                        --delete-config quipu.cleanup.paused`";
+            (Vec::new(), text.to_owned())
+        }
+        Problem::InMaintenance { broker } => {
+            let text = format!(
+                "broker {broker} is in maintenance: others lead its partitions, and its replicas are \
+                 not made again. `quipu cluster maintenance {broker} --end` ends that"
+            );
+            (vec![*broker], text)
+        }
+        Problem::Decommissioning { broker } => {
+            let text = format!(
+                "broker {broker} is being decommissioned. `quipu cluster decommission {broker}` \
+                 completes that, and --cancel ends it"
+            );
+            (vec![*broker], text)
+        }
+        Problem::HealingBlocked { broker, report } => (vec![*broker], report.clone()),
+        Problem::MoveStalled { replica, partitions } => {
+            let text = format!(
+                "the reassignment of {} is stuck: the replica on broker {replica} copies nothing. \
+                 Check that broker, the leader's log and any throttle, or end it with `quipu cluster \
+                 reassign --cancel`",
+                named(partitions)
+            );
+            (vec![*replica], text)
+        }
+        _ => return None,
+    })
+}
+
+/// Describes a problem of a broker's machine.
+fn of_broker(id: i32, problem: &Problem) -> Option<String> {
+    Some(match problem {
+        Problem::Unknown => format!(
+            "broker {id} reports a problem that this release does not know. Use the command line \
+             of the broker's release"
+        ),
+        Problem::CutOff => format!(
+            "broker {id} is cut off: no controller answers it, so it sends its clients to other \
+             brokers. Check the network between it and the voters"
+        ),
+        Problem::ClockWrong { ahead_ms: None } => format!(
+            "broker {id} finds no majority of clocks that agree, so it deletes no records by age. \
+             Set the clocks of all machines, for example with NTP"
+        ),
+        Problem::ClockWrong { ahead_ms: Some(ahead) } => format!(
+            "the clock of broker {id} is {} s {} the others: it deletes no records by age, and \
+             other replicas lead where possible. Set the clock of its machine, for example with \
+             NTP",
+            ahead.unsigned_abs() / 1000,
+            if *ahead < 0 { "behind" } else { "ahead of" }
+        ),
+        Problem::DiskFull { free_bytes, reserve_bytes } => format!(
+            "the disk of broker {id} is too full: {} MiB are free, and writes are refused below {} \
+             MiB (quipu.disk.reserve.bytes). Free some space, delete topics or shorten their \
+             retention",
+            free_bytes >> 20,
+            reserve_bytes >> 20
+        ),
+        Problem::DiskStalled => format!(
+            "the disk of broker {id} is stalled: it needs longer than quipu.disk.timeout.ms, and \
+             the broker acknowledges nothing meanwhile. Brokers whose disks work take over where \
+             they have replicas. Check the volume"
+        ),
+        Problem::LogDirOffline { report, .. } => format!("on broker {id}, {report}"),
+        Problem::LogFailing { partitions } => format!(
+            "broker {id} keeps failing to read or write {}. Its log names the error. Check its \
+             disk, its free space and its limit on open files",
+            named(partitions)
+        ),
+        _ => return None,
+    })
+}
+
+/// Describes records that are lost, or that wait for an operator's decision.
+fn of_records(id: i32, problem: &Problem) -> Option<String> {
+    let set_aside = |what: &str, paths: &[String]| {
+        let more = if paths.len() > PATHS_SHOWN { " and more" } else { "" };
+        format!(
+            "broker {id} has set aside {what}: {}{more}. On its machine, `quipu log list \
+             DATA-DIR...` shows all, `quipu log print PATH` prints their records, and `quipu log \
+             remove PATH` deletes them",
+            paths[..paths.len().min(PATHS_SHOWN)].join(", ")
+        )
+    };
+
+    Some(match problem {
+        Problem::RecordsLost { report, .. } => format!(
+            "broker {id} may have lost acknowledged records, and no running replica had them. \
+             {report}. Check its disk, and repeat the lost writes or changes. To clear this, move \
+             any file that is named here out of the data directory, and restart the broker"
+        ),
+        Problem::LeaderLacksRecords { report, .. } => {
+            format!("the cluster has lost acknowledged records. On broker {id}, {report}")
+        }
+        // A note: any crash under load can leave records that were never acknowledged.
+        Problem::RecordsDiverged { report, .. } => {
+            format!("on broker {id}, {report}. Its next start clears this note")
+        }
+        Problem::LogsSetAside { paths } => {
+            set_aside("logs that may be the only copy of their records", paths)
+        }
+        Problem::RecordsSetAside { paths } => {
+            set_aside("records that were truncated or replaced", paths)
+        }
+        _ => return None,
+    })
+}
+
+/// Describes a background task that makes no progress.
+fn of_tasks(id: i32, problem: &Problem) -> Option<String> {
+    Some(match problem {
+        Problem::RemoteStorage { report } => format!("on broker {id}, {report}"),
+        Problem::ScrubBehind => format!(
+            "broker {id} cannot read all its replicas within quipu.scrub.interval.ms, so damage is \
+             found later. Raise quipu.scrub.bytes.per.second"
+        ),
+        Problem::CompactionStalled { partitions, reason } => format!(
+            "broker {id} cannot compact {}, so old values stay on its disk: {reason}",
+            named(partitions)
+        ),
+        Problem::DeadLettersBlocked { group, partitions } => format!(
+            "records of {} wait for the dead-letter topic of the group '{group}', which gets no \
+             further there. The log of broker {id} says why. Create or repair that topic",
+            named(partitions)
+        ),
+        _ => return None,
+    })
+}

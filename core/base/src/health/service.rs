@@ -1,0 +1,77 @@
+//! Whether clients can still read and write.
+
+use std::collections::BTreeSet;
+
+use crate::health::code::Code;
+use crate::health::finding::{Finding, partitions};
+use crate::health::problem::NamedPartition;
+use crate::text::counted;
+use crate::wire::messages::metadata::MetadataResponse;
+
+/// The partitions of a cluster, and how many of them fail.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Service {
+    /// All partitions.
+    pub partitions: usize,
+    /// Those that cannot be read.
+    pub unreadable: usize,
+    /// Those that take no writes with acks=all.
+    pub unwritable: usize,
+}
+
+impl Service {
+    pub(super) fn of(findings: &[Finding], metadata: &MetadataResponse) -> Service {
+        let named_in = |codes: &[Code]| -> BTreeSet<&NamedPartition> {
+            // A topic with fewer replicas than `min.insync.replicas` lacks no broker, and is written.
+            let is_named = |it: &&Finding| codes.contains(&it.code) && !it.nodes.is_empty();
+            findings.iter().filter(is_named).flat_map(|it| &it.partitions).collect()
+        };
+        let brokers_with = |codes: &[Code]| -> BTreeSet<i32> {
+            let all = findings.iter().filter(|it| codes.contains(&it.code));
+            all.flat_map(|it| it.nodes.iter().copied()).collect()
+        };
+
+        let offline = named_in(&[Code::NoLeader, Code::LogDirOffline]);
+        let short = named_in(&[Code::UnderMinIsr]);
+        let gone = brokers_with(&[Code::BrokerMissing, Code::BrokerUnreachable]);
+        let refusing = brokers_with(&[Code::DiskFull, Code::DiskStalled]);
+        let failing: BTreeSet<(i32, &NamedPartition)> = findings
+            .iter()
+            .filter(|it| it.code == Code::LogFailing)
+            .flat_map(|it| it.partitions.iter().map(|partition| (it.nodes[0], partition)))
+            .collect();
+        let is_frozen = findings.iter().any(|it| it.bad && it.code == Code::QuorumUnknown);
+
+        let mut service = Service::default();
+        for (topic, state) in partitions(metadata) {
+            let name = (topic.to_owned(), state.partition_index);
+            let leader = state.leader_id;
+            let is_unreadable = leader < 0 || gone.contains(&leader) || offline.contains(&name);
+
+            // Without a quorum, a dead follower cannot leave the ISR.
+            let is_held_up = is_frozen && state.isr_nodes.iter().any(|id| gone.contains(id));
+            let is_refused = refusing.contains(&leader) || failing.contains(&(leader, &name));
+
+            service.partitions += 1;
+            service.unreadable += usize::from(is_unreadable);
+            service.unwritable +=
+                usize::from(is_unreadable || is_held_up || is_refused || short.contains(&name));
+        }
+        service
+    }
+
+    /// Returns a sentence for operators.
+    pub fn describe(self) -> String {
+        let all = counted(self.partitions, "partition");
+
+        match (self.unreadable, self.unwritable) {
+            (0, 0) => "clients can read and write all partitions".into(),
+            (0, unwritable) => {
+                format!("clients can read all partitions, but cannot write {unwritable} of {all}")
+            }
+            (unreadable, unwritable) => {
+                format!("of {all}, clients cannot read {unreadable}, and cannot write {unwritable}")
+            }
+        }
+    }
+}

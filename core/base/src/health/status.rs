@@ -1,0 +1,108 @@
+//! The status of one broker: what only it can know.
+//!
+//! Kafka has no request for this. A broker answers a DescribeConfigs request that names [`STATUS`]
+//! with several values of that config, which together are a format byte and postcard in Base64.
+
+use std::collections::BTreeSet;
+
+use base64ct::{Base64, Encoding};
+use serde::{Deserialize, Serialize};
+
+use crate::health::problem::Problem;
+
+/// The name of that config.
+pub const STATUS: &str = "quipu.status";
+
+const FORMAT: u8 = 1;
+/// The bytes in one value. A string of the protocol has at most 32,767 characters.
+const VALUE_BYTES: usize = 24_000;
+
+/// What a broker reports about itself. Other versions of Kafka report nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerStatus {
+    /// The ids in its `--voters`, with the changes that operators have made since. Empty if it has
+    /// `--join`.
+    pub voters: BTreeSet<i32>,
+    /// The voters of the metadata quorum, by its metadata.
+    pub quorum_voters: BTreeSet<i32>,
+    /// `offsets.topic.replication.factor`, if somebody has set it.
+    pub offsets_factor: Option<usize>,
+    /// Its problems and notes.
+    #[serde(skip)]
+    pub problems: Vec<Problem>,
+}
+
+impl BrokerStatus {
+    /// Returns the values of the config. Each problem has its own length, so that a tool can pass
+    /// over those of a newer release.
+    pub fn encode(&self) -> Vec<String> {
+        let encoded = |problem| postcard::to_extend(problem, Vec::new());
+        let problems: Result<Vec<Vec<u8>>, _> = self.problems.iter().map(encoded).collect();
+        let bytes =
+            problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
+
+        let bytes = bytes.expect("a status has a postcard form");
+        bytes.chunks(VALUE_BYTES).map(Base64::encode_string).collect()
+    }
+
+    /// Reads the values of the config. `None` if there are none, or they have another format.
+    pub fn decode<'a>(values: impl Iterator<Item = &'a str>) -> Option<BrokerStatus> {
+        let bytes = Base64::decode_vec(&values.collect::<String>()).ok()?;
+        let (status, problems): (BrokerStatus, Vec<&[u8]>) =
+            postcard::from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
+
+        let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
+        Some(BrokerStatus { problems: problems.into_iter().map(decoded).collect(), ..status })
+    }
+
+    /// Returns whether the broker has a problem that meets a condition.
+    pub fn has(&self, condition: impl Fn(&Problem) -> bool) -> bool {
+        self.problems.iter().any(condition)
+    }
+
+    /// Returns the partitions whose logs are damaged on this broker, in order.
+    pub fn damaged(&self) -> &[(String, i32)] {
+        let damaged = self.problems.iter().find(|it| matches!(it, Problem::LogDamaged { .. }));
+
+        damaged.map_or(&[], Problem::partitions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status() -> BrokerStatus {
+        let problems = vec![
+            Problem::DiskFull { free_bytes: 1, reserve_bytes: 2 },
+            Problem::LogFailing { partitions: vec![("t".into(), 3)] },
+        ];
+        BrokerStatus { voters: [1, 2].into(), problems, ..BrokerStatus::default() }
+    }
+
+    #[test]
+    fn format_1_is_frozen() {
+        assert_eq!(status().encode(), ["AQICBAAAAgMGAQIFCQEBdAY="]);
+    }
+
+    #[test]
+    fn long_status_is_read_from_several_values() {
+        let partitions = (0..20_000).map(|index| ("orders".to_owned(), index)).collect();
+        let status =
+            BrokerStatus { problems: vec![Problem::LogDamaged { partitions }], ..status() };
+        let values = status.encode();
+
+        assert!(values.len() > 1 && values.iter().all(|value| value.len() <= 32_767));
+        assert_eq!(BrokerStatus::decode(values.iter().map(String::as_str)), Some(status));
+    }
+
+    #[test]
+    fn problem_of_a_newer_release_hides_no_other() {
+        let known = postcard::to_extend(&Problem::DiskStalled, Vec::new()).unwrap();
+        let bytes =
+            postcard::to_extend(&(status(), vec![vec![127, 1], known]), vec![FORMAT]).unwrap();
+
+        let read = BrokerStatus::decode([&*Base64::encode_string(&bytes)].into_iter()).unwrap();
+        assert_eq!(read.problems, [Problem::Unknown, Problem::DiskStalled]);
+    }
+}

@@ -1,0 +1,96 @@
+//! The balancer heals whatever an operator has chosen, and says what holds it up.
+
+use super::batch;
+use super::moving::{ask, create, moves, state};
+use super::trio::Trio;
+use crate::cluster::balancer::command::COMMAND;
+use crate::cluster::balancer::status::{BalancerStatus, STATUS};
+use crate::ids::{BrokerId, LogId};
+use crate::wire::Response;
+use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use crate::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use crate::wire::resource_type::BROKER;
+
+/// Returns three voters and broker 4, and a topic with one record on brokers 1 and 2.
+fn cluster() -> (Trio, LogId) {
+    let times = [("quipu.balancer.interval.ms", "1000"), ("quipu.balancer.heal.after.ms", "2000")];
+    let mut trio = Trio::with(&times);
+    trio.add(3);
+    trio.run(2_000);
+
+    let log = create(&mut trio, "t", &[1, 2], &[]);
+    trio.rigs[0].produce("t", -1, batch(&["a"]));
+    trio.run(3_000);
+    (trio, log)
+}
+
+fn obstacles(trio: &mut Trio) -> String {
+    let resources = vec![DescribeConfigsResource {
+        resource_type: BROKER,
+        resource_name: String::new(),
+        configuration_keys: Some(vec![STATUS.into()]),
+    }];
+    let response = ask(trio, 0, DescribeConfigsRequest { resources, ..Default::default() });
+    let Response::DescribeConfigs(response) = response else { panic!("another answer") };
+
+    let values = response.results[0].configs.iter().filter_map(|it| it.value.as_deref());
+    format!("{:?}", BalancerStatus::decode(values).expect("a status").obstacles)
+}
+
+/// Returns why a command to the balancer is refused.
+fn refusal(trio: &mut Trio, command: &str) -> Option<String> {
+    let config =
+        AlterableConfig { name: COMMAND.into(), value: Some(command.into()), ..Default::default() };
+    let resources = vec![AlterConfigsResource {
+        resource_type: BROKER,
+        resource_name: String::new(),
+        configs: vec![config],
+    }];
+    let response = ask(trio, 0, IncrementalAlterConfigsRequest { resources, validate_only: true });
+    let Response::IncrementalAlterConfigs(mut response) = response else { panic!("another") };
+
+    response.responses.remove(0).error_message
+}
+
+#[test]
+fn replica_that_an_operator_has_added_is_healed() {
+    let (mut trio, log) = cluster();
+    ask(&mut trio, 0, moves("t", &[(0, Some(&[1, 2, 4]))]));
+    trio.run(2_000);
+    assert_eq!(state(&trio, 0, log).isr.len(), 3);
+
+    trio.crash(3);
+    trio.run(15_000);
+    assert_eq!(state(&trio, 0, log).replicas, [1, 2, 3].map(BrokerId));
+}
+
+#[test]
+fn stuck_move_is_named_until_it_goes_on() {
+    let (mut trio, log) = cluster();
+
+    // A move leaves twice the reserve of 64 MiB.
+    trio.rigs[3].free_bytes = 100 << 20;
+    ask(&mut trio, 0, moves("t", &[(0, Some(&[1, 4]))]));
+    trio.run(6_000);
+
+    let said = obstacles(&mut trio);
+    assert!(said.contains("the move of t-0 is stuck, since its replica on broker 4"), "{said}");
+
+    trio.rigs[3].free_bytes = 1 << 40;
+    trio.run(6_000);
+    assert_eq!(obstacles(&mut trio), "[]");
+    assert!(!state(&trio, 0, log).is_reassigning());
+}
+
+#[test]
+fn drain_that_does_not_fit_is_refused() {
+    let (mut trio, _) = cluster();
+    assert_eq!(refusal(&mut trio, "drain 2"), None);
+
+    trio.rigs.iter_mut().for_each(|rig| rig.free_bytes = 1 << 30);
+    trio.run(6_000);
+    let why = refusal(&mut trio, "drain 2").expect("it is refused");
+    assert!(why.contains("The replicas do not fit") && why.contains("t-0"), "{why}");
+}

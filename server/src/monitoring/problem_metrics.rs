@@ -1,0 +1,22 @@
+//! The findings of `quipu cluster health` as a metric, as far as this node can make them.
+
+use quipu_core::broker::metrics::PartitionMetrics;
+use quipu_core::broker::observations;
+use quipu_core::health::code::Code;
+use quipu_core::health::verdict::Health;
+use quipu_net::monitor::Monitor;
+
+use crate::monitoring::exposition::{Page, label};
+
+/// Writes one series for each code, also if nothing is found.
+pub(super) fn write(page: &mut Page, node: &Monitor, partitions: &[PartitionMetrics]) {
+    let (metadata, expected) = observations::described(partitions);
+    let health = Health::of(&node.observations(), &metadata, &expected);
+
+    let series = |code: &Code| {
+        let labels = [label("code", code.name()), label("severity", code.severity().name())];
+        (labels.join(","), health.findings.iter().filter(|it| it.code == *code).count())
+    };
+    page.gauge("quipu_problems", "Findings of health in this node's status and metadata.")
+        .each(Code::ALL.iter().filter(|code| !code.needs_a_tool()).map(series));
+}
