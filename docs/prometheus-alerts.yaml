@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. Add this file to `rule_files`, and scrape every node of a cluster in the job `quipu`.
 # For another name, replace job="quipu". For several clusters, give each its own job and write job=~"quipu.*".
-# The thresholds are starting points. The annotation `action` of each alert says what to do.
+# The thresholds are starting points. The annotation `action` of each alert says what to do, and `health` names the
+# codes of `quipu cluster health` that it stands for.
 groups:
   - name: quipu-cluster
     rules:
@@ -9,6 +10,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: broker_unreachable
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
           action: >-
             Read the node's log, and start the node if it has stopped. If it does not start, run `quipu doctor
@@ -29,6 +31,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: quorum_unknown
           summary: "The cluster has no active controller, so no leader can be elected."
           action: >-
             Start the voters that `quipu cluster health` names. If a majority of them is lost for good,
@@ -39,6 +42,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          health: broker_missing
           summary: "Fenced brokers: {{ $value }}."
           action: >-
             Run `quipu cluster health` to find the brokers, and check their processes, disks and links. If a
@@ -51,6 +55,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: topic_error no_leader
           summary: "{{ $value }} partitions have no leader, and cannot be read or written."
           action: >-
             Start the brokers that `quipu cluster health` and the controller's log name. Run `quipu cluster
@@ -61,6 +66,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: under_min_isr
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads refuse writes with acks=all."
           action: >-
             Bring back the replicas that `quipu cluster health` names. Stop no other broker. Do not lower
@@ -71,6 +77,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          health: under_replicated
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads have a replica out of sync."
           action: >-
             Run `quipu cluster health`, and check the disk and the links of the follower that it names. If a
@@ -102,6 +109,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: disk_stalled
           summary: "The disk of {{ $labels.instance }} completes no writes."
           action: >-
             Check the device and the kernel's log. Other brokers take over, and this one returns by itself
@@ -112,6 +120,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          health: log_failing
           summary: "{{ $labels.instance }} keeps failing to read or write {{ $value }} logs."
           action: >-
             Read the error in the broker's log. If it has no file descriptors left, raise `ulimit -n`.
@@ -121,6 +130,7 @@ groups:
         expr: quipu_offline_log_dirs{job="quipu"} > 0
         labels: {severity: critical}
         annotations:
+          health: log_dir_offline
           summary: "{{ $labels.instance }} has {{ $value }} log directories offline."
           action: >-
             Run `quipu cluster health` for the directory and the reason. Repair or mount its disk and restart
@@ -189,3 +199,276 @@ groups:
           action: >-
             Raise quipu.metrics.max.series. Until then, figures of some topics, groups or partitions are
             missing.
+
+  - name: quipu-health
+    rules:
+      - alert: QuipuDiskFull
+        expr: quipu_problems{job="quipu",code="disk_full"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          health: disk_full
+          summary: "A disk is below quipu.disk.reserve.bytes ({{ $labels.instance }})."
+          action: >-
+            Free some space, delete topics or shorten their retention. `quipu cluster health` has the details.
+
+      - alert: QuipuBrokerCutOff
+        expr: quipu_problems{job="quipu",code="broker_cut_off"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          health: broker_cut_off
+          summary: "No controller answers a broker ({{ $labels.instance }})."
+          action: >-
+            Check the network between the broker and the voters. `quipu cluster health` has the details.
+
+      - alert: QuipuLogDamaged
+        expr: quipu_problems{job="quipu",code="log_damaged"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          health: log_damaged
+          summary: "A log has damaged records ({{ $labels.instance }})."
+          action: >-
+            Let its other replicas run, so that it is copied again. Without any, restore or salvage it. `quipu
+            cluster health` has the details.
+
+      - alert: QuipuRecordsLost
+        expr: quipu_problems{job="quipu",code="records_lost"} > 0
+        labels: {severity: critical}
+        annotations:
+          health: records_lost
+          summary: "A start has truncated records that no other replica had ({{ $labels.instance }})."
+          action: >-
+            Check the disk, and repeat the lost writes. `quipu cluster health` has the details.
+
+      - alert: QuipuLeaderLacksRecords
+        expr: quipu_problems{job="quipu",code="leader_lacks_records"} > 0
+        labels: {severity: critical}
+        annotations:
+          health: leader_lacks_records
+          summary: "A replica has committed records that its leader lacks ({{ $labels.instance }})."
+          action: >-
+            Save the directory of that replica before anything else. `quipu cluster health` has the details.
+
+      - alert: QuipuLogsSetAside
+        expr: quipu_problems{job="quipu",code="logs_set_aside"} > 0
+        labels: {severity: critical}
+        annotations:
+          health: logs_set_aside
+          summary: "Logs that may be the only copy are set aside ({{ $labels.instance }})."
+          action: >-
+            Read them with `quipu log print`, and then remove them with `quipu log remove`. `quipu cluster health`
+            has the details.
+
+      - alert: QuipuVoterSilent
+        expr: quipu_problems{job="quipu",code="voter_silent"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          health: voter_silent
+          summary: "A voter does not fetch the metadata ({{ $labels.instance }})."
+          action: >-
+            Start it, or remove its vote. `quipu cluster health` has the details.
+
+      - alert: QuipuVoterLags
+        expr: quipu_problems{job="quipu",code="voter_lags"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          health: voter_lags
+          summary: "A voter does not catch up ({{ $labels.instance }})."
+          action: >-
+            Check its disk and its network. `quipu cluster health` has the details.
+
+      - alert: QuipuVoterWithoutVote
+        expr: max by (job) (quipu_problems{job="quipu",code="voter_without_vote"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          health: voter_without_vote voter_lists_differ
+          summary: "A broker in --voters has no vote."
+          action: >-
+            Start it, or remove it from the list. `quipu cluster health` has the details.
+
+      - alert: QuipuVoterNotListed
+        expr: max by (job) (quipu_problems{job="quipu",code="voter_not_listed"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          health: voter_not_listed
+          summary: "A voter is in no --voters."
+          action: >-
+            Add it to the list, or remove its vote. `quipu cluster health` has the details.
+
+      - alert: QuipuClockWrong
+        expr: quipu_problems{job="quipu",code="clock_wrong"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          health: clock_wrong
+          summary: "A clock differs from the others ({{ $labels.instance }})."
+          action: >-
+            Set the clocks of all machines, for example with NTP. `quipu cluster health` has the details.
+
+      - alert: QuipuTooFewBrokers
+        expr: max by (job) (quipu_problems{job="quipu",code="too_few_brokers"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          health: too_few_brokers
+          summary: "The topic of group offsets needs more brokers."
+          action: >-
+            Start more brokers, or lower offsets.topic.replication.factor. `quipu cluster health` has the details.
+
+      - alert: QuipuRemoteStorage
+        expr: quipu_problems{job="quipu",code="remote_storage"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          health: remote_storage
+          summary: "The bucket fails, or lacks objects ({{ $labels.instance }})."
+          action: >-
+            Check the bucket and its credentials. `quipu cluster health` has the details.
+
+      - alert: QuipuCompactionStalled
+        expr: quipu_problems{job="quipu",code="compaction_stalled"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          health: compaction_stalled
+          summary: "The compaction of a log fails ({{ $labels.instance }})."
+          action: >-
+            Remove the cause that the log of the broker names, which mostly is a lack of space. `quipu cluster
+            health` has the details.
+
+      - alert: QuipuDeadLettersBlocked
+        expr: quipu_problems{job="quipu",code="dead_letters_blocked"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          health: dead_letters_blocked
+          summary: "Records of a share group wait for its dead-letter topic ({{ $labels.instance }})."
+          action: >-
+            Create or repair that topic. `quipu cluster health` has the details.
+
+      - alert: QuipuMoveStalled
+        expr: quipu_problems{job="quipu",code="move_stalled"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          health: move_stalled
+          summary: "A reassignment copies nothing ({{ $labels.instance }})."
+          action: >-
+            Repair the broker that it waits for, or cancel it. `quipu cluster health` has the details.
+
+      - alert: QuipuHealingBlocked
+        expr: quipu_problems{job="quipu",code="healing_blocked"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          health: healing_blocked
+          summary: "Replicas cannot leave a broker or disk that is gone or drained ({{ $labels.instance }})."
+          action: >-
+            Add a broker, or free some space. `quipu cluster health` has the details.
+
+      - alert: QuipuQuorumMargin
+        expr: quipu_problems{job="quipu",code="quorum_margin"} > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: quorum_margin
+          summary: "Not all voters keep up ({{ $labels.instance }})."
+          action: >-
+            Stop no further voter. `quipu cluster health` has the details.
+
+      - alert: QuipuRecordsDiverged
+        expr: quipu_problems{job="quipu",code="records_diverged"} > 0
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          health: records_diverged
+          summary: "A broker has kept records that the cluster lacks ({{ $labels.instance }})."
+          action: >-
+            Read them with `quipu log print`. `quipu cluster health` has the details.
+
+      - alert: QuipuRecordsSetAside
+        expr: quipu_problems{job="quipu",code="records_set_aside"} > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: records_set_aside
+          summary: "Truncated or replaced records are set aside ({{ $labels.instance }})."
+          action: >-
+            Remove them with `quipu log remove` once they are not needed. `quipu cluster health` has the details.
+
+      - alert: QuipuScrubBehind
+        expr: quipu_problems{job="quipu",code="scrub_behind"} > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: scrub_behind
+          summary: "Not all replicas are read within quipu.scrub.interval.ms ({{ $labels.instance }})."
+          action: >-
+            Raise quipu.scrub.bytes.per.second. `quipu cluster health` has the details.
+
+      - alert: QuipuSettingsDiffer
+        expr: max by (job) (quipu_problems{job="quipu",code="settings_differ"}) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: settings_differ
+          summary: "Brokers differ in a setting of the cluster."
+          action: >-
+            Give all brokers the same setting. `quipu cluster health` has the details.
+
+      - alert: QuipuCleanupPaused
+        expr: max by (job) (quipu_problems{job="quipu",code="cleanup_paused"}) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: cleanup_paused
+          summary: "Retention and compaction are paused."
+          action: >-
+            Check the configs of all topics, and delete the config quipu.cleanup.paused. `quipu cluster health` has
+            the details.
+
+      - alert: QuipuInMaintenance
+        expr: max by (job) (quipu_problems{job="quipu",code="in_maintenance"}) > 0
+        for: 24h
+        labels: {severity: info}
+        annotations:
+          health: in_maintenance
+          summary: "A broker is in maintenance."
+          action: >-
+            End it with `quipu cluster maintenance ID --end`. `quipu cluster health` has the details.
+
+      - alert: QuipuDecommissioning
+        expr: max by (job) (quipu_problems{job="quipu",code="decommissioning"}) > 0
+        for: 24h
+        labels: {severity: info}
+        annotations:
+          health: decommissioning
+          summary: "A broker is being decommissioned."
+          action: >-
+            Complete it with `quipu cluster decommission ID`. `quipu cluster health` has the details.
+
+      - alert: QuipuReassigning
+        expr: max by (job) (quipu_problems{job="quipu",code="reassigning"}) > 0
+        for: 24h
+        labels: {severity: info}
+        annotations:
+          health: reassigning
+          summary: "Replicas are being copied."
+          action: >-
+            Follow it with `quipu cluster reassign --list`. `quipu cluster health` has the details.
+
+      - alert: QuipuNotPreferredLeader
+        expr: max by (job) (quipu_problems{job="quipu",code="not_preferred_leader"}) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: not_preferred_leader
+          summary: "A preferred leader is in sync, and does not lead."
+          action: >-
+            Run `quipu cluster elect`. `quipu cluster health` has the details.

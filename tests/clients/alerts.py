@@ -11,6 +11,7 @@ from pathlib import Path
 from server import Server, free_port, make_certificates
 
 RULES = Path(__file__).resolve().parents[2] / "docs" / "prometheus-alerts.yaml"
+MANUAL = RULES.with_name("monitoring.md")
 # Prometheus adds these labels to every series, and makes the metric `up` itself.
 TARGET_LABELS = {"job", "instance"}
 # Every other word of an expression that is no function or label counts as a metric.
@@ -82,9 +83,13 @@ def problems(rule: str, metrics: Metrics) -> Iterator[str]:
 
 
 def main() -> int:
-    metrics = parse_metrics(scrape(os.environ["SERVER"]))
+    page = scrape(os.environ["SERVER"])
+    metrics = parse_metrics(page)
 
-    failed = False
+    codes = re.findall(r"^\| `(\w+)` \| (?:critical|warning|note) \|", MANUAL.read_text(), re.MULTILINE)
+    missing = [code for code in codes if f'quipu_problems{{code="{code}"' not in page]
+    failed = bool(missing) or not codes
+    print(f"FAIL no series for the codes {missing}" if failed else "ok   each code of the manual has a series")
     for rule in RULES.read_text().split("- alert: ")[1:]:
         name = rule.split()[0]
         if wrong := list(problems(rule, metrics)):

@@ -1,0 +1,40 @@
+//! Each code of health is in the manual and in the shipped alerts.
+
+use quipu_core::health::code::Code;
+
+const MANUAL: &str = include_str!("../../docs/monitoring.md");
+const ALERTS: &str = include_str!("../../docs/prometheus-alerts.yaml");
+
+#[test]
+fn each_code_has_its_line_in_the_manual() {
+    for code in Code::ALL {
+        let mark = if code.needs_a_tool() { " *" } else { "" };
+        let start = format!("| `{}`{mark} | {} |", code.name(), code.severity().name());
+        let line = MANUAL.lines().find(|line| line.starts_with(&start));
+
+        assert!(line.is_some_and(|line| line.contains(code.remedy())), "{code:?}: {line:?}");
+    }
+}
+
+#[test]
+fn each_code_about_the_cluster_has_an_alert() {
+    let annotations = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("health: "));
+    let alerted: Vec<&str> = annotations.flat_map(str::split_whitespace).collect();
+
+    // The others are about the tool that asks.
+    let expected = Code::ALL.iter().filter(|it| !matches!(it, Code::NotAuthorized | Code::Unknown));
+    let mut expected: Vec<&str> = expected.map(|code| code.name()).collect();
+
+    expected.retain(|name| !alerted.contains(name));
+    assert_eq!(expected, [""; 0]);
+}
+
+#[test]
+fn alerts_select_only_series_that_exist() {
+    let exported = Code::ALL.iter().filter(|code| !code.needs_a_tool());
+    let exported: Vec<&str> = exported.map(|code| code.name()).collect();
+
+    for selected in ALERTS.split("code=\"").skip(1).filter_map(|rest| rest.split('"').next()) {
+        assert!(exported.contains(&selected), "{selected}");
+    }
+}
