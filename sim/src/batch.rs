@@ -5,7 +5,7 @@
 pub const HEADER: usize = 61;
 
 /// The header fields of a batch, and a hash of its contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// Offset of the first record.
     pub base: i64,

@@ -180,6 +180,9 @@ pub fn state_claims(servers: usize, silent_ms: i64) -> Vec<Box<dyn Claim>> {
         Box::new(state::share_deliveries::ShareDeliveries::default()),
         Box::new(state::dead_letters_arrive::DeadLettersArrive::default()),
         Box::new(state::fetches_begin_at_their_offset::FetchesBeginAtTheirOffset::default()),
+        Box::new(state::answers_keep_time::AnswersKeepTime::default()),
+        Box::new(state::reserve_is_kept::ReserveIsKept::default()),
+        Box::new(state::backlogs_do_not_wait::BacklogsDoNotWait::default()),
     ];
     if servers > 1 {
         all.extend(cluster_claims(servers));

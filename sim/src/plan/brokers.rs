@@ -6,9 +6,11 @@ use std::str::FromStr;
 
 use super::Plan;
 use super::draw::default_configs::with_drawn_defaults;
+use super::draw::lag_watchers::with_drawn_lag_watcher;
 use super::draw::narrow::draw_narrow;
 use super::draw::procedures::with_drawn_procedures;
 use super::draw::small_balancer::with_drawn_balancer;
+use super::draw::steady_troubles::draw_steady_trouble;
 use crate::rng::Rng;
 
 /// The size from which a plan is about growing, shrinking and healing.
@@ -27,6 +29,8 @@ const LARGE_ALONE_PER_MILLE: u64 = 30;
 const LARGE_SPECIAL_PER_MILLE: u64 = 30;
 /// How many of a thousand plans for three brokers have a heavy load. They count as large.
 const LOADED_PER_MILLE: u64 = 3;
+/// How many of them have one lasting trouble, and no other fault.
+const STEADY_PER_MILLE: u64 = 20;
 /// How many of a thousand plans are dense or large. The others are narrow.
 const DENSE_PER_MILLE: u64 = 180;
 
@@ -73,6 +77,12 @@ impl Brokers {
             3 if self != Brokers::Tiered && !has_bucket(seed) && draw < LOADED_PER_MILLE => {
                 return Plan::draw_small_heavy_load(seed);
             }
+            3 if self != Brokers::Tiered
+                && !has_bucket(seed)
+                && draw >= 1_000 - STEADY_PER_MILLE =>
+            {
+                return draw_steady_trouble(seed);
+            }
             1 if is_large => Plan::draw(seed),
             _ if is_large => Plan::draw_cluster(seed, count),
             _ if draw < DENSE_PER_MILLE => Plan::draw_dense(seed, count),
@@ -80,6 +90,7 @@ impl Brokers {
         };
         let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
         let plan = Plan { salvages, ..with_drawn_defaults(with_drawn_balancer(plan)) };
+        let plan = with_drawn_lag_watcher(plan);
         let is_tiered = self == Brokers::Tiered || has_bucket(seed);
 
         with_drawn_procedures(if is_tiered { plan.with_tiering() } else { plan })

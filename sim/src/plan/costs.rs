@@ -25,6 +25,9 @@ pub struct Expectations {
     pub in_sync_at_ms: Option<u64>,
     /// The fewest records that must be acknowledged during the load.
     pub least_records: Option<u64>,
+    /// The time at which the balancer must have made all lost replicas again, in milliseconds.
+    #[serde(default)]
+    pub healed_at_ms: Option<u64>,
 }
 
 /// Returns the microseconds that so many bytes take at a bandwidth.

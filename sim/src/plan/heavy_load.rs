@@ -69,7 +69,12 @@ pub(crate) const USUAL: Conditions = Conditions {
     away_ms: None,
     loses_power: false,
     operates_every_ms: 0,
-    expectations: Expectations { is_stable: false, in_sync_at_ms: None, least_records: None },
+    expectations: Expectations {
+        is_stable: false,
+        in_sync_at_ms: None,
+        least_records: None,
+        healed_at_ms: None,
+    },
     configs: &[],
 };
 

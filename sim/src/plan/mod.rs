@@ -33,6 +33,7 @@ use crate::workload::group_member::{GroupMember, MemberPlan};
 use crate::workload::guest::{Guest, GuestPlan};
 use crate::workload::heartbeat_members::{HeartbeatMembers, HeartbeatMembersPlan};
 use crate::workload::hostile_client::{HostileClient, HostileClientPlan};
+use crate::workload::lag_watcher::{LagWatcher, LagWatcherPlan};
 use crate::workload::maintainer::{Maintainer, MaintainerPlan};
 use crate::workload::offset_auditor::{OffsetAuditor, OffsetAuditorPlan};
 use crate::workload::producer::{Producer, ProducerPlan};
@@ -269,6 +270,8 @@ pub enum Deeds {
     ReadCommitted(CommittedReaderPlan),
     /// Sends requests that ACLs decide, or changes these ACLs.
     Visit(GuestPlan),
+    /// Pipelines fetches and requests for the end of a partition.
+    WatchLag(LagWatcherPlan),
     /// Runs the members of a group with the consumer or streams protocol.
     Beat(HeartbeatMembersPlan),
     /// Works in a share group.
@@ -337,6 +340,7 @@ impl Deeds {
             Deeds::Maintain(plan) => Box::new(Maintainer::new(plan)),
             Deeds::ChangeDisks(plan) => Box::new(DiskOperator::new(plan)),
             Deeds::Abort(plan) => Box::new(TransactionAborter::new(plan)),
+            Deeds::WatchLag(plan) => Box::new(LagWatcher::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),
         }

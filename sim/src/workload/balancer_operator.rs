@@ -3,6 +3,9 @@
 use quipu_client::{CallError, Event, Target};
 use quipu_core::cluster::balancer::command::COMMAND;
 use quipu_core::wire::messages::add_raft_voter::AddRaftVoterRequest;
+use quipu_core::wire::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 use quipu_core::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -35,6 +38,15 @@ pub enum Task {
     AddVoter(i32),
     /// Takes it away.
     RemoveVoter(i32),
+    /// Reassigns a partition, which pins it.
+    Pin {
+        /// The name of its topic.
+        topic: String,
+        /// Its index.
+        partition: i32,
+        /// Its new replicas.
+        replicas: Vec<i32>,
+    },
 }
 
 /// The client.
@@ -62,6 +74,13 @@ impl Task {
             Task::RemoveVoter(voter_id) => {
                 RemoveRaftVoterRequest { voter_id, ..Default::default() }.into()
             }
+            Task::Pin { topic, partition, replicas } => {
+                let partition =
+                    ReassignablePartition { partition_index: partition, replicas: Some(replicas) };
+                let topics = vec![ReassignableTopic { name: topic, partitions: vec![partition] }];
+
+                AlterPartitionReassignmentsRequest { topics, ..Default::default() }.into()
+            }
             Task::Command(text) => {
                 let config = AlterableConfig {
                     name: COMMAND.into(),
@@ -86,6 +105,9 @@ pub(super) fn error_of(result: &Result<Response, CallError>) -> Option<ErrorCode
         Ok(Response::AddRaftVoter(response)) => Some(response.error_code),
         Ok(Response::RemoveRaftVoter(response)) => Some(response.error_code),
         Ok(Response::UnregisterBroker(response)) => Some(response.error_code),
+        Ok(Response::AlterPartitionReassignments(response)) => {
+            Some(response.responses.first()?.partitions.first()?.error_code)
+        }
         Ok(Response::IncrementalAlterConfigs(response)) => {
             response.responses.first().map(|resource| resource.error_code)
         }

@@ -17,6 +17,7 @@ pub mod group_member;
 pub mod guest;
 pub mod heartbeat_members;
 pub mod hostile_client;
+pub mod lag_watcher;
 pub mod maintainer;
 pub mod malformed_frames;
 pub mod offset_auditor;

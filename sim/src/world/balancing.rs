@@ -12,6 +12,7 @@ use quipu_core::storage::disk::Disk;
 use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;
 use super::server::Server;
+use super::servers::Servers;
 use crate::claims::balancing::decisions::Decisions;
 use crate::claims::balancing::outcome::Outcome;
 use crate::claims::balancing::{DRAINS_END, ENDS_EVEN, MOVES_CEASE};
@@ -46,9 +47,13 @@ impl BalancerChecks {
     }
 
     /// Checks claims R1 to R5 against the metadata that was committed since the last call.
-    pub(super) fn follow(&mut self, now: Moment, watch: &mut Watch) {
+    pub(super) fn follow(&mut self, now: Moment, servers: &Servers, watch: &mut Watch) {
         if watch.metadata.torn {
             return;
+        }
+
+        for server in servers.iter().filter(|server| server.has_offline_dir()) {
+            self.0.offline_dir_since.entry(BrokerId(server.id as i32 + 1)).or_insert(now);
         }
 
         for (claim, verdict) in self.0.follow(now, &watch.metadata) {

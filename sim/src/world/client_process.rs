@@ -166,7 +166,7 @@ impl User {
                 _ => self.step(outside, ClientInput::Received { conn, frame }),
             },
             Packet::Closed(why) => self.lost(outside, link, conn, why),
-            Packet::Open | Packet::Greeting(_) => {}
+            Packet::Open | Packet::Greeting(_) | Packet::Part(_) => {}
         }
     }
 

@@ -1,81 +1,70 @@
-//! Whether `quipu cluster health` reports a problem, given what the brokers would answer it.
-//!
-//! Its findings about clocks are left out, and those about voters unless the metadata cannot be
-//! committed without them. Clients can work despite the others, so they explain no outage.
+//! What `quipu cluster health` would report: its own function, given the status of each broker that
+//! would answer it.
 
-use quipu_core::broker::Broker;
+use quipu_core::broker::observations;
 use quipu_core::cluster::image::MetadataImage;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::config::BrokerConfig;
-use quipu_core::ids::{LogId, Offset};
+use quipu_core::health::code::Code;
+use quipu_core::health::observations::Observations;
+use quipu_core::health::verdict::Health;
 
 use super::event_queue::Moment;
 use super::server::Server;
 use super::servers::Servers;
 use crate::committed_partitions::place;
-use crate::plan::settings;
 
-/// Health reports a voter that has not caught up for this long.
-const VOTER_LAGS_AFTER: Moment = 10_000_000;
+/// The problems that explain why clients fail. They can work despite all others.
+const OUTAGES: [Code; 13] = [
+    Code::QuorumUnknown,
+    Code::DiskStalled,
+    Code::LogDirOffline,
+    Code::DiskFull,
+    Code::BrokerCutOff,
+    Code::BrokerUnreachable,
+    Code::LogFailing,
+    Code::LogDamaged,
+    Code::LeaderLacksRecords,
+    Code::TooFewBrokers,
+    Code::NoLeader,
+    Code::UnderMinIsr,
+    Code::UnderReplicated,
+];
 
-/// The model of `quipu cluster health`.
-#[derive(Debug, Default)]
-pub(super) struct Health {
-    uncommitted: Option<Uncommitted>,
-}
+/// Returns a problem that health reports, and that explains an outage.
+pub(super) fn problem(servers: &Servers, now: Moment) -> Option<String> {
+    let observed = |server: &Server| {
+        let broker = server.broker().filter(|broker| broker.is_ready())?;
+        Some(broker.observations(server.clock.at(now)))
+    };
 
-/// Metadata that the active controller has on disk, and that a majority of the voters lacks.
-#[derive(Clone, Copy, Debug)]
-struct Uncommitted {
-    from: Offset,
-    since: Moment,
-}
+    let asked = servers.active_controller().or_else(|| servers.newest());
+    let asked = asked.and_then(|broker| Some((broker, observed(&servers[place(broker.me().id)])?)));
+    let Some((broker, mut view)) = asked else { return Some("no broker serves clients".into()) };
 
-impl Health {
-    /// Notes which metadata is not committed now, and since when.
-    pub(super) fn observe(&mut self, servers: &Servers, now: Moment) {
-        let log = servers
-            .active_controller()
-            .and_then(|controller| controller.log(LogId::METADATA))
-            .filter(|log| log.high_watermark() < log.flushed());
-
-        // The wait goes on as long as nothing more is committed.
-        self.uncommitted = log.map(|log| match self.uncommitted {
-            Some(before) if before.from == log.high_watermark() => before,
-            _ => Uncommitted { from: log.high_watermark(), since: now },
-        });
+    for id in view.brokers.iter().map(|broker| broker.id).collect::<Vec<i32>>() {
+        match servers.get(id as usize - 1).and_then(observed) {
+            Some(own) => view.reports.extend(own.reports),
+            None => drop(view.silent.insert(id, "it does not answer".into())),
+        }
     }
 
-    /// Returns a problem that health reports, if there is one.
-    pub(super) fn problem(&self, servers: &Servers, now: Moment) -> Option<String> {
-        let Some(controller) = servers.active_controller() else {
-            return Some("the metadata quorum has no leader".into());
-        };
-        if self.uncommitted.is_some_and(|uncommitted| now > uncommitted.since + VOTER_LAGS_AFTER) {
-            return Some("a voter has not caught up".into());
-        }
+    let (metadata, expected) = observations::described(&broker.partition_metrics(None, usize::MAX));
+    let health = Health::of(&view, &metadata, &expected);
+    let lacks_majority = lacks_majority(&view, &health);
 
-        let image = controller.image();
-        if lacks_brokers_for_groups(servers, image) {
-            return Some("the topic of group offsets needs more brokers".into());
-        }
-        for (topic, index, state) in image.partitions() {
-            if state.leader.is_none() || state.isr.len() < state.replicas.len() {
-                let name = &topic.name;
-                return Some(format!("{name}-{index} has no leader, or is under-replicated"));
-            }
-        }
+    let explains = |code: Code| OUTAGES.contains(&code) || lacks_majority && is_of_voter(code);
+    health.findings.into_iter().find(|it| it.bad && explains(it.code)).map(|it| it.text)
+}
 
-        let mut brokers = image.brokers().iter().filter(|(_, node)| !node.is_controller_only());
-        brokers.find_map(|(id, node)| {
-            let server = servers.get(place(*id))?;
-            let problem = match server.broker().filter(|broker| broker.is_ready()) {
-                Some(broker) => own_problem(server, broker),
-                None => (!node.fenced).then_some("does not answer"),
-            };
-            Some(format!("broker {id} {}", problem?))
-        })
-    }
+/// Returns whether health names so many voters that the others cannot commit metadata.
+fn lacks_majority(view: &Observations, health: &Health) -> bool {
+    let named = health.findings.iter().filter(|it| is_of_voter(it.code)).count();
+
+    view.quorum.view().is_some_and(|quorum| 2 * named >= quorum.state.current_voters.len())
+}
+
+fn is_of_voter(code: Code) -> bool {
+    matches!(code, Code::VoterSilent | Code::VoterLags)
 }
 
 /// Returns whether the topic of group offsets is missing, and fewer brokers have registered than its
@@ -90,19 +79,4 @@ pub(super) fn lacks_brokers_for_groups(servers: &Servers, image: &MetadataImage)
     servers.len() > 1
         && image.topic(GROUP_OFFSETS).is_none()
         && servers.iter().any(|server| server.configs.iter().any(needs_more))
-}
-
-/// Returns a problem that a broker reports about itself.
-fn own_problem(server: &Server, broker: &Broker) -> Option<&'static str> {
-    let summary = broker.summary();
-    let reserve = BrokerConfig::new(settings(&server.configs)).disk_reserve_bytes;
-
-    match () {
-        () if !summary.offline_dirs.is_empty() => Some("has an offline log directory"),
-        () if summary.is_disk_stalled => Some("has a stalled disk"),
-        () if summary.disk.0 < reserve => Some("has a full disk"),
-        () if summary.failing_logs > 0 => Some("keeps failing to read or write"),
-        () if broker.has_damaged_logs() => Some("has damaged logs"),
-        () => None,
-    }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::event_queue::Moment;
 use super::servers::Servers;
+use crate::claims::balancing::ALL_ARE_HEALED;
 use crate::claims::load::metadata_does_not_wait::MetadataDoesNotWait;
 use crate::claims::load::work_per_step::WorkAccount;
 use crate::claims::load::{Named, bounded_backlog};
@@ -89,6 +90,12 @@ impl LoadChecks {
         if let Some(due_ms) = self.expected.in_sync_at_ms.filter(|due_ms| now >= due_ms * 1_000) {
             expect(watch, CATCHES_UP, sums.outside_isr == 0, || {
                 format!("{} replicas are not in sync at {due_ms} ms", sums.outside_isr)
+            });
+        }
+
+        if let Some(due_ms) = self.expected.healed_at_ms.take_if(|due_ms| now >= *due_ms * 1_000) {
+            expect(watch, ALL_ARE_HEALED, sums.outside_isr == 0, || {
+                format!("{} replicas are still missing at {due_ms} ms", sums.outside_isr)
             });
         }
 

@@ -224,7 +224,7 @@ impl World {
             self.events += 1;
             self.happen(event);
             if let Some(balancer) = &mut self.balancer {
-                balancer.follow(self.queue.now(), &mut self.watch);
+                balancer.follow(self.queue.now(), &self.servers, &mut self.watch);
             }
 
             if self.phase == Phase::Load

@@ -16,7 +16,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use quipu_core::ids::ConnId;
+use quipu_core::peer::frame::{self, PROGRESS_INTERVAL};
 use quipu_core::peer::handshake::PeerIdentity;
+use quipu_core::peer::message::Channel;
 
 pub use super::address::{LinkId, Place, Way};
 use super::event::Event;
@@ -36,6 +38,8 @@ pub enum Packet {
     Greeting(PeerIdentity),
     /// A frame without its length.
     Frame(Bytes),
+    /// Some bytes of a frame between brokers that takes long.
+    Part(Channel),
     /// The other side has closed the connection, or does not exist.
     Closed(&'static str),
 }
@@ -159,15 +163,28 @@ impl Network {
         let mut takes = self.draw_time();
         let Some(found) = self.links.get_mut(&link) else { return };
         takes += self.slow.get(&found.ends_of(way)).copied().unwrap_or(0);
+        let mut transfer_us = 0;
         if let Some(costs) = &mut self.costs {
             let bytes = if let Packet::Frame(frame) = &packet { frame.len() } else { 0 };
-            takes += costs.send(queue.now(), found.ends_of(way), bytes as u64);
+            transfer_us = costs.send(queue.now(), found.ends_of(way), bytes as u64);
         }
 
         let lane = found.lane(way);
+        let begins_at = lane.free_at.max(queue.now() + takes);
+        let ends_at = begins_at.max(queue.now() + takes + transfer_us);
+
+        let every_us = PROGRESS_INTERVAL.as_micros() as u64;
+        let parts = (1..).map(|part| begins_at + part * every_us).take_while(|at| *at < ends_at);
+        let channel = (begins_at + every_us < ends_at).then(|| packet.channel()).flatten();
+
+        for (at, channel) in parts.filter_map(|at| Some((at, channel?))) {
+            lane.packets.push_back(Packet::Part(channel));
+            queue.plan(at, Event::Packet { link, way });
+        }
+
         lane.packets.push_back(packet);
-        lane.free_at = lane.free_at.max(queue.now() + takes);
-        queue.plan(lane.free_at, Event::Packet { link, way });
+        lane.free_at = ends_at;
+        queue.plan(ends_at, Event::Packet { link, way });
     }
 
     fn draw_time(&mut self) -> u64 {
@@ -315,6 +332,15 @@ impl Network {
     /// Returns whether a connection still exists.
     pub fn has(&self, link: LinkId) -> bool {
         self.links.contains_key(&link)
+    }
+}
+
+impl Packet {
+    /// Returns the connection on which a frame between brokers travels.
+    fn channel(&self) -> Option<Channel> {
+        let Packet::Frame(bytes) = self else { return None };
+
+        frame::decode(bytes.clone()).ok().map(|message| message.channel())
     }
 }
 

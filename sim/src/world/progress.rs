@@ -17,7 +17,7 @@ use quipu_core::ids::{BrokerId, LogId};
 use super::client_process::User;
 use super::clock::Clock;
 use super::event_queue::Moment;
-use super::health::{Health, lacks_brokers_for_groups};
+use super::health::{self, lacks_brokers_for_groups};
 use super::lasting_faults::LastingFaults;
 use super::replica_convergence::throttled_for;
 use super::server::Server;
@@ -33,9 +33,6 @@ const WORKS_IN: Moment = 45_000_000;
 /// How long health may find nothing while a task fails: the probe's last call may have begun before
 /// the recovery.
 const RETRIES_IN: Moment = 12_000_000;
-/// How often the probe starts afresh while a link is cut. The broker that it asks for metadata may
-/// have none that is current, and cannot know it.
-const RESTARTS_EVERY: Moment = 6_000_000;
 
 /// The state of the claims.
 #[derive(Debug, Default)]
@@ -47,7 +44,6 @@ pub struct Progress {
     /// The index of the probe among the users, once it exists.
     probe: Option<usize>,
     trial: Option<Trial>,
-    health: Health,
 }
 
 /// One round of the probe over all partitions.
@@ -57,7 +53,6 @@ enum Trial {
     Waiting,
     Running {
         since: Moment,
-        probe_started: Moment,
         problem_seen: Moment,
     },
 }
@@ -90,7 +85,6 @@ impl World {
     pub(super) fn look_at_progress(&mut self) {
         let Some(trial) = self.progress.trial else { return };
         let now = self.queue.now();
-        self.progress.health.observe(&self.servers, now);
 
         let is_over = match trial {
             _ if self.phase != Phase::Rest || self.history.lost_metadata => true,
@@ -98,20 +92,15 @@ impl World {
             // Claim L reports a broker that never runs.
             Trial::Waiting => now > self.since + PATIENCE,
             Trial::Running { .. } if self.progress.tasks.open().is_empty() => true,
-            Trial::Running { since, mut probe_started, mut problem_seen } => {
-                if self.progress.lasting.is_link() && now >= probe_started + RESTARTS_EVERY {
-                    self.restart_probe();
-                    probe_started = now;
-                }
+            Trial::Running { since, mut problem_seen } => {
                 if now >= since + WORKS_IN / 2 && self.drop_tasks_in_the_way() {
                     self.restart_probe();
-                    probe_started = now;
                 }
                 if now + RETRIES_IN >= since + WORKS_IN && self.reported_problem().is_some() {
                     problem_seen = now;
                 }
 
-                self.progress.trial = Some(Trial::Running { since, probe_started, problem_seen });
+                self.progress.trial = Some(Trial::Running { since, problem_seen });
                 now >= since + WORKS_IN && self.judge_trial(now - since, now - problem_seen)
             }
         };
@@ -155,8 +144,7 @@ impl World {
         self.restart_probe();
 
         let now = self.queue.now();
-        self.progress.trial =
-            Some(Trial::Running { since: now, probe_started: now, problem_seen: now });
+        self.progress.trial = Some(Trial::Running { since: now, problem_seen: now });
     }
 
     fn restart_probe(&mut self) {
@@ -206,7 +194,7 @@ impl World {
 
     /// Returns a problem that `quipu cluster health` would report now, if there is one.
     fn reported_problem(&self) -> Option<String> {
-        self.progress.health.problem(&self.servers, self.queue.now())
+        health::problem(&self.servers, self.queue.now())
     }
 
     fn progress_claim(&self) -> (&'static str, &'static str) {

@@ -329,6 +329,7 @@ impl Server {
                 Packet::Open
                 | Packet::Opened
                 | Packet::Greeting(_)
+                | Packet::Part(_)
                 | Packet::Frame(_)
                 | Packet::Closed(_),
                 _,

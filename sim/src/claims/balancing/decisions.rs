@@ -33,6 +33,10 @@ pub(crate) struct Decisions {
     /// The replication factors of the partitions that the balancer moves.
     factors: BTreeMap<LogId, usize>,
     absent_since: BTreeMap<BrokerId, Moment>,
+    /// When each of the balancer's moves began.
+    started_at: BTreeMap<LogId, Moment>,
+    /// When a broker first had an offline log directory.
+    pub(crate) offline_dir_since: BTreeMap<BrokerId, Moment>,
 }
 
 /// A reassignment that the balancer has started.
@@ -56,6 +60,8 @@ impl Decisions {
             changed: None,
             factors: BTreeMap::new(),
             absent_since: BTreeMap::new(),
+            started_at: BTreeMap::new(),
+            offline_dir_since: BTreeMap::new(),
         }
     }
 
@@ -134,13 +140,14 @@ impl Decisions {
 
         verdicts.push((KEEPS_REPLICAS, self.check_replicas(&started)));
         verdicts.push((OPERATORS_FIRST, self.check_permission(&started)));
-        verdicts.push((FEW_AT_ONCE, self.check_copies(&started)));
+        verdicts.push((FEW_AT_ONCE, self.check_copies(now, &started)));
         if reason == Reason::Heal {
             verdicts.push((HEALS_LATE, self.check_absence(now, &started)));
         }
 
         let factor = started.from.len();
         self.factors.insert(log, factor);
+        self.started_at.insert(log, now);
     }
 
     /// A broker that leaves may be the last of its rack, so only other moves must keep the racks.
@@ -169,15 +176,22 @@ impl Decisions {
                 Err(format!("{name} during an operator's reassignment"))
             }
             () if *reason == Reason::Drain => Ok(()),
-            () if state.pinned().contains(log) => Err(format!("{name}, and is an operator's")),
+            () if state.pinned().contains(log) && *reason != Reason::Heal => {
+                Err(format!("{name}, and is an operator's"))
+            }
             () if !may_act => Err(format!("{name}, and the balancer may only advise")),
             () => Ok(()),
         }
     }
 
-    fn check_copies(&self, started: &Move<'_>) -> Verdict {
-        let others = self.factors.keys().filter(|log| **log != started.log);
-        let states: Vec<_> = others.filter_map(|log| self.image.partition(*log)).collect();
+    /// A move that has no leader, or is old enough to have stalled, need not count.
+    fn check_copies(&self, now: Moment, started: &Move<'_>) -> Verdict {
+        let may_stall_after = self.config.interval_ms as Moment * 900;
+        let is_recent = |log: &LogId| now < self.started_at[log] + may_stall_after;
+
+        let others = self.factors.keys().filter(|log| **log != started.log && is_recent(log));
+        let states = others.filter_map(|log| self.image.partition(*log));
+        let states: Vec<_> = states.filter(|state| state.leader.is_some()).collect();
 
         for target in started.targets() {
             let is_copying = |state: &&&PartitionState| {
@@ -202,7 +216,11 @@ impl Decisions {
         let is_awaited = |id: &&BrokerId| self.image.brokers().contains_key(id);
 
         for source in started.from.iter().filter(|id| !started.to.contains(id)).filter(is_awaited) {
-            let gone_for = self.absent_since.get(source).map_or(0, |since| now - since);
+            let is_out = !started.before.isr.contains(source);
+            let disk_since = self.offline_dir_since.get(source).filter(|_| is_out);
+            let since = self.absent_since.get(source).into_iter().chain(disk_since).min();
+
+            let gone_for = since.map_or(0, |since| now - since);
             if gone_for < least {
                 let gone_ms = gone_for / 1_000;
                 return Err(format!(

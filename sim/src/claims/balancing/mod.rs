@@ -1,4 +1,4 @@
-//! The claims about the balancer, R1 to R8. They follow the committed metadata, in which each of its
+//! The claims about the balancer, R1 to R9. They follow the committed metadata, in which each of its
 //! decisions is a record.
 
 pub(crate) mod decisions;
@@ -13,7 +13,7 @@ pub(crate) const KEEPS_REPLICAS: Named =
 pub(crate) const OPERATORS_FIRST: Named =
     ("R2", "the balancer leaves an operator's partitions and excluded brokers alone");
 pub(crate) const HEALS_LATE: Named =
-    ("R3", "replicas are made again only after their broker has been gone for long");
+    ("R3", "replicas are made again only after their broker or disk has been gone for long");
 pub(crate) const RESTARTS_MOVE_NOTHING: Named = ("R4", "a rolling restart moves nothing");
 pub(crate) const FEW_AT_ONCE: Named =
     ("R5", "the balancer copies only a few replicas to a broker at once");
@@ -21,6 +21,8 @@ pub(crate) const MOVES_CEASE: Named = ("R6", "after all faults are healed, moves
 pub(crate) const ENDS_EVEN: Named =
     ("R7", "in the end, brokers have their shares, racks are repaired and disks relieved");
 pub(crate) const DRAINS_END: Named = ("R8", "every possible drain ends");
+pub(crate) const ALL_ARE_HEALED: Named =
+    ("R9", "every replica of a dead broker or disk is made again, also an operator's");
 
 /// The ids of these claims.
-pub(super) const IDS: [&str; 8] = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8"];
+pub(super) const IDS: [&str; 9] = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9"];

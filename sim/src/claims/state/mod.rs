@@ -2,6 +2,8 @@
 
 pub mod acknowledged_is_durable;
 pub mod acls_decide;
+pub mod answers_keep_time;
+pub mod backlogs_do_not_wait;
 pub mod clean_checkpoint_is_last;
 pub mod committed_metadata_matches;
 pub mod committed_records_stay;
@@ -42,5 +44,6 @@ pub mod quorum_epoch_never_falls;
 pub mod reads_below_high_watermark;
 pub mod recovery_is_idempotent;
 pub mod replicas_match;
+pub mod reserve_is_kept;
 pub mod retention_and_delete_records;
 pub mod share_deliveries;

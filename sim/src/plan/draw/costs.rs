@@ -130,7 +130,7 @@ fn overload(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
         expectations: Expectations {
             is_stable: true,
             least_records: Some(least_records),
-            in_sync_at_ms: None,
+            ..USUAL.expectations
         },
         ..common
     }
@@ -154,7 +154,7 @@ fn burst(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
         expectations: Expectations {
             is_stable: true,
             least_records: Some(carried_records / 3),
-            in_sync_at_ms: None,
+            ..USUAL.expectations
         },
         ..common
     }

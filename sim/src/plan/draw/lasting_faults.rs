@@ -55,12 +55,13 @@ fn draw_fault(rng: &mut Rng, servers: usize, reserve: u64, ms: u64) -> Fault {
         1 if reserve == USUAL_RESERVE => Fault::Full { server, room: USUAL_RESERVE / 2, ms },
         1 => Fault::Full { server, room: rng.below(1_000), ms },
         2 => Fault::FailOpens { server, ms },
-        _ => Fault::Part {
-            shape: Shape::OneWay,
-            ways: draw_ways(rng, server, servers),
-            flaps_ms: 0,
-            ms,
-        },
+        _ => {
+            let mut ways = draw_ways(rng, server, servers);
+            if ways.len() > 1 && rng.percent(50) {
+                ways.extend(ways.clone().into_iter().map(|(from, to)| (to, from)));
+            }
+            Fault::Part { shape: Shape::OneWay, ways, flaps_ms: 0, ms }
+        }
     }
 }
 

@@ -114,6 +114,7 @@ impl Tuner {
         configs.extend(self.one_of("max.incremental.fetch.session.cache.slots", &["0", "1", "3"]));
         configs.extend(self.number("max.request.partition.size.limit", 1, 4));
         configs.extend(self.number("offsets.commit.timeout.ms", 200, 10_000));
+        configs.extend(self.one_of("offsets.topic.compression.codec", &["2", "3"]));
         configs.extend(
             self.one_of("group.consumer.assignors", &["range", "range,uniform", "uniform"]),
         );

@@ -16,7 +16,7 @@ use crate::coverage::sometimes;
 use crate::response_records;
 use crate::scene::Scene;
 use crate::world::address::Way;
-use crate::world::event::Read;
+use crate::world::event::{Read, ServerEvent};
 use crate::world::network::Packet;
 
 impl Server {
@@ -55,6 +55,7 @@ impl Server {
         let Some(session) = process.sessions.get_mut(&conn) else { return };
         let link = session.link;
         let client = Arc::clone(&session.from);
+        let unblocks = !session.held.is_empty() && session.replies.is_answered();
         let now = self.clock.at(around.queue.now());
 
         let owed_ms = process.meter.response(now.mono, &client, &answer);
@@ -80,6 +81,10 @@ impl Server {
         // The output begins with the length, but a packet is a frame without it.
         let frame = Bytes::from(pieces.concat()).slice(4..);
         around.network.send(around.queue, link, Way::Down, Packet::Frame(frame));
+
+        if unblocks {
+            self.plan(around.queue, 0, ServerEvent::Resume(conn));
+        }
     }
 
     /// Fills a response with the records that were read for it, and sends it.

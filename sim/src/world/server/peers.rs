@@ -89,7 +89,10 @@ impl Server {
                 }
                 self.told_by(around, from, frame);
             }
-            Packet::Frame(_) => {}
+            Packet::Part(channel) if process.streams.sender(link) == Some(from) => {
+                self.step(around, [Input::Arriving { from: BrokerId(from as i32 + 1), channel }]);
+            }
+            Packet::Frame(_) | Packet::Part(_) => {}
             Packet::Closed(_) => self.stream_lost(around, link),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quipu_core::broker::interface::{Backpressure, Caller, Client, Input};
 use quipu_core::exchange::quota_charges::pause_before_counting_ms;
+use quipu_core::exchange::replies::is_pipelined;
 use quipu_core::exchange::request_decoding;
 use quipu_core::exchange::request_decoding::Entry;
 use quipu_core::exchange::sasl::{Context, FrameAction};
@@ -142,8 +143,8 @@ impl Server {
         self.resume_at(queue, conn, until);
     }
 
-    /// Keeps a frame unread while its client is throttled, or its login waits for the broker's
-    /// start. Otherwise returns it.
+    /// Keeps a frame unread while its client is throttled, its login waits for the broker's start,
+    /// or earlier requests are not answered. Otherwise returns it.
     pub(super) fn hold(
         &mut self,
         queue: &mut EventQueue<Event>,
@@ -156,7 +157,8 @@ impl Server {
         let muted_until = session.muted_until;
         let is_muted = self.clock.at(queue.now()).mono < muted_until;
         let is_early = session.sasl.as_ref().is_some_and(|it| it.login().is_none())
-            && !process.broker.is_ready();
+            && !process.broker.is_ready()
+            || !is_pipelined(&frame) && !session.replies.is_answered();
         if !is_muted && !is_early && session.delayed.is_none() && session.held.is_empty() {
             return Some(frame);
         }
