@@ -53,7 +53,7 @@ cargo xtask COMMAND
   chaos [MINUTES]               a cluster of three under librdkafka, Java and franz-go, with faults (10); 0: one of each kind
   overload [MINUTES]            faults in a cluster with far links, 1,000 partitions and twice what its disks take (20)
   failover [ROUNDS]             how long partitions are without a leader, each way 50 times
-  failover clients              how long four clients wait after a broker's death, for each kind of call
+  failover clients [--fault F]  how long four clients wait after a broker is killed or cut off, for each kind of call
   upgrade [COMMIT]              a running cluster of the last release, of COMMIT or of --binary PATH becomes one of today's
   crowd [CONNECTIONS]           memory and throughput with thousands of connections, and after an overload (10000)
   instructions                  instructions for a request, compared with the recorded ones

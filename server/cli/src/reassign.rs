@@ -206,7 +206,7 @@ async fn release(cluster: &Connection, moves: &[Move]) {
 async fn note_pinned(cluster: &Connection) {
     if balancer::status(cluster).await.is_ok_and(|status| status.mode == BalancerMode::On) {
         tell(
-            "note: the balancer neither moves nor heals these partitions any more; `quipu cluster \
+            "note: from now on the balancer moves these partitions only to heal them; `quipu cluster \
              balance --release` hands them back",
         );
     }

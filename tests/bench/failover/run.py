@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Measures the time from a broker's death to the next successful call, for each client and kind of call.
+"""Measures the time from a broker's failure to the next successful call, for each client and kind of call.
 
 Each round starts three brokers and one client program. The program repeats every kind of call, with its library's defaults, and
 prints `KIND BEGAN ENDED` for each success, in milliseconds since 1970. One broker leads both topics and coordinates the group. It
-gets SIGKILL, and the first call counts that began after that. For `consume`, a call begins when its record is produced.
+is killed or cut off, and the first call counts that began after that. For `consume`, a call begins when its record is produced.
 Needs Java 17, Maven, Go and pip.
 """
 
@@ -24,7 +24,8 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
-from brokers import ROOT, Quipu  # noqa: E402
+from brokers import ROOT  # noqa: E402
+from faults import FAULTS  # noqa: E402
 
 KINDS = ["produce", "consume", "commit", "listOffsets"]
 JARS = ["org.apache.kafka:kafka-clients:4.4.0", "org.slf4j:slf4j-api:1.7.36"]
@@ -151,9 +152,9 @@ def ends_of_calls(successes, after_ms, count):
     return {kind: ends[kind][count - 1] for kind in KINDS}
 
 
-def measure(binary, client, victim, work):
+def measure(cluster, client, victim):
     """Runs one round. Returns the milliseconds for each kind of call."""
-    with Quipu(binary, work / "data", 3, durable=True) as brokers, open(BUILT / "last-round.log", "w") as log:
+    with cluster as brokers, open(BUILT / "last-round.log", "w") as log:
         create_topics(brokers, victim)
         command = [*client, brokers.address, group_at(brokers, victim)]
 
@@ -161,13 +162,12 @@ def measure(binary, client, victim, work):
             ends_of_calls(successes, time.time() * 1000, WARM_UP_CALLS)
             time.sleep(WARM_UP_S)
 
-            killed_ms = time.time() * 1000
-            brokers.processes[victim - 1].kill()
-            brokers.processes[victim - 1].wait()
+            failed_ms = time.time() * 1000
+            brokers.strike(victim)
 
-            ends = ends_of_calls(successes, time.time() * 1000, 1)
+            ends = ends_of_calls(successes, time.time() * 1000 + brokers.unnoticed_ms, 1)
 
-    return {kind: ended - killed_ms for kind, ended in ends.items()}
+    return {kind: ended - failed_ms for kind, ended in ends.items()}
 
 
 def show(table):
@@ -183,7 +183,8 @@ def show(table):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, help="the quipu binary")
-    parser.add_argument("--rounds", type=int, default=9, help="rounds for each client; the brokers take turns to die")
+    parser.add_argument("--rounds", type=int, default=9, help="rounds for each client; the brokers take turns to fail")
+    parser.add_argument("--fault", choices=FAULTS, default="kill", help="kill -9, or cut the links to the other brokers")
     args = parser.parse_args()
 
     clients = build_clients()
@@ -191,7 +192,8 @@ def main():
 
     with tempfile.TemporaryDirectory(dir=BUILT) as work:
         for turn, name in itertools.product(range(args.rounds), clients):
-            table[name].append(measure(args.binary, clients[name], turn % 3 + 1, pathlib.Path(work)))
+            cluster = FAULTS[args.fault](args.binary, pathlib.Path(work))
+            table[name].append(measure(cluster, clients[name], turn % 3 + 1))
             print(f"failover: {name}:", *(f"{kind} {ms:.0f}" for kind, ms in table[name][-1].items()), file=sys.stderr)
 
     show(table)

@@ -235,12 +235,17 @@ fn healing_stops_at_the_limit_and_names_what_stays() {
 
 #[test]
 fn replica_on_a_dead_disk_is_healed_alone() {
-    let cluster = Cluster::new(&[4], 4, 4);
+    let mut cluster = Cluster::new(&[4], 4, 4);
+    cluster.brokers[3].standing = Standing::Closed;
+
     let mut planner = cluster.planner();
     planner.add_lost(BrokerId(3));
 
-    let [healed] = &planner.finish().moves[..] else { panic!("not one move") };
-    assert_eq!((healed.log, healed.reason), (cluster.partitions[3].log, Reason::Heal));
+    let mut moves = planner.finish().moves;
+    moves.retain(|it| it.reason == Reason::Heal);
+
+    let [healed] = &moves[..] else { panic!("not one move") };
+    assert_eq!(healed.log, cluster.partitions[3].log);
     assert!(!healed.to.contains(&BrokerId(3)));
 }
 

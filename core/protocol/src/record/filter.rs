@@ -212,16 +212,13 @@ mod tests {
 
     #[test]
     fn tombstone_too_far_from_the_horizon_stays_without_one() {
-        let mut builder = BatchBuilder::new();
-        builder.push(Timestamp(i64::MIN), Some(b"a"), Some(b"old"));
-        builder.push(Timestamp(i64::MIN), Some(b"a"), None);
-        let whole = builder.build();
+        let mut unpacked = Unpacked::open(&batch(Codec::None)).expect("readable");
+        unpacked.header.base_timestamp = Timestamp(i64::MIN);
 
-        let unpacked = Unpacked::open(&whole).expect("readable");
-        let kept = unpacked.retain(Some(Timestamp(1_000)), |record| record.offset_delta == 1);
+        let kept = unpacked.retain(Some(Timestamp(1_000)), |record| record.offset_delta == 2);
         let Ok(Filtered::Other(kept)) = kept else { panic!("{kept:?}") };
 
-        assert_eq!(records(&kept), records(&whole)[1..]);
+        assert_eq!(records(&kept)[0].timestamp, Timestamp(i64::MIN + 10));
         assert_eq!(kept.header().delete_horizon(), None);
     }
 

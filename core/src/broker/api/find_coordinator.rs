@@ -6,6 +6,7 @@ use crate::broker::coordinators::coordinator_lookup;
 use crate::broker::coordinators::state::Coordinators;
 use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::leader_check::IN_DOUBT;
 use crate::broker::parts::Parts;
 use crate::broker::peers::forwarding;
 use crate::broker::request_context::RequestContext;
@@ -48,6 +49,18 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: FindCo
         )
         .map(|()| topic)
     });
+
+    // A client that is sent to a coordinator in doubt would come back here for ever.
+    let is_in_doubt = |key: &String| {
+        let log =
+            coordinator_lookup::log_of(metadata, &parts.coordinators, *topic.as_ref().ok()?, key)?;
+        Some(logs.is_in_doubt(logs.partitions.get(&log)?))
+    };
+    if logs.lost_contact.is_some()
+        && request.coordinator_keys.iter().filter_map(is_in_doubt).any(|it| it)
+    {
+        return context.step.close(context.to, IN_DOUBT);
+    }
 
     let coordinators = request
         .coordinator_keys

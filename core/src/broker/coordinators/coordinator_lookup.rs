@@ -5,7 +5,7 @@ use crate::broker::coordinators::state_topic::StateTopic;
 use crate::broker::metadata::state::Metadata;
 use crate::cluster::image::MetadataImage;
 use crate::coordinator::TopicView;
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 
 /// The topics in the metadata.
 pub(crate) struct Topics<'a>(pub(crate) &'a MetadataImage);
@@ -24,10 +24,20 @@ pub(crate) fn coordinator_of(
     topic: StateTopic,
     key: &str,
 ) -> Option<BrokerId> {
+    metadata.image().partition(log_of(metadata, coordinators, topic, key)?)?.leader
+}
+
+/// Returns the partition that stores a group or a transactional id, once its topic exists.
+pub(crate) fn log_of(
+    metadata: &Metadata,
+    coordinators: &Coordinators,
+    topic: StateTopic,
+    key: &str,
+) -> Option<LogId> {
     let shard = match topic {
         StateTopic::GroupOffsets => coordinators.groups.shard_of(key),
         StateTopic::ShareState => coordinators.shares.shard_of(key),
         StateTopic::Transactions => coordinators.transactions.shard_of(key),
     };
-    metadata.image().partition(metadata.shard_log(topic, shard)?)?.leader
+    metadata.shard_log(topic, shard)
 }

@@ -3,6 +3,7 @@
 use super::batch;
 use super::trio::Trio;
 use crate::wire::messages::create_topics::CreateTopicsRequest;
+use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 use crate::wire::messages::metadata::MetadataRequest;
 use crate::wire::{ErrorCode, Response};
@@ -72,6 +73,19 @@ fn client_that_keeps_asking_a_cut_off_broker_is_disconnected() {
     trio.cut_off.clear();
     trio.run(5_000);
     assert!(matches!(trio.rigs[at].ask(MetadataRequest::default()), Response::Metadata(_)));
+}
+
+#[test]
+fn cut_off_coordinator_does_not_name_itself() {
+    let (mut trio, at) = cluster(true);
+    trio.create_on("__consumer_offsets", &[0, 1, 2].map(|step| (at as i32 + step) % 3 + 1));
+    let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
+    assert!(matches!(trio.rigs[at].ask(find.clone()), Response::FindCoordinator(_)));
+
+    trio.cut_off.insert(at);
+    trio.run(LOST_MS);
+    trio.rigs[at].send(find);
+    assert_eq!(trio.rigs[at].closed.len(), 1);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
 use crate::cluster::balancer::command::COMMAND;
 use crate::cluster::balancer::status::{BalancerStatus, STATUS};
+use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId};
 use crate::wire::Response;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -15,10 +16,15 @@ use crate::wire::resource_type::BROKER;
 
 /// Returns three voters and broker 4, and a topic with one record on brokers 1 and 2.
 fn cluster() -> (Trio, LogId) {
-    let times = [("quipu.balancer.interval.ms", "1000"), ("quipu.balancer.heal.after.ms", "2000")];
-    let mut trio = Trio::with(&times);
+    let settings = [
+        ("quipu.balancer", "on"),
+        ("quipu.balancer.interval.ms", "1000"),
+        ("quipu.balancer.heal.after.ms", "2000"),
+    ];
+    let mut trio = Trio::with(&settings);
     trio.add(3);
     trio.run(2_000);
+    trio.raise_level(FeatureLevel::SAFEGUARDS);
 
     let log = create(&mut trio, "t", &[1, 2], &[]);
     trio.rigs[0].produce("t", -1, batch(&["a"]));

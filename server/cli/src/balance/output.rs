@@ -36,8 +36,8 @@ pub(super) fn text(status: &BalancerStatus, progress: Progress, listed: usize) -
     status.obstacles.iter().for_each(|(_, why)| out += &format!("{why}\n"));
     if status.pinned > 0 {
         out += &format!(
-            "an operator has chosen the replicas of {}; the balancer moves none of those without \
-             --release\n",
+            "an operator has chosen the replicas of {}; without --release, the balancer only \
+             heals those\n",
             counted(status.pinned, "partition")
         );
     }

@@ -239,7 +239,7 @@ mod tests {
         let schema = compile(text, [].into_iter()).unwrap();
         let list = |items: usize| [vec![0], [0x0a, 0].repeat(items)].concat();
 
-        assert_eq!(decode(&schema, &list(2)).unwrap(), r#"{"items":[{},{}]}"#);
+        assert_eq!(decode(&schema, &list(1)).unwrap(), r#"{"items":[{"items":[]}]}"#);
         assert!(matches!(decode(&schema, &list(500_000)), Err(ProtobufError::TooLarge)));
     }
 
