@@ -222,6 +222,16 @@ groups:
           action: >-
             Check the network between the broker and the voters. `quipu cluster health` has the details.
 
+      - alert: QuipuLinkDown
+        expr: quipu_problems{job="quipu",code="link_down"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          health: link_down
+          summary: "Two running brokers do not reach each other ({{ $labels.instance }})."
+          action: >-
+            Check the network between the two, and their peer addresses. `quipu cluster health` has the details.
+
       - alert: QuipuLogDamaged
         expr: quipu_problems{job="quipu",code="log_damaged"} > 0
         for: 5m

@@ -35,7 +35,7 @@ pub struct Limits {
     /// A batch that needs more than this waits until all of it is free.
     pub unpacking_bytes: usize,
     /// The bytes of records read from disk for responses that are not yet sent, over all
-    /// connections. A quarter of them is for read-ahead.
+    /// connections. A quarter of them is for read-ahead. Large requests without records share as many.
     pub answer_bytes: usize,
     /// The longest time between a response and the client's next fetch for its reads to count as
     /// sequential, so that records are read ahead. Records read ahead are kept as long.
@@ -119,13 +119,18 @@ impl Limits {
         }
     }
 
-    /// Sets the memory of the process. No budget that lacks a config gets more than a quarter.
-    pub fn set_memory(&mut self, memory_bytes: Option<u64>) {
+    /// Sets the memory of the process. No budget gets more than a quarter, unless a config says so.
+    pub fn set_memory(&mut self, memory_bytes: Option<u64>, config: &BrokerConfig) {
         let quarter = memory_bytes.and_then(|bytes| usize::try_from(bytes / 4).ok());
+        let quarter = quarter.unwrap_or(usize::MAX);
 
         self.memory_bytes = memory_bytes;
-        self.unpacking_bytes = self.unpacking_bytes.min(quarter.unwrap_or(usize::MAX));
-        self.answer_bytes = self.answer_bytes.min(quarter.unwrap_or(usize::MAX));
+        self.unpacking_bytes = self.unpacking_bytes.min(quarter);
+        self.answer_bytes = self.answer_bytes.min(quarter);
+
+        if config.settings().get("queued.max.request.bytes").is_none() {
+            self.queued_bytes = self.queued_bytes.min(quarter);
+        }
     }
 
     /// Returns the time between two checks of all connections for missed deadlines.

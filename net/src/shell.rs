@@ -30,6 +30,8 @@ pub(crate) struct Shell {
     pub(crate) queued: Budget,
     /// The budget for memory to decompress batches while they are checked.
     pub(crate) unpacking: Arc<Budget>,
+    /// The memory of large requests without records, and of their responses.
+    pub(crate) large: Arc<Budget>,
     /// The budget for records read from disk for responses not yet sent.
     pub(crate) answers: Arc<Budget>,
     /// The budget for read-ahead. It is separate, so that no fetch waits for read-ahead.
@@ -61,6 +63,7 @@ impl Shell {
             queued: Budget::new(limits.queued_bytes),
             unpacking: Arc::new(Budget::new(limits.unpacking_bytes)),
             answers: Arc::new(Budget::new(limits.answer_bytes - ahead_bytes)),
+            large: Arc::new(Budget::new(limits.answer_bytes)),
             ahead: Arc::new(Budget::new(ahead_bytes)),
             reader,
             downloads: Arc::new(Downloads::new(remote, download_bytes, Clock::start())),

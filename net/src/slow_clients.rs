@@ -20,6 +20,7 @@ pub(crate) fn make_room(shell: &Shell, mut slow: Vec<SlowClient>) {
     let requests = "its memory (queued.max.request.bytes)";
     free(&mut slow, &shell.queued, |held| held.requests, requests);
     free(&mut slow, &shell.answers, |held| held.responses, "the memory of its responses");
+    free(&mut slow, &shell.large, |held| held.large, "the memory of its large request");
 
     for client in slow.iter().take(shell.admission.take_refused()) {
         client.conn.end(&CloseReason::InTheWay("its connection (max.connections)").into());

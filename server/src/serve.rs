@@ -201,7 +201,7 @@ fn node_options(
     limits.connections_per_ip_overrides = quipu_net::connection_overrides::by_address(
         &plan.config.limits.connections_per_ip_overrides,
     );
-    limits.set_memory(crate::memory_limit::find());
+    limits.set_memory(crate::memory_limit::find(), &plan.config);
 
     let listeners = plan
         .listeners

@@ -26,7 +26,13 @@ pub(crate) fn status(parts: &Parts, now: Instant) -> BrokerStatus {
     let factor =
         config.settings().get(OFFSETS_FACTOR).map(|_| config.groups.offsets_replication_factor);
 
-    let all = [readiness(parts), of_machine(parts), of_records(parts), of_tasks(parts, now)];
+    let all = [
+        readiness(parts),
+        of_links(parts, now),
+        of_machine(parts),
+        of_records(parts),
+        of_tasks(parts, now),
+    ];
     BrokerStatus {
         voters: parts.metadata.expected_voters().into_iter().flatten().map(|id| id.0).collect(),
         quorum_voters: quorum_voters.map(|id| id.0).collect(),
@@ -45,7 +51,7 @@ pub(crate) fn readiness(parts: &Parts) -> Vec<Problem> {
     } else if !lifecycle.is_registered(metadata) && !lifecycle.refused().is_empty() {
         Some(Problem::NotRegistered { reason: lifecycle.refused().to_owned() })
     } else {
-        (!lifecycle.takes_part(metadata)).then_some(Problem::Fenced)
+        (!lifecycle.takes_part(metadata) || lifecycle.has_withdrawn()).then_some(Problem::Fenced)
     };
 
     // A run that is not registered gets no answers either.
@@ -54,6 +60,19 @@ pub(crate) fn readiness(parts: &Parts) -> Vec<Problem> {
     let stalled = logs.stall.is_stalled().then_some(Problem::DiskStalled);
 
     [membership, cut_off, stalled].into_iter().flatten().collect()
+}
+
+fn of_links(parts: &Parts, now: Instant) -> Vec<Problem> {
+    let Parts { metadata, broker_requests, logs, .. } = parts;
+    let me = metadata.me();
+
+    // A broker that is fenced or cut off is the cause itself.
+    let runs = |id| logs.lost_contact.is_none() && metadata.image().is_active(id);
+    let silent =
+        broker_requests.silent.lasting(now).filter(|id| *id != me && runs(*id) && runs(me));
+    let links = silent.map(|id| Problem::LinkDown { brokers: [id.min(me).0, id.max(me).0] });
+
+    links.chain(metadata.has_stale_acls(now).then_some(Problem::AclsStale)).collect()
 }
 
 fn of_machine(parts: &Parts) -> Vec<Problem> {
@@ -70,7 +89,20 @@ fn of_machine(parts: &Parts) -> Vec<Problem> {
     let fullest = logs.dirs.fullest();
     if fullest.is_low(config) {
         let reserve_bytes = config.disk_reserve_bytes;
-        problems.push(Problem::DiskFull { free_bytes: fullest.free, reserve_bytes });
+        let directory = (!logs.disk_is_low(metadata)).then(|| fullest.path.to_string());
+        let is_led = |log: &LogId| {
+            let state = metadata.image().partition(*log);
+            directory.is_some() && state.is_some_and(|it| it.leader == Some(metadata.me()))
+        };
+
+        let led = logs.logs_without_space(metadata).into_iter().filter(is_led);
+        let led = named(parts, led).unwrap_or_default();
+        problems.push(Problem::DiskFull {
+            free_bytes: fullest.free,
+            reserve_bytes,
+            directory,
+            led,
+        });
     }
 
     let failing = named(parts, logs.failing.lasting());

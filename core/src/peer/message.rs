@@ -281,6 +281,8 @@ pub struct TroubleReport {
     /// The logs that it leads whose reassignment makes no progress, each with the replica that it
     /// waits for.
     pub stalled: Vec<(LogId, BrokerId)>,
+    /// The disk with the most free space, if there are several. No replica can span two.
+    pub roomiest: Option<DiskUsage>,
 }
 
 /// The sizes of some logs that a broker leads.

@@ -36,6 +36,8 @@ pub struct ReplicaFetcher {
     /// The last answered fetch, if the leader may still rely on its positions.
     amends: Option<u64>,
     under_way: Option<(u64, Instant)>,
+    /// Whether a fetch has timed out since [`ReplicaFetcher::take_timeout`].
+    has_timed_out: bool,
     is_paused: bool,
     /// The bytes that the leader may have in flight, if it supports windows.
     window_bytes: Option<u32>,
@@ -81,6 +83,7 @@ impl ReplicaFetcher {
             last: NONE,
             amends: None,
             under_way: None,
+            has_timed_out: false,
             is_paused: false,
             window_bytes: None,
             answers: None,
@@ -138,6 +141,11 @@ impl ReplicaFetcher {
         }
     }
 
+    /// Returns whether a fetch has timed out since the last call.
+    pub fn take_timeout(&mut self) -> bool {
+        std::mem::take(&mut self.has_timed_out)
+    }
+
     fn start_over(&mut self) {
         self.under_way = None;
         self.amends = None;
@@ -151,7 +159,8 @@ impl ReplicaFetcher {
         now: Instant,
         mut position: impl FnMut(LogId) -> Option<Position>,
     ) -> Option<ReplicaFetch> {
-        if self.under_way.is_some_and(|(_, until)| until <= now) {
+        if let Some((number, _)) = self.under_way.filter(|(_, until)| *until <= now) {
+            self.has_timed_out |= number != NONE;
             self.start_over();
         }
         let nothing = self.followed.is_empty() && self.gone.is_empty();

@@ -22,8 +22,7 @@ const LARGE_WINDOW: usize = 64 * 1024;
 /// A frame up to this size that arrived alone is copied out of the buffer. That is cheaper than a
 /// new buffer, and records kept in memory then keep only the frame, not the whole buffer.
 const COPIED_UP_TO: usize = 1024;
-/// The most memory reserved in advance for bytes that have not arrived yet. Later, as much again as
-/// has arrived is reserved.
+/// The most memory reserved for a frame until as much of it has arrived.
 const RESERVE_AHEAD: usize = 2 * 1024 * 1024;
 
 /// The reason why a stream cannot be split into requests. The connection must be closed.
@@ -95,17 +94,26 @@ impl Frames {
     /// Returns the buffer to read into, with room for the expected bytes.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         let have = self.buffer.len();
-        let want = match self.begun {
-            Some(Begun { total, .. }) if total > OWN_MEMORY_FROM => {
-                (total - have).min(have.max(RESERVE_AHEAD))
-            }
-            _ => self.window.saturating_sub(have).max(PREFIX),
-        };
+        let spare = self.buffer.capacity() - have;
 
-        // A large frame gets exactly the memory it needs. Small ones use whatever spare capacity
-        // there is.
-        if self.buffer.capacity() - have < want.min(SMALL_WINDOW) || want > self.window {
-            self.buffer.reserve(want);
+        match self.begun {
+            Some(Begun { total, .. }) if total > OWN_MEMORY_FROM => {
+                let size = if have < RESERVE_AHEAD { total.min(RESERVE_AHEAD) } else { total };
+
+                // `reserve` would double the buffer, beyond what the budget has counted.
+                if have + spare < size {
+                    let mut exact = BytesMut::with_capacity(size);
+                    exact.extend_from_slice(&self.buffer);
+                    self.buffer = exact;
+                }
+            }
+            _ => {
+                // Small frames use whatever spare capacity there is.
+                let want = self.window.saturating_sub(have).max(PREFIX);
+                if spare < want.min(SMALL_WINDOW) {
+                    self.buffer.reserve(want);
+                }
+            }
         }
 
         &mut self.buffer
@@ -309,6 +317,19 @@ mod tests {
         feed(&mut frames, &frame(0, 90 << 20)[..6]);
         assert_eq!(frames.next(), Ok(None));
         assert!(frames.room().capacity() <= RESERVE_AHEAD + SMALL_WINDOW * 2);
+    }
+
+    #[test]
+    fn huge_frame_takes_no_more_memory_than_its_size() {
+        let mut frames = frames();
+        let bytes = frame(0, 9 << 20);
+
+        for piece in bytes.chunks(4096) {
+            assert_eq!(frames.next(), Ok(None));
+            assert!(frames.room().capacity() <= bytes.len());
+            feed(&mut frames, piece);
+        }
+        assert_eq!(frames.next().unwrap().map(|frame| frame.len()), Some(9 << 20));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 pub(crate) mod close_reason;
 mod disk_reads;
 mod frames;
+mod large_requests;
 pub(crate) mod login;
 pub(crate) mod outbox;
 mod quota_mute;

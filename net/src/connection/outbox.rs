@@ -43,6 +43,8 @@ pub(crate) enum Awaited {
     Room,
     /// All earlier requests are answered.
     Answers,
+    /// Their responses are also written to the socket.
+    Written,
 }
 
 /// What comes after the responses that [`Outbox::gather`] has encoded.

@@ -3,6 +3,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use quipu_core::wire;
 use crate::budget::Taken;
 use crate::connection::close_reason::{CloseReason, End};
 use crate::connection::frames::{Frames, PREFIX};
+use crate::connection::large_requests;
 use crate::connection::login::LoggedIn;
 use crate::connection::outbox::Awaited;
 use crate::connection::response_writer;
@@ -170,12 +172,15 @@ impl RequestReader {
             let mut waits_at = None;
 
             if !is_pipelined(&frame) {
-                self.wait_for_answers().await?;
+                self.wait_for(Awaited::Answers).await?;
             }
 
             if self.passes_sasl(&frame).await? {
                 let taken = self.charge(&frame).await?;
-                waits_at = self.take_frame(&frame, taken).await?;
+                waits_at = match large_requests::memory_bytes(&frame) {
+                    Some(memory) => Box::pin(self.take_large_frame(&frame, taken, memory)).await?,
+                    None => self.take_frame(&frame, taken).await?,
+                };
             }
 
             if !self.conn.has(Awaited::Room)
@@ -249,6 +254,28 @@ impl RequestReader {
 
         self.submit();
         until_end(&self.conn, self.conn.shell.queued.take(bytes)).await
+    }
+
+    /// Takes a large request once there is memory for it, and keeps that until its response is
+    /// written.
+    async fn take_large_frame(
+        &mut self,
+        frame: &Bytes,
+        taken: usize,
+        memory_bytes: usize,
+    ) -> Result<Option<Backpressure>, End> {
+        let conn = Arc::clone(&self.conn);
+        self.submit();
+
+        let memory = until_end(&conn, Taken::from(&conn.shell.large, memory_bytes)).await;
+        let _memory = memory.inspect_err(|_| conn.shell.queued.give(taken))?;
+        conn.large_bytes.store(memory_bytes.min(conn.shell.large.size()), Relaxed);
+
+        let waits_at = self.take_frame(frame, taken).await?;
+        self.wait_for(Awaited::Written).await?;
+
+        conn.large_bytes.store(0, Relaxed);
+        Ok(waits_at)
     }
 
     /// Takes a request. Returns the back-pressure at which the connection waits after it.
@@ -438,8 +465,8 @@ impl RequestReader {
         response_writer::flush(&self.conn, usize::MAX);
     }
 
-    async fn wait_for_answers(&mut self) -> Result<(), End> {
-        if self.conn.has(Awaited::Answers) {
+    async fn wait_for(&mut self, awaited: Awaited) -> Result<(), End> {
+        if self.conn.has(awaited) {
             return Ok(());
         }
 
@@ -447,7 +474,7 @@ impl RequestReader {
 
         // A fetch may wait for minutes. A client that has left holds nothing meanwhile, and its
         // last requests still take effect.
-        let answered = self.conn.wait_for(Awaited::Answers);
+        let answered = self.conn.wait_for(awaited);
         let left = until_closed(&self.conn, &mut self.socket, &mut self.frames);
         until_end(&self.conn, rt::first(answered, left)).await?;
 

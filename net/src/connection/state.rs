@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::caller::Client;
@@ -42,6 +42,8 @@ pub(crate) struct Connection {
     pub(super) receiving: Transfer,
     /// The responses that wait for the client to read them.
     pub(super) sending: Transfer,
+    /// The memory that a large request holds.
+    pub(super) large_bytes: AtomicUsize,
     /// True while a thread has noted that it must flush this connection.
     pub(crate) noted: AtomicBool,
 }
@@ -68,6 +70,7 @@ impl Connection {
             last_active: AtomicU64::new(now),
             receiving: Transfer::default(),
             sending: Transfer::default(),
+            large_bytes: AtomicUsize::new(0),
             muted_until: AtomicU64::new(0),
             noted: AtomicBool::new(false),
         }
@@ -110,6 +113,9 @@ impl Connection {
                     && (requests == 0 || bytes < limits.bytes_in_flight)
             }
             Awaited::Answers => outbox.replies.is_answered(),
+            Awaited::Written => {
+                outbox.replies.is_answered() && !outbox.is_busy() && outbox.ready_bytes() == 0
+            }
         }
     }
 

@@ -13,6 +13,7 @@ use crate::connection::state::Connection;
 pub(crate) struct Held {
     pub(crate) requests: usize,
     pub(crate) responses: usize,
+    pub(crate) large: usize,
 }
 
 impl Connection {
@@ -52,6 +53,7 @@ impl Connection {
         Some(Held {
             requests: behind + receiving.map_or(0, |it| it.bytes),
             responses: sending.map_or(0, |it| it.bytes),
+            large: self.large_bytes.load(Relaxed),
         })
     }
 

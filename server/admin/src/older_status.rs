@@ -30,6 +30,8 @@ fn of_machine(report: &BrokerReport) -> [Option<Problem>; 9] {
         disk.map(|(free, reserve)| Problem::DiskFull {
             free_bytes: free.unsigned_abs(),
             reserve_bytes: reserve.unsigned_abs(),
+            directory: None,
+            led: Vec::new(),
         }),
         report.is_stalled.then_some(Problem::DiskStalled),
         report.is_scrub_behind.then_some(Problem::ScrubBehind),

@@ -2,7 +2,7 @@
 
 use quipu_core::broker::metrics::PartitionMetrics;
 use quipu_core::broker::observations;
-use quipu_core::health::code::Code;
+use quipu_core::health::code::{Code, Severity};
 use quipu_core::health::verdict::Health;
 use quipu_net::monitor::Monitor;
 
@@ -15,7 +15,11 @@ pub(super) fn write(page: &mut Page, node: &Monitor, partitions: &[PartitionMetr
 
     let series = |code: &Code| {
         let labels = [label("code", code.name()), label("severity", code.severity().name())];
-        (labels.join(","), health.findings.iter().filter(|it| it.code == *code).count())
+        let of_code = health.findings.iter().filter(|it| it.code == *code);
+
+        // A broker that is gone and has no replicas is only a note.
+        let is_note = code.severity() == Severity::Note;
+        (labels.join(","), of_code.filter(|it| it.bad || is_note).count())
     };
     page.gauge("quipu_problems", "Findings of health in this node's status and metadata.")
         .each(Code::ALL.iter().filter(|code| !code.needs_a_tool()).map(series));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quipu_client::{CallError, Event, Target, TopicPartition};
+use quipu_client::{CallError, ClientSettings, Event, Target, TopicPartition};
 use quipu_core::ids::ProducerId;
 use quipu_core::record::BatchBuilder;
 use quipu_core::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -23,6 +23,8 @@ const GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
 /// How long a broker may wait for a write to be committed, in milliseconds. Other requests wait
 /// behind it.
 const COMMIT_WAIT_MS: i32 = 2_000;
+/// The request timeout of Kafka's clients, in milliseconds.
+const USUAL_TIMEOUT_MS: i64 = 30_000;
 /// Each record has a producer id of its own, far above those that brokers hand out.
 const FIRST_ID: i64 = 1 << 60;
 
@@ -59,6 +61,8 @@ pub struct Tasks {
     /// The number of the record that is being written to each partition. It is sent again until it
     /// is acknowledged, also by a probe that has started afresh.
     records: Arc<Mutex<BTreeMap<TopicPartition, u64>>>,
+    /// The server with a cut link, at which the probe begins.
+    cut_off: Arc<Mutex<Option<usize>>>,
 }
 
 impl Tasks {
@@ -74,6 +78,11 @@ impl Tasks {
 
     fn records(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, u64>> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the server with a cut link, at which the probe begins.
+    pub fn cut_off(&self) -> MutexGuard<'_, Option<usize>> {
+        self.cut_off.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a task.
@@ -176,6 +185,14 @@ impl ProgressProbe {
 }
 
 impl Workload for ProgressProbe {
+    fn settings(&mut self, settings: &mut ClientSettings) {
+        // A short timeout would close the connection, and take the probe to another broker.
+        if let Some(server) = *self.tasks.cut_off() {
+            settings.first_bootstrap = Some(server);
+            settings.request_timeout_ms = USUAL_TIMEOUT_MS;
+        }
+    }
+
     fn kind(&self) -> &'static str {
         "probe"
     }

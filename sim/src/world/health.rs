@@ -14,7 +14,8 @@ use super::servers::Servers;
 use crate::committed_partitions::place;
 
 /// The problems that explain why clients fail. They can work despite all others.
-const OUTAGES: [Code; 13] = [
+const OUTAGES: [Code; 14] = [
+    Code::LinkDown,
     Code::QuorumUnknown,
     Code::DiskStalled,
     Code::LogDirOffline,

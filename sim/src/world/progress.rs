@@ -137,6 +137,9 @@ impl World {
     }
 
     fn start_trial(&mut self) {
+        let Progress { lasting, tasks, .. } = &self.progress;
+        *tasks.cut_off() = lasting.victims().first().copied().filter(|_| lasting.is_link());
+
         self.progress.tasks.forget_records();
         for (topic, index) in self.plan.partitions() {
             self.progress.tasks.add(TopicPartition::new(topic, index), Step::Write);

@@ -17,6 +17,7 @@ use quipu_core::wire::messages::find_coordinator::FindCoordinatorRequest;
 use quipu_core::wire::messages::incremental_alter_configs as alter;
 use quipu_core::wire::messages::list_transactions::ListTransactionsRequest;
 use quipu_core::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use quipu_core::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use quipu_core::wire::resource_type::{CLIENT_METRICS, GROUP};
 use quipu_core::wire::{self, ErrorCode, Out, Request, RequestHeader, Response};
 use quipu_end_to_end::manual_cluster::ManualCluster;
@@ -95,6 +96,23 @@ fn each_limit_serves_its_value_and_refuses_more() {
     }
 }
 
+#[test]
+fn large_requests_wait_for_each_other() {
+    let mut cluster = ManualCluster::new(1, &[]);
+    cluster.memory_bytes = Some(MEMORY_BYTES);
+    cluster.start(1, &[]);
+    assert_eq!(cluster.refusal(1), None);
+
+    let address = cluster.address(1);
+    let requests = [described_groups(100_000), records(40 << 20)];
+    std::thread::scope(|scope| {
+        for request in requests.iter().cycle().take(24) {
+            scope.spawn(move || call(address, request).expect("an answer"));
+        }
+    });
+    assert!(cluster.process(1).ended().is_none(), "{}", cluster.log(1));
+}
+
 /// Sends a request in its newest version on a new connection. `None` if that is closed.
 fn call(address: SocketAddr, request: &Request) -> Option<Response> {
     let mut socket = TcpStream::connect(address).expect("the broker runs");
@@ -150,6 +168,15 @@ fn metadata(count: usize) -> Request {
     let topics = Some(names(count).map(topic).collect());
 
     MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() }.into()
+}
+
+/// The broker reads all bytes before it finds that they are no batch.
+fn records(bytes: usize) -> Request {
+    let records = Some(vec![0; bytes].into());
+    let partition_data = vec![PartitionProduceData { index: 0, records }];
+    let topic_data = vec![TopicProduceData { partition_data, ..Default::default() }];
+
+    ProduceRequest { acks: 1, topic_data, ..Default::default() }.into()
 }
 
 fn coordinators(count: usize) -> Request {

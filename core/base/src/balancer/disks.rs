@@ -41,13 +41,18 @@ impl Layout {
         let load = &self.brokers[broker];
         let room = |disk: DiskUsage| disk.room_bytes(load.now.bytes, self.tolerances.disk_percent);
 
-        load.disk_with(0).is_none_or(|disk| bytes <= room(disk))
+        bytes <= load.largest_replica_bytes
+            && load.disk_with(0).is_none_or(|disk| bytes <= room(disk))
     }
 
     /// Returns whether a broker stays well below the limit with so many more bytes.
     pub(super) fn stays_below_limit(&self, broker: usize, bytes: u64) -> bool {
-        let disk = self.brokers[broker].disk_with(bytes);
-        disk.is_none_or(|disk| disk.percent() + MARGIN_PERCENT <= self.tolerances.disk_percent)
+        let load = &self.brokers[broker];
+
+        bytes <= load.largest_replica_bytes
+            && load
+                .disk_with(bytes)
+                .is_none_or(|disk| disk.percent() + MARGIN_PERCENT <= self.tolerances.disk_percent)
     }
 
     /// Returns whether bytes may move to even the cluster out. Above the limit they may if the target

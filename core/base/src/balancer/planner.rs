@@ -127,6 +127,13 @@ impl Planner {
         }
     }
 
+    /// Notes the size of the largest replica that one of a broker's disks can take.
+    pub fn limit_replicas(&mut self, broker: BrokerId, bytes: u64) {
+        let broker = self.layout.place(broker);
+
+        self.layout.brokers[broker].largest_replica_bytes = bytes;
+    }
+
     /// Returns the number of partitions.
     pub fn partitions(&self) -> usize {
         self.layout.partitions.len()

@@ -234,6 +234,16 @@ fn healing_stops_at_the_limit_and_names_what_stays() {
 }
 
 #[test]
+fn replica_that_fits_on_none_of_several_disks_stays() {
+    let mut cluster = Cluster::new(&[1], 3, 4).with_bytes(|_| 23 * MB);
+    cluster.brokers[0].standing = Standing::Leaving(Reason::Drain);
+
+    let mut planner = cluster.planner();
+    planner.limit_replicas(BrokerId(3), 16 * MB);
+    assert!(matches!(planner.finish().stuck[..], [(BrokerId(0), _, Obstacle::NoRoom)]));
+}
+
+#[test]
 fn replica_on_a_dead_disk_is_healed_alone() {
     let mut cluster = Cluster::new(&[4], 4, 4);
     cluster.brokers[3].standing = Standing::Closed;

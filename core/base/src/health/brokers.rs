@@ -83,7 +83,24 @@ pub(super) fn of_brokers(view: &Observations, metadata: &MetadataResponse) -> Ve
         }
     };
 
-    all.into_iter().filter(|id| !is_well(id)).map(found).collect()
+    all.into_iter().filter(|id| !is_well(id)).map(found).chain(of_shared_addresses(view)).collect()
+}
+
+/// Finds brokers that advertise the address of another one, as after a config was copied.
+fn of_shared_addresses(view: &Observations) -> Vec<Finding> {
+    let mut owners: BTreeMap<String, i32> = BTreeMap::new();
+    let shared = |broker: &BrokerView| {
+        let id = broker.id;
+        let other = owners.insert(broker.address(), id)?;
+        let text = format!(
+            "brokers {other} and {id} both advertise {}, so clients reach only one of them. Correct \
+             advertised.listeners (quipu serve --advertise)",
+            broker.address()
+        );
+        Some(finding(Code::BrokerUnreachable, vec![id], text))
+    };
+
+    view.brokers.iter().filter(|it| !it.fenced).filter_map(shared).collect()
 }
 
 /// Returns a finding if groups cannot work, because their topic waits for more brokers.
@@ -137,10 +154,14 @@ fn describe_broker(view: &Observations, id: i32, known: Option<&BrokerView>) -> 
             Code::BrokerMissing,
             format!("broker {id} ({at}) is down: {why}. Start it. {for_good}"),
         ),
-        None if view.has_reported(id, |it| *it == Problem::DiskStalled) => (
-            Code::BrokerMissing,
-            format!("broker {id} ({at}) is running but fenced, until its disk works again"),
-        ),
+        None if view
+            .has_reported(id, |it| matches!(it.code(), Code::DiskStalled | Code::DiskFull)) =>
+        {
+            (
+                Code::BrokerMissing,
+                format!("broker {id} ({at}) is running but fenced, until its disk works again"),
+            )
+        }
         None => {
             let text = format!(
                 "broker {id} ({at}) is running but fenced: it is starting, or cannot reach the \
@@ -154,8 +175,8 @@ fn describe_broker(view: &Observations, id: i32, known: Option<&BrokerView>) -> 
         Some(why) => {
             let text = format!(
                 "broker {id} does not answer at {at}: {why}. The cluster still counts it as \
-                 running: it went down just now, or clients here cannot reach it at that address \
-                 (advertised.listeners, quipu serve --advertise)"
+                 running: it went down just now, is at max.connections, or clients here cannot reach \
+                 it at that address (advertised.listeners, quipu serve --advertise)"
             );
             (Code::BrokerUnreachable, text)
         }

@@ -13,6 +13,8 @@ pub(super) fn in_order(mut findings: Vec<Finding>) -> Vec<Finding> {
     // The findings that may explain others, by broker, each with its group.
     let mut causes: BTreeMap<i32, Vec<(Code, usize)>> = BTreeMap::new();
     let mut lost_quorum = None;
+    // The first topic with fewer replicas than `min.insync.replicas` stands for all of them.
+    let mut short_topics = None;
 
     for mut finding in findings {
         let cause_at = |id: &i32| {
@@ -24,9 +26,11 @@ pub(super) fn in_order(mut findings: Vec<Finding>) -> Vec<Finding> {
         let of_brokers: Option<Vec<usize>> = finding.nodes.iter().map(cause_at).collect();
         let cause = of_brokers.and_then(|groups| groups.into_iter().min());
         let cause = lost_quorum.filter(|_| finding.code == Code::BrokerCutOff).or(cause);
-        let cause = cause.filter(|_| finding.bad);
+        let is_short = finding.code == Code::UnderMinIsr && finding.nodes.is_empty();
+        let cause = cause.or(short_topics.filter(|_| is_short)).filter(|_| finding.bad);
 
         let group = cause.unwrap_or(groups.len());
+        short_topics = short_topics.or(is_short.then_some(group));
         if finding.bad && finding.code <= LAST_CAUSE {
             finding
                 .nodes
@@ -53,7 +57,9 @@ fn explains(cause: Code, effect: Code) -> bool {
     );
 
     match effect {
-        Code::BrokerMissing => stops_broker || cause == Code::QuorumUnknown,
+        Code::BrokerMissing => {
+            stops_broker || matches!(cause, Code::QuorumUnknown | Code::DiskFull)
+        }
         Code::LogFailing => {
             matches!(cause, Code::DiskFull | Code::DiskStalled | Code::LogDirOffline)
         }

@@ -80,6 +80,9 @@ codes! {
     /// A broker does not answer at its advertised address.
     BrokerUnreachable: "broker_unreachable", Warning,
         "Start it, or correct advertised.listeners.";
+    /// Two running brokers do not reach each other.
+    LinkDown: "link_down", Critical,
+        "Check the network between the two, and their peer addresses.";
     /// Reads or writes of a log keep failing.
     LogFailing: "log_failing", Critical,
         "Check the disk, its free space and the limit on open files.";

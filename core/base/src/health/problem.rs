@@ -24,8 +24,14 @@ pub enum Problem {
     CutOff,
     /// Its clock is so far ahead of the others. `None` if no majority of the clocks agrees.
     ClockWrong { ahead_ms: Option<i64> },
-    /// Its fullest disk is below the reserve.
-    DiskFull { free_bytes: u64, reserve_bytes: u64 },
+    /// Its fullest disk is below the reserve. If another one has room, its directory is named, with
+    /// the partitions that the broker leads on full ones.
+    DiskFull {
+        free_bytes: u64,
+        reserve_bytes: u64,
+        directory: Option<String>,
+        led: Vec<NamedPartition>,
+    },
     /// A disk needs longer than `quipu.disk.timeout.ms`.
     DiskStalled,
     /// A log directory is offline. The broker is still named as the leader of these partitions in it.
@@ -65,6 +71,10 @@ pub enum Problem {
     InMaintenance { broker: i32 },
     /// A broker is being decommissioned.
     Decommissioning { broker: i32 },
+    /// Two running brokers do not reach each other. They are in order.
+    LinkDown { brokers: [i32; 2] },
+    /// It refuses ordinary users, because no controller has confirmed its ACLs for too long.
+    AclsStale,
 }
 
 impl Problem {
@@ -74,7 +84,8 @@ impl Problem {
             Problem::Unknown => Code::Unknown,
             Problem::NoQuorum { .. } => Code::QuorumUnknown,
             Problem::NotRegistered { .. } | Problem::Fenced => Code::BrokerMissing,
-            Problem::CutOff => Code::BrokerCutOff,
+            Problem::CutOff | Problem::AclsStale => Code::BrokerCutOff,
+            Problem::LinkDown { .. } => Code::LinkDown,
             Problem::ClockWrong { .. } => Code::ClockWrong,
             Problem::DiskFull { .. } => Code::DiskFull,
             Problem::DiskStalled => Code::DiskStalled,
@@ -103,6 +114,7 @@ impl Problem {
     pub fn partitions(&self) -> &[NamedPartition] {
         match self {
             Problem::LogDirOffline { led: partitions, .. }
+            | Problem::DiskFull { led: partitions, .. }
             | Problem::LogFailing { partitions }
             | Problem::LogDamaged { partitions }
             | Problem::CompactionStalled { partitions, .. }
@@ -130,7 +142,7 @@ impl Problem {
             }
             Problem::Fenced => {
                 "the broker is fenced: it is reading the metadata, cannot reach the \
-                controller, or was unregistered"
+                controller, cannot write its disk, or was unregistered"
                     .into()
             }
             Problem::CutOff => "no controller answers the broker: check its network".into(),

@@ -59,6 +59,14 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
             );
             (vec![*broker], text)
         }
+        Problem::LinkDown { brokers: [first, second] } => {
+            let text = format!(
+                "brokers {first} and {second} run, but do not reach each other. Replicas fall behind, \
+                 and transactions and share groups that need both stop. Check the network between \
+                 them, and their peer addresses"
+            );
+            (vec![*first, *second], text)
+        }
         Problem::HealingBlocked { broker, report } => (vec![*broker], report.clone()),
         Problem::MoveStalled { replica, partitions } => {
             let text = format!(
@@ -82,7 +90,12 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
         ),
         Problem::CutOff => format!(
             "broker {id} is cut off: no controller answers it, so it sends its clients to other \
-             brokers. Check the network between it and the voters"
+             brokers, and its view of the partitions is old. Check the network between it and the \
+             voters"
+        ),
+        Problem::AclsStale => format!(
+            "broker {id} serves only super users: no controller has confirmed its ACLs for \
+             quipu.acl.max.staleness.ms"
         ),
         Problem::ClockWrong { ahead_ms: None } => format!(
             "broker {id} finds no majority of clocks that agree, so it deletes no records by age. \
@@ -95,10 +108,11 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
             ahead.unsigned_abs() / 1000,
             if *ahead < 0 { "behind" } else { "ahead of" }
         ),
-        Problem::DiskFull { free_bytes, reserve_bytes } => format!(
-            "the disk of broker {id} is too full: {} MiB are free, and writes are refused below {} \
+        Problem::DiskFull { free_bytes, reserve_bytes, directory, .. } => format!(
+            "the disk of broker {id}{} is too full: {} MiB are free, and writes are refused below {} \
              MiB (quipu.disk.reserve.bytes). Free some space, delete topics or shorten their \
              retention",
+            directory.as_ref().map(|path| format!(" at {path}")).unwrap_or_default(),
             free_bytes >> 20,
             reserve_bytes >> 20
         ),

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::health::code::Code;
 use crate::health::finding::{Finding, partitions};
-use crate::health::problem::NamedPartition;
+use crate::health::observations::Observations;
+use crate::health::problem::{NamedPartition, Problem};
 use crate::text::counted;
 use crate::wire::messages::metadata::MetadataResponse;
 
@@ -17,10 +18,16 @@ pub struct Service {
     pub unreadable: usize,
     /// Those that take no writes with acks=all.
     pub unwritable: usize,
+    /// Whether the quorum has no leader, and so hands out no producer ids.
+    pub is_frozen: bool,
 }
 
 impl Service {
-    pub(super) fn of(findings: &[Finding], metadata: &MetadataResponse) -> Service {
+    pub(super) fn of(
+        view: &Observations,
+        findings: &[Finding],
+        metadata: &MetadataResponse,
+    ) -> Service {
         let named_in = |codes: &[Code]| -> BTreeSet<&NamedPartition> {
             // A topic with fewer replicas than `min.insync.replicas` lacks no broker, and is written.
             let is_named = |it: &&Finding| codes.contains(&it.code) && !it.nodes.is_empty();
@@ -34,19 +41,28 @@ impl Service {
         let offline = named_in(&[Code::NoLeader, Code::LogDirOffline]);
         let short = named_in(&[Code::UnderMinIsr]);
         let gone = brokers_with(&[Code::BrokerMissing, Code::BrokerUnreachable]);
-        let refusing = brokers_with(&[Code::DiskFull, Code::DiskStalled]);
+        let reporting = |condition: fn(&Problem) -> bool| -> BTreeSet<i32> {
+            view.reports.iter().filter(|(_, it)| it.has(condition)).map(|(id, _)| *id).collect()
+        };
+        let locked = reporting(|it| *it == Problem::AclsStale);
+        let refusing = reporting(|it| {
+            matches!(it, Problem::DiskStalled | Problem::DiskFull { directory: None, .. })
+        });
         let failing: BTreeSet<(i32, &NamedPartition)> = findings
             .iter()
-            .filter(|it| it.code == Code::LogFailing)
+            .filter(|it| matches!(it.code, Code::LogFailing | Code::DiskFull))
             .flat_map(|it| it.partitions.iter().map(|partition| (it.nodes[0], partition)))
             .collect();
         let is_frozen = findings.iter().any(|it| it.bad && it.code == Code::QuorumUnknown);
 
-        let mut service = Service::default();
+        let mut service = Service { is_frozen, ..Service::default() };
         for (topic, state) in partitions(metadata) {
             let name = (topic.to_owned(), state.partition_index);
             let leader = state.leader_id;
-            let is_unreadable = leader < 0 || gone.contains(&leader) || offline.contains(&name);
+            let is_unreadable = leader < 0
+                || gone.contains(&leader)
+                || locked.contains(&leader)
+                || offline.contains(&name);
 
             // Without a quorum, a dead follower cannot leave the ISR.
             let is_held_up = is_frozen && state.isr_nodes.iter().any(|id| gone.contains(id));
@@ -65,6 +81,10 @@ impl Service {
         let all = counted(self.partitions, "partition");
 
         match (self.unreadable, self.unwritable) {
+            (0, 0) if self.is_frozen => {
+                "clients can read and write all partitions, but new idempotent producers may have to \
+                 wait for the quorum".into()
+            }
             (0, 0) => "clients can read and write all partitions".into(),
             (0, unwritable) => {
                 format!("clients can read all partitions, but cannot write {unwritable} of {all}")

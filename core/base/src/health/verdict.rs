@@ -29,7 +29,7 @@ impl Health {
     /// Finds the problems in the state that the cluster reports.
     pub fn of(view: &Observations, metadata: &MetadataResponse, expected: &Expectations) -> Health {
         let findings = causes::in_order(find(view, metadata, expected));
-        let service = Service::of(&findings, metadata);
+        let service = Service::of(view, &findings, metadata);
 
         let problems = findings.iter().filter(|it| it.bad && !it.is_effect).count();
         let running =

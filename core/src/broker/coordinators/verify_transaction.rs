@@ -99,7 +99,7 @@ fn begins_transaction(
     batch: &BatchHeader,
 ) -> Option<Option<Offset>> {
     let log = metadata.log_of(topic, index).ok()?;
-    let producers = logs.usable(metadata, log).ok()?.log.producers();
+    let producers = logs.surely_led(metadata, log).ok()?.log.producers();
     let is_open = producers.transactions().open_of(batch.producer_id).is_some()
         && producers.newest_epoch(batch.producer_id) == Some(batch.producer_epoch);
     let begins = batch.is_transactional()

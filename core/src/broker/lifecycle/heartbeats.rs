@@ -27,6 +27,7 @@ const REPORTS: u16 = 3;
 pub(crate) fn beat(parts: &mut Parts, step: &mut StepContext) {
     recovery_survey::advance(parts, step);
     cut_off::check(parts, step);
+    parts.broker_requests.silent.note_fetches(&mut parts.replication.asking, step.now.mono);
 
     let Parts { metadata, metadata_log, controller, lifecycle, logs, .. } = parts;
     let now = step.now;

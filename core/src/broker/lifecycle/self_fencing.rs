@@ -25,6 +25,11 @@ use crate::wire::Request as Api;
 const WITHDRAWN: &str = "this broker is fenced until its disk works again";
 
 impl Lifecycle {
+    /// Returns whether it is fenced because of its disk. Its own metadata cannot show that.
+    pub(crate) fn has_withdrawn(&self) -> bool {
+        self.has_withdrawn
+    }
+
     /// Returns for how long the next message of the active controller is overdue.
     pub(crate) fn controller_silence(
         &self,

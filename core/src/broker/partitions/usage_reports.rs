@@ -77,7 +77,7 @@ pub(crate) fn report(
     logs.tasks.usage_asked_at.take_if(|_| is_last);
 }
 
-/// Returns what is wrong with these logs, if anything is.
+/// Returns what limits the moves of these logs, if anything does.
 fn trouble(
     metadata: &Metadata,
     logs: &Logs,
@@ -94,10 +94,16 @@ fn trouble(
     };
     let stalled: Vec<_> = slice.iter().filter_map(stalled).collect();
 
-    (has_offline_dir || !stalled.is_empty()).then_some(TroubleReport {
+    let roomiest = logs.dirs.online().map(|(_, dir)| dir).max_by_key(|dir| dir.free);
+    let roomiest = roomiest.filter(|dir| logs.dirs.are_several() && dir.total > 0).map(|dir| {
+        DiskUsage { used_bytes: dir.total.saturating_sub(dir.free), total_bytes: dir.total }
+    });
+
+    (has_offline_dir || !stalled.is_empty() || roomiest.is_some()).then_some(TroubleReport {
         asked_at,
         has_offline_dir,
         offline,
         stalled,
+        roomiest,
     })
 }

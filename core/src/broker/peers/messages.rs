@@ -29,6 +29,8 @@ pub(crate) fn dispatch(
     from: BrokerId,
     message: PeerMessage,
 ) {
+    parts.broker_requests.silent.heard(from);
+
     match message {
         PeerMessage::Quorum(message) => receive_quorum(parts, step, from, message),
         PeerMessage::Recovery(message) => recovery_survey::receive(parts, step, from, message),
@@ -176,6 +178,8 @@ pub(crate) fn arriving(
     if parts.logs.has_ended() {
         return;
     }
+
+    parts.broker_requests.silent.heard(from);
 
     // Without windows, records share the other connection.
     let has_records =

@@ -9,4 +9,5 @@ pub(super) mod messages;
 pub(super) mod pending_requests;
 pub(super) mod received_requests;
 pub(super) mod seen_requests;
+pub(super) mod silent_peers;
 pub(super) mod to_controller;

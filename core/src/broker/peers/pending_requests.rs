@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::broker::peers::seen_requests::{RequestNumber, SeenRequests};
+use crate::broker::peers::silent_peers::SilentPeers;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::peer::message::RequestId;
 use crate::time::Instant;
@@ -58,6 +59,7 @@ pub(crate) struct ReceivedRequest {
 pub(crate) struct BrokerRequests {
     last: u64,
     pub(crate) waiting: BTreeMap<u64, SentRequest>,
+    pub(crate) silent: SilentPeers,
 
     seen: SeenRequests,
 }
@@ -78,7 +80,10 @@ impl BrokerRequests {
     /// Removes a request that has timed out, and returns its purpose.
     pub(crate) fn expired(&mut self, now: Instant) -> Option<RequestPurpose> {
         let oldest = self.waiting.first_entry().filter(|oldest| oldest.get().deadline <= now)?;
-        Some(oldest.remove().purpose)
+        let SentRequest { to, purpose, .. } = oldest.remove();
+
+        self.silent.timed_out(to, now);
+        Some(purpose)
     }
 
     /// Returns whether a request is new and its sender still waits for the response. A marker that

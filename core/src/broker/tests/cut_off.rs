@@ -2,11 +2,19 @@
 
 use super::batch;
 use super::trio::Trio;
+use crate::broker::interface::{Produce, ProduceTopic, Request};
+use crate::broker::own_status;
+use crate::cluster::features::FeatureLevel;
+use crate::health::problem::Problem;
+use crate::ids::ProducerId;
+use crate::record::BatchBuilder;
+use crate::time::Timestamp;
 use crate::wire::messages::create_topics::CreateTopicsRequest;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::{ErrorCode, Response};
+use crate::wire::version_flags::VersionFlags;
+use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Longer than a broker waits for a controller.
 const LOST_MS: i64 = 8_500;
@@ -15,6 +23,7 @@ const LOST_MS: i64 = 8_500;
 /// `leads`, and the last otherwise. The topic has one record.
 fn cluster(leads: bool) -> (Trio, usize) {
     let mut trio = Trio::new();
+    trio.raise_level(FeatureLevel::NEWEST);
     let at = trio.others()[0];
     let mut replicas = [at, (at + 1) % 3, (at + 2) % 3];
     replicas.rotate_left(usize::from(!leads));
@@ -46,6 +55,25 @@ fn cut_off_leader_refuses_writes_and_serves_only_its_backlog() {
 
     assert_eq!(fetch_error(&mut trio, at, 0), ErrorCode::NONE);
     assert_eq!(fetch_error(&mut trio, at, 1), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+}
+
+#[test]
+fn cut_off_leader_sends_a_transactional_producer_away() {
+    let (mut trio, at) = cluster(true);
+    trio.cut_off.insert(at);
+    trio.run(LOST_MS);
+
+    let mut first = BatchBuilder::new().producer(ProducerId(7), 0, 0).transactional();
+    first.push(Timestamp(1_700_000_000_000), None, Some(b"b"));
+    let partitions = vec![(0, Ok(first.build()))];
+    let topics = vec![ProduceTopic { name: "t".into(), id: None, partitions }];
+
+    let transactional_id = Some("p".into());
+    let produce = Produce { transactional_id, acks: -1, timeout_ms: 1_000, frame_bytes: 0, topics };
+    let flags = VersionFlags::of(ApiKey::Produce, 11);
+
+    let to = trio.rigs[at].send_as("test", Request::Produce(produce), flags);
+    assert_eq!(trio.rigs[at].produced(to).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]
@@ -123,6 +151,25 @@ fn broker_that_starts_while_cut_off_holds_no_client() {
 
     trio.run(LOST_MS);
     assert!(matches!(&trio.rigs[at].closed[..], [why] if why.contains("still starting")));
+}
+
+#[test]
+fn broken_link_between_running_brokers_is_reported_while_it_lasts() {
+    let (mut trio, leader) = cluster(true);
+    let follower = trio.others()[1];
+    let brokers = [leader, follower].map(|at| at as i32 + 1);
+    let reports = |trio: &Trio| {
+        let status = own_status::status(&trio.rigs[follower].broker.parts, trio.now);
+        status.problems.contains(&Problem::LinkDown { brokers })
+    };
+
+    trio.unheard = Some((leader, follower));
+    trio.run(LOST_MS);
+    assert!(reports(&trio));
+
+    trio.unheard = None;
+    trio.run(4_000);
+    assert!(!reports(&trio));
 }
 
 #[test]

@@ -42,7 +42,7 @@ impl Room {
 
         Err(CleanerError::Failed(format!(
             "there is no room for {path}: {free_bytes} bytes are free, and {} are left to \
-             producers. Compaction needs room for one segment (segment.bytes) beyond \
+             producers. Compaction needs room for one and a half segments (segment.bytes) beyond \
              quipu.disk.reserve.bytes; free some space",
             self.left_free_bytes
         )))

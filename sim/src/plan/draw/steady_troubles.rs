@@ -1,11 +1,11 @@
 //! Draws short plans in which one trouble lasts, and nothing else goes wrong: a link that needs
-//! seconds for one batch, disks that a producer fills, or a broker or disk that stays dead. So the
-//! plan can say what the cluster must achieve meanwhile.
+//! seconds for one batch, disks that a producer fills, a broker that is cut off, or a broker or
+//! disk that stays dead. So the plan can say what the cluster must achieve meanwhile.
 
 use super::pair;
 use crate::log_dirs;
 use crate::plan::costs::Expectations;
-use crate::plan::fault::{Fault, FaultPlan, VolumeFault};
+use crate::plan::fault::{Fault, FaultPlan, Shape, VolumeFault};
 use crate::plan::heavy_load::{BROKERS, Conditions, STARTS_AT_MS, TOPIC, USUAL};
 use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, Plan, UserPlan};
@@ -21,9 +21,10 @@ pub(crate) fn draw_steady_trouble(seed: u64) -> Plan {
     let common =
         Conditions { seed, round_trip_ms: rng.pick(&[2, 20]), operates_every_ms: 500, ..USUAL };
 
-    let plan = match rng.below(4) {
+    let plan = match rng.below(5) {
         0 => thin_links(rng, common),
         1 => filling_disks(rng, common),
+        2 => cut_off_broker(rng, common),
         _ => dead_replicas(rng, common),
     };
     Plan { ends_early: true, power_loss_at_end: rng.percent(50), ..plan }
@@ -73,6 +74,30 @@ fn filling_disks(rng: &mut Rng, common: Conditions) -> Plan {
     plan
 }
 
+/// A leader loses its links to the other brokers, in one direction or both, beyond the end of the load.
+fn cut_off_broker(rng: &mut Rng, common: Conditions) -> Plan {
+    let conditions = Conditions {
+        partitions: 6,
+        most_open: 100,
+        records_per_s: Some(25),
+        linger_ms: 40,
+        seconds: between(rng, 2, 8),
+        ..common
+    };
+    let mut plan = conditions.plan();
+
+    let server = rng.below(BROKERS as u64) as usize;
+    let (first, end) = rng.pick(&[(0, 1), (1, 2), (0, 2)]);
+    let others = (0..BROKERS).filter(|other| *other != server);
+    let ways = others.flat_map(|other| [(server, other), (other, server)][first..end].to_vec());
+
+    let at_ms = STARTS_AT_MS + 1_000;
+    let ms = plan.load_ms - at_ms;
+    let what = Fault::Part { shape: Shape::Isolated, ways: ways.collect(), flaps_ms: 0, ms };
+    plan.faults.push(FaultPlan { at_ms, what });
+    plan
+}
+
 /// A broker or one of its disks dies. Partitions have two replicas, and an operator has chosen some.
 fn dead_replicas(rng: &mut Rng, common: Conditions) -> Plan {
     let dies_at_ms = STARTS_AT_MS + 1_000;
@@ -97,7 +122,7 @@ fn dead_replicas(rng: &mut Rng, common: Conditions) -> Plan {
     let server = rng.below(BROKERS as u64) as usize;
     let replicas = vec![server as i32 + 1, ((server + 1) % BROKERS) as i32 + 1];
     let pin = |partition| Task::Pin { topic: TOPIC.into(), partition, replicas: replicas.clone() };
-    let tasks = (0..2).map(|partition| (0, pin(partition))).collect();
+    let tasks = (0..2).map(|partition| (STARTS_AT_MS, pin(partition))).collect();
 
     let does = Deeds::Balance(BalancerOperatorPlan { tasks });
     plan.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });

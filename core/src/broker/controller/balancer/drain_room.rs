@@ -40,10 +40,17 @@ pub(super) fn check(
     };
     let mut rooms: Vec<_> = image.brokers().keys().filter(|id| can_take(id)).map(room_of).collect();
 
+    let largest_at = |id: &BrokerId| {
+        let usage = balancer.usage.get(id);
+        usage.map_or(u64::MAX, |it| it.trouble.largest_replica_bytes(config.disk_percent))
+    };
+
     moving.sort_by_key(|(bytes, ..)| Reverse(*bytes));
     for (bytes, log, mut replicas) in moving {
         for _ in 0..replicas.iter().filter(|id| leaving.contains(id)).count() {
-            let others = rooms.iter_mut().filter(|(id, _)| !replicas.contains(id));
+            let others = rooms
+                .iter_mut()
+                .filter(|(id, _)| !replicas.contains(id) && bytes <= largest_at(id));
             let best = others.max_by_key(|(_, room)| *room).filter(|(_, room)| *room >= bytes);
 
             let Some((id, room)) = best else {

@@ -36,6 +36,7 @@ pub(super) fn begin(standings: Standings<'_>) -> Round {
     let mut planner = Planner::new(standings.brokers().map(planned).collect(), tolerances);
     for (id, usage) in &balancer.usage {
         planner.add_arriving(*id, usage.arrived.values().sum());
+        planner.limit_replicas(*id, usage.trouble.largest_replica_bytes(config.disk_percent));
     }
 
     let has_reported = |id| balancer.usage.get(&id).is_some_and(|it| it.reported_at.is_some());

@@ -12,6 +12,8 @@ use crate::ids::BrokerId;
 use crate::ids::LogId;
 use crate::time::Instant;
 
+const PAUSED: &str = "gone, with too many others to heal";
+
 /// The state of all brokers at one moment.
 #[derive(Clone, Copy)]
 pub(super) struct Standings<'a> {
@@ -56,7 +58,7 @@ impl<'a> Standings<'a> {
             _ if self.is_gone(broker) && self.are_most_present() => {
                 (Standing::Leaving(Reason::Heal), "gone")
             }
-            _ if self.is_gone(broker) => (Standing::Closed, "gone, with too many others to heal"),
+            _ if self.is_gone(broker) => (Standing::Closed, PAUSED),
             _ if !self.image.is_active(broker) => (Standing::Closed, "away"),
             Some(Exclusion::Emptied) => (Standing::Closed, "emptied by an operator"),
             None if self.image.is_cordoned(broker) => (Standing::Closed, "cordoned"),
@@ -68,6 +70,13 @@ impl<'a> Standings<'a> {
             }
             None => (Standing::Open, "active"),
         }
+    }
+
+    /// Returns whether a broker with replicas would be healed if more nodes were present.
+    pub(super) fn is_healing_paused(self, broker: BrokerId) -> bool {
+        let totals = self.balancer.plan.as_ref().and_then(|plan| plan.totals.get(&broker));
+
+        self.describe(broker).1 == PAUSED && totals.is_some_and(|it| it.replicas > 0)
     }
 
     pub(super) fn of(self, broker: BrokerId) -> Standing {

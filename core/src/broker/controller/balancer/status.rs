@@ -116,7 +116,17 @@ pub(crate) fn blocked_replicas(
 fn obstacles(standings: Standings<'_>) -> impl Iterator<Item = (BrokerId, String)> {
     let stuck = standings.balancer.plan.iter().flat_map(|plan| &plan.stuck);
 
-    stuck.filter_map(move |(id, log, it)| Some((*id, explain(standings, *id, *log, *it)?)))
+    let stuck =
+        stuck.filter_map(move |(id, log, it)| Some((*id, explain(standings, *id, *log, *it)?)));
+
+    let paused = standings.brokers().filter(move |id| standings.is_healing_paused(*id));
+    stuck.chain(paused.map(|id| {
+        let why = format!(
+            "broker {id} is not healed while half of the nodes or more are away: start \
+            them, or decommission those that are gone for good"
+        );
+        (id, why)
+    }))
 }
 
 fn broker_status(standings: Standings<'_>, id: BrokerId) -> BrokerStatus {
@@ -197,7 +207,7 @@ fn explain(
         Obstacle::Immovable
             if state.is_reassigning() && !image.balancer().moves().contains_key(&log) =>
         {
-            "another reassignment of it is in progress: `quipu cluster reassign --list`".into()
+            "another reassignment of it is in progress: `quipu cluster reassign --list` shows that, and --cancel ends it".into()
         }
         Obstacle::Immovable => return None,
     };
@@ -235,7 +245,7 @@ fn stalled_move(standings: Standings<'_>) -> Option<(BrokerId, String)> {
 
         let why = format!(
             "the move of {name}-{} is stuck, since its replica on broker {replica} copies nothing: \
-             `quipu cluster health` says why",
+             `quipu cluster health` says why, and `quipu cluster reassign --cancel` ends it",
             log.partition
         );
         Some((state.removing.first().copied().unwrap_or(replica), why))

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::cluster::balancer::plan::DiskUsage;
 use crate::ids::{BrokerId, LogId};
 use crate::peer::message::TroubleReport;
 use crate::time::Instant;
@@ -13,6 +14,8 @@ pub(super) struct Trouble {
     offline_dir: Option<Instant>,
     offline: BTreeMap<LogId, Offline>,
     stalled: BTreeMap<LogId, Stalled>,
+    /// The roomiest of several disks, and its report.
+    roomiest: Option<(DiskUsage, Instant)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +35,7 @@ impl Trouble {
     pub(super) fn reported(&mut self, now: Instant, part: TroubleReport) {
         let report = part.asked_at;
         self.offline_dir = self.offline_dir.max(part.has_offline_dir.then_some(report));
+        self.roomiest = part.roomiest.map(|disk| (disk, report));
 
         for log in part.offline {
             self.offline.entry(log).or_insert(Offline { since: now, report }).report = report;
@@ -44,8 +48,14 @@ impl Trouble {
     /// Forgets what a report, which is complete now, has not named.
     pub(super) fn report_ended(&mut self, report: Instant) {
         self.offline_dir.take_if(|last| *last < report);
+        self.roomiest.take_if(|(_, last)| *last < report);
         self.offline.retain(|_, it| it.report >= report);
         self.stalled.retain(|_, it| it.report >= report);
+    }
+
+    /// Returns the size of the largest replica that one of the broker's disks can take.
+    pub(super) fn largest_replica_bytes(&self, limit_percent: u64) -> u64 {
+        self.roomiest.map_or(u64::MAX, |(disk, _)| disk.room_bytes(0, limit_percent))
     }
 
     pub(super) fn has_offline_dir(&self) -> bool {
