@@ -155,6 +155,11 @@ impl Frames {
         }
 
         let mut frame = self.buffer.split_to(begun.total).freeze();
+        if begun.total > RESERVE_AHEAD {
+            // The rest of the buffer would keep the frame's memory for as long as the client is idle.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+
         frame.advance(PREFIX);
         Ok(Some(frame))
     }
@@ -330,6 +335,7 @@ mod tests {
             feed(&mut frames, piece);
         }
         assert_eq!(frames.next().unwrap().map(|frame| frame.len()), Some(9 << 20));
+        assert!(frames.room().capacity() <= LARGE_WINDOW, "an idle connection keeps none of it");
     }
 
     #[test]
