@@ -119,17 +119,17 @@ impl Limits {
         }
     }
 
-    /// Sets the memory of the process. No budget gets more than a quarter, unless a config says so.
+    /// Sets the memory of the process. Each of the four budgets gets at most an eighth, unless a config says so.
     pub fn set_memory(&mut self, memory_bytes: Option<u64>, config: &BrokerConfig) {
-        let quarter = memory_bytes.and_then(|bytes| usize::try_from(bytes / 4).ok());
-        let quarter = quarter.unwrap_or(usize::MAX);
+        let most = memory_bytes.and_then(|bytes| usize::try_from(bytes / 8).ok());
+        let most = most.unwrap_or(usize::MAX);
 
         self.memory_bytes = memory_bytes;
-        self.unpacking_bytes = self.unpacking_bytes.min(quarter);
-        self.answer_bytes = self.answer_bytes.min(quarter);
+        self.unpacking_bytes = self.unpacking_bytes.min(most);
+        self.answer_bytes = self.answer_bytes.min(most);
 
         if config.settings().get("queued.max.request.bytes").is_none() {
-            self.queued_bytes = self.queued_bytes.min(quarter);
+            self.queued_bytes = self.queued_bytes.min(most);
         }
     }
 

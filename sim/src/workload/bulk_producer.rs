@@ -39,12 +39,14 @@ pub struct BulkProducer {
     plan: BulkProducerPlan,
     sent: u64,
     open: u64,
+    /// The part of a record that earlier ticks have not sent, for rates below one in each tick.
+    owed_millionths: u64,
 }
 
 impl BulkProducer {
     /// Creates a producer that follows the plan.
     pub fn new(plan: BulkProducerPlan) -> BulkProducer {
-        BulkProducer { plan, sent: 0, open: 0 }
+        BulkProducer { plan, sent: 0, open: 0, owed_millionths: 0 }
     }
 
     fn is_idempotent(&self) -> bool {
@@ -95,7 +97,9 @@ impl Workload for BulkProducer {
             _ if !env.loading => {}
             None => self.send(env, self.plan.most_open),
             Some(rate) => {
-                self.send(env, rate * TICK_US / 1_000_000);
+                self.owed_millionths += rate * TICK_US;
+                self.send(env, self.owed_millionths / 1_000_000);
+                self.owed_millionths %= 1_000_000;
                 env.tick_in = Some(TICK_US);
             }
         }

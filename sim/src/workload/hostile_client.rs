@@ -235,7 +235,13 @@ impl HostileClient {
             ErrorCode::NONE => {
                 let commit =
                     self.foreign_commit(env, group.clone(), (r.member_id.clone(), r.generation_id));
-                self.asked.ask(env, Deed::Other, Target::Group(group), commit);
+                self.asked.ask(env, Deed::Other, Target::Group(group.clone()), commit);
+
+                // A new process takes the place of the static member, and the old one joins again.
+                if env.loading && group.ends_with('0') && env.rng.percent(30) {
+                    self.join(env, group.clone(), String::new());
+                    self.join(env, group, r.member_id.clone());
+                }
             }
             _ => {}
         }

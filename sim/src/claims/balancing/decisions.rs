@@ -33,8 +33,8 @@ pub(crate) struct Decisions {
     /// The replication factors of the partitions that the balancer moves.
     factors: BTreeMap<LogId, usize>,
     absent_since: BTreeMap<BrokerId, Moment>,
-    /// When each of the balancer's moves began.
-    started_at: BTreeMap<LogId, Moment>,
+    /// When each copy to a broker began. A move that replaces another one goes on with its copies.
+    started_at: BTreeMap<(LogId, BrokerId), Moment>,
     /// When a broker first had an offline log directory.
     pub(crate) offline_dir_since: BTreeMap<BrokerId, Moment>,
 }
@@ -146,8 +146,10 @@ impl Decisions {
         }
 
         let factor = started.from.len();
+        let copies: Vec<_> = started.targets().map(|target| ((log, target), now)).collect();
+
         self.factors.insert(log, factor);
-        self.started_at.insert(log, now);
+        self.started_at.extend(copies);
     }
 
     /// A broker that leaves may be the last of its rack, so only other moves must keep the racks.
@@ -187,17 +189,20 @@ impl Decisions {
     /// A move that has no leader, or is old enough to have stalled, need not count.
     fn check_copies(&self, now: Moment, started: &Move<'_>) -> Verdict {
         let may_stall_after = self.config.interval_ms as Moment * 900;
-        let is_recent = |log: &LogId| now < self.started_at[log] + may_stall_after;
-
-        let others = self.factors.keys().filter(|log| **log != started.log && is_recent(log));
-        let states = others.filter_map(|log| self.image.partition(*log));
-        let states: Vec<_> = states.filter(|state| state.leader.is_some()).collect();
 
         for target in started.targets() {
-            let is_copying = |state: &&&PartitionState| {
-                state.adding.contains(&target) && !state.isr.contains(&target)
+            let is_recent = |log: &LogId| {
+                self.started_at.get(&(*log, target)).is_some_and(|at| now < *at + may_stall_after)
             };
-            let copies = states.iter().filter(is_copying).count();
+            let others = self.factors.keys().filter(|log| **log != started.log && is_recent(log));
+
+            let is_copying = |state: &&PartitionState| {
+                state.leader.is_some()
+                    && state.adding.contains(&target)
+                    && !state.isr.contains(&target)
+            };
+            let copies =
+                others.filter_map(|log| self.image.partition(*log)).filter(is_copying).count();
 
             if copies >= self.config.moves_per_broker {
                 return Err(format!(

@@ -47,15 +47,15 @@ fn thin_links(rng: &mut Rng, common: Conditions) -> Plan {
     conditions.plan()
 }
 
-/// Some disks have a little more room than their reserve, and the producer writes many times that.
+/// Some disks have a little more room than their reserve, and the producer writes more than both.
 fn filling_disks(rng: &mut Rng, common: Conditions) -> Plan {
     let conditions = Conditions {
         partitions: rng.pick(&[3, 12]),
         acks: rng.pick(&[-1, 1]),
         most_open: 100,
-        records_per_s: Some(300),
+        records_per_s: Some(200),
         linger_ms: 40,
-        seconds: 4,
+        seconds: 7,
         ..common
     };
     let mut plan = conditions.plan();
@@ -68,8 +68,8 @@ fn filling_disks(rng: &mut Rng, common: Conditions) -> Plan {
     );
 
     for server in rng.below(2) as usize..BROKERS {
-        let what = Fault::Full { server, room: reserve + rng.below(100_000), ms: 3_500 };
-        plan.faults.push(FaultPlan { at_ms: STARTS_AT_MS, what });
+        let what = Fault::Full { server, room: reserve + rng.below(100_000), ms: 2_500 };
+        plan.faults.push(FaultPlan { at_ms: STARTS_AT_MS + 4_000, what });
     }
     plan
 }
