@@ -59,7 +59,7 @@ const LIMITS: [Limit; 11] = [
     Limit { beyond: 530, ..limit("size of a request", long_names, 510, Outcome::Closed) },
     limit("created partitions", topics, 10_000, POLICY),
     limit("name of a topic", long_topic, 249, Outcome::Refused(ErrorCode::INVALID_TOPIC_EXCEPTION)),
-    Limit { beyond: 200_000, ..limit("described configs", described_groups, 5_000, POLICY) },
+    Limit { beyond: 200_000, ..limit("described configs", described_groups, 2_000, POLICY) },
     limit("altered resources", altered_groups, 10_000, POLICY),
     limit("subscriptions", subscriptions, 100, Outcome::Refused(ErrorCode::INVALID_REQUEST)),
     Limit { beyond: 15_000, ..limit("subscriptions in a request", subscriptions, 100, POLICY) },

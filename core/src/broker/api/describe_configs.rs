@@ -45,9 +45,11 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         has_synonyms: request.include_synonyms,
         has_documentation: request.include_documentation,
     };
-    let eighth = parts.metadata.memory_bytes().map_or(u64::MAX, |bytes| bytes / 8);
-    let mut room = eighth.min(RESPONSE_BYTES) as usize;
-    let mut results = Vec::new();
+
+    // With its encoded copy, a response then takes about an eighth of the memory.
+    let share = parts.metadata.memory_bytes().map_or(u64::MAX, |bytes| bytes / 16);
+    let mut room = share.min(RESPONSE_BYTES) as usize;
+    let mut results = Vec::with_capacity(request.resources.len());
 
     for asked in request.resources {
         if room == 0 {
@@ -56,7 +58,8 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         }
 
         let keys = asked.configuration_keys.as_ref().map_or(0, Vec::len);
-        let result = describe_resource(parts, context.step, asked, details);
+        let mut result = describe_resource(parts, context.step, asked, details);
+        result.configs.shrink_to_fit();
         let bytes: usize = result.configs.iter().map(memory_bytes).sum();
 
         room = room.saturating_sub(bytes + (1 + keys) * WORK_BYTES);
