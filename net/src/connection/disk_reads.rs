@@ -49,6 +49,7 @@ pub(super) async fn read_records(
     claimed.taken.extend(remote_reads::fill(conn, &mut answer).await?);
 
     let asked: Vec<LogRange> = records::ranges(&answer).copied().collect();
+    let share = read_allowance::share_bytes(asked.len());
     let is_single = records::one_on_disk(&answer).is_some();
     for range in &asked {
         claim_read_ahead(conn, range, &mut claimed).await?;
@@ -66,7 +67,7 @@ pub(super) async fn read_records(
     add(&conn.shell.stats.reads_ahead, usize::from(!sent.is_empty()));
 
     if records::is_on_disk(&answer) {
-        let (filled, read, taken) = read_now(conn, answer).await?;
+        let (filled, read, taken) = read_now(conn, answer, share).await?;
         answer = filled;
         sent.extend(read);
         claimed.taken.push(taken);
@@ -82,16 +83,18 @@ pub(super) async fn read_records(
         // with another one.
         let at_least_one = range.at_least_one && is_single;
         let reads_on = claimed.reads_on.contains(&range.log);
-        outbox.ahead.expect(LogRange { at_least_one, ..range }, next, reads_on, now);
+        let max_bytes = range.max_bytes.min(share);
+        outbox.ahead.expect(LogRange { at_least_one, max_bytes, ..range }, next, reads_on, now);
     }
     Ok((outbox.take_ready(), claimed.taken))
 }
 
 /// Reads the records of a response from disk, as far as its allowance goes. The other partitions get
-/// none.
+/// none. Each gets at most `share` bytes, or one batch.
 async fn read_now(
     conn: &Connection,
     mut answer: wire::Response,
+    share: usize,
 ) -> Result<(wire::Response, Vec<Sent>, Taken), End> {
     let shell = &conn.shell;
     let allowed = records::on_disk_bytes(&answer).min(read_allowance::bytes(&shell.answers));
@@ -112,11 +115,11 @@ async fn read_now(
 
         for index in order {
             let range = ranges[index];
-            if bytes > 0 && bytes + range.max_bytes > allowed {
+            if bytes > 0 && bytes + range.max_bytes.min(share) > allowed {
                 break;
             }
 
-            let result = read_within(&shared, range, allowed);
+            let result = read_within(&shared, range, allowed.min(share));
             match &result {
                 Ok(stretch) => bytes += size(stretch),
                 // The local log was trimmed meanwhile. The next fetch gets the records from their object.

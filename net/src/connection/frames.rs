@@ -94,28 +94,29 @@ impl Frames {
     /// Returns the buffer to read into, with room for the expected bytes.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         let have = self.buffer.len();
-        let spare = self.buffer.capacity() - have;
+        let want = match self.begun {
+            Some(Begun { total, .. }) if total > RESERVE_AHEAD => return self.room_for_huge(total),
+            Some(Begun { total, .. }) if total > OWN_MEMORY_FROM => total - have,
+            _ => self.window.saturating_sub(have).max(PREFIX),
+        };
 
-        match self.begun {
-            Some(Begun { total, .. }) if total > OWN_MEMORY_FROM => {
-                let size = if have < RESERVE_AHEAD { total.min(RESERVE_AHEAD) } else { total };
-
-                // `reserve` would double the buffer, beyond what the budget has counted.
-                if have + spare < size {
-                    let mut exact = BytesMut::with_capacity(size);
-                    exact.extend_from_slice(&self.buffer);
-                    self.buffer = exact;
-                }
-            }
-            _ => {
-                // Small frames use whatever spare capacity there is.
-                let want = self.window.saturating_sub(have).max(PREFIX);
-                if spare < want.min(SMALL_WINDOW) {
-                    self.buffer.reserve(want);
-                }
-            }
+        // A large frame gets the memory it needs. Small ones use whatever spare capacity there is.
+        if self.buffer.capacity() - have < want.min(SMALL_WINDOW) || want > self.window {
+            self.buffer.reserve(want);
         }
 
+        &mut self.buffer
+    }
+
+    /// Gives a huge frame exactly its size. `reserve` could take twice what the budget has counted.
+    fn room_for_huge(&mut self, total: usize) -> &mut BytesMut {
+        let size = if self.buffer.len() < RESERVE_AHEAD { RESERVE_AHEAD } else { total };
+
+        if self.buffer.capacity() < size {
+            let mut exact = BytesMut::with_capacity(size);
+            exact.extend_from_slice(&self.buffer);
+            self.buffer = exact;
+        }
         &mut self.buffer
     }
 

@@ -17,7 +17,7 @@ use quipu_core::time::Instant;
 use crate::budget::{Budget, Taken};
 
 /// The most bytes that are read ahead for one connection, so that a few cannot take the whole budget.
-const CONNECTION_BYTES: usize = 16 << 20;
+pub(super) const CONNECTION_BYTES: usize = 16 << 20;
 
 /// The read-ahead of one connection.
 #[derive(Debug, Default)]

@@ -7,6 +7,7 @@
 use quipu_core::ids::{LogId, LogRange};
 
 use crate::budget::Budget;
+use crate::connection::read_ahead::CONNECTION_BYTES;
 
 /// The smallest allowance. It has room for two partitions with the clients' default limit.
 const LEAST_BYTES: usize = 2 << 20;
@@ -16,6 +17,12 @@ const PART: usize = 3;
 /// Returns the most bytes that the next response may read.
 pub(super) fn bytes(budget: &Budget) -> usize {
     ((budget.size() / 2).saturating_sub(budget.taken()) / PART).max(LEAST_BYTES)
+}
+
+/// Returns the bytes for each of so many partitions in a response. More than can be read ahead would
+/// make the disk and the client wait for each other.
+pub(super) fn share_bytes(partitions: usize) -> usize {
+    (CONNECTION_BYTES / partitions.max(1)).max(LEAST_BYTES / 2)
 }
 
 /// Returns the indexes of the ranges in the order in which they are read: by log, beginning after
