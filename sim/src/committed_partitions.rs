@@ -334,7 +334,7 @@ fn was_left_alone(
 }
 
 /// Returns whether no replica may lead any more, after only damaged disks could: their brokers have
-/// found out that they run on older copies.
+/// found out that they run on older copies. States that no broker has shown may have left one alone.
 fn is_disowned(
     from: Option<&PartitionState>,
     to: &PartitionState,
@@ -345,7 +345,11 @@ fn is_disowned(
     match from {
         Some(from) => {
             let mut keepers = from.isr.iter().chain(&from.elr).peekable();
-            has_nobody && keepers.peek().is_some() && keepers.all(is_damaged)
+            let skips = to.partition_epoch > from.partition_epoch + 1;
+
+            has_nobody
+                && keepers.peek().is_some()
+                && if skips { keepers.any(is_damaged) } else { keepers.all(is_damaged) }
         }
         None => has_nobody && to.replicas.iter().all(is_damaged),
     }
