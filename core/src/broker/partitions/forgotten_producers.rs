@@ -3,11 +3,12 @@
 //!
 //! Producer ids only grow, so a bound is enough for each way of forgetting.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::image::MetadataImage;
 use crate::ids::{LeaderEpoch, LogId, Offset, ProducerId};
 use crate::log::Log;
+use crate::producer_state::{BATCHES_KEPT, ProducerTable};
 
 /// The most names of deleted topics that are remembered. Beyond that, all topics get the bound.
 const MAX_NAMES: usize = 1_000;
@@ -18,6 +19,8 @@ pub(crate) struct ForgottenProducers {
     everywhere: i64,
     by_topic_name: BTreeMap<String, i64>,
     by_log: BTreeMap<LogId, i64>,
+    /// The producers that a truncation has removed together with acknowledged batches.
+    with_lost_batches: BTreeMap<LogId, BTreeSet<ProducerId>>,
 }
 
 impl ForgottenProducers {
@@ -51,9 +54,26 @@ impl ForgottenProducers {
         }
     }
 
+    /// Notes a truncation, before it changes the producers. No client has more than [`BATCHES_KEPT`]
+    /// batches in flight, so one that loses all that are remembered cannot go on without a gap.
+    pub(crate) fn truncates(&mut self, log: LogId, producers: &ProducerTable, to: Offset) {
+        let mut counts: BTreeMap<ProducerId, usize> = BTreeMap::new();
+        producers.beyond(to).for_each(|(id, _)| *counts.entry(id).or_default() += 1);
+
+        counts.retain(|_, count| *count >= BATCHES_KEPT);
+        if !counts.is_empty() {
+            let mut rest = producers.clone();
+            rest.truncate(to);
+
+            let lost = counts.into_keys().filter(|id| rest.newest_epoch(*id).is_none());
+            self.with_lost_batches.insert(log, lost.collect());
+        }
+    }
+
     /// Forgets a removed log.
     pub(crate) fn forget(&mut self, log: LogId) {
         self.by_log.remove(&log);
+        self.with_lost_batches.remove(&log);
     }
 
     /// Returns whether a partition can have forgotten a producer. An id that the metadata has not
@@ -68,6 +88,8 @@ impl ForgottenProducers {
         let bounds = self.by_topic_name.get(topic).into_iter().chain(self.by_log.get(&log));
         let first_known = bounds.copied().fold(self.everywhere, i64::max);
 
-        !(first_known..image.next_producer_id()).contains(&id.0)
+        let has_lost = self.with_lost_batches.get(&log).is_some_and(|all| all.contains(&id));
+
+        !has_lost && !(first_known..image.next_producer_id()).contains(&id.0)
     }
 }

@@ -10,9 +10,11 @@ use crate::ids::{LogId, Offset};
 use crate::replica::divergence::OffsetAndEpoch;
 
 pub(crate) fn truncate_follower(logs: &mut Logs, step: &mut StepContext, log: LogId, to: Offset) {
-    let Logs { partitions, tails, .. } = logs;
+    let Logs { partitions, tails, forgotten, .. } = logs;
     let Some(partition) = partitions.get_mut(&log) else { return };
     let end = partition.log.end();
+
+    forgotten.truncates(log, partition.log.producers(), to);
     partition.log.truncate(to, tails);
     step.info(Subject::replica(partition).line(format!(
         "{}-{}: the log is truncated from offset {end} to {to}, where it diverges from the \
