@@ -223,6 +223,9 @@ impl MetadataImage {
         if self.level >= FeatureLevel::RUNS {
             self.keep_holder(log, &before, &after);
         }
+        if self.level >= FeatureLevel::SAFEGUARDS {
+            self.safeguards.partition_changed(log, &after);
+        }
     }
 
     fn partition_mut(&mut self, topic: TopicId, partition: i32) -> Option<&mut PartitionState> {

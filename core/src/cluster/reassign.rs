@@ -10,7 +10,7 @@ use crate::cluster::partition::PartitionState;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::topics::one_assignment;
 use crate::cluster::view::{ControllerView, Movement, PartitionPlace};
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::quoted::quoted;
 use crate::wire::error::ErrorCode;
 
@@ -46,7 +46,7 @@ pub fn reassign(
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
 
-    let (_, _, state) = place;
+    let (topic, partition, state) = place;
     let target = match &asked.replicas {
         None => call_off(state)?,
         Some(replicas) => set_out(view, state, replicas, factor_may_change)?,
@@ -89,19 +89,24 @@ pub fn reassign(
         }
     }
 
-    let dropped: Vec<BrokerId> = state.isr.iter().copied().filter(|b| !left(b)).collect();
+    let behind = view.image.safeguards().once_in_sync(LogId { topic: topic.id, partition });
+    let behind = behind.filter(|b| !state.isr.contains(b));
+    let dropped: Vec<BrokerId> =
+        state.isr.iter().copied().chain(behind).filter(|b| !left(b)).collect();
     if dropped.is_empty() || view.image.level() < FeatureLevel::SAFEGUARDS {
         return Ok(record);
     }
-    Ok(view.change(place, keep_until_checked(target, &dropped), None, Movement::default()))
+    Ok(view.change(place, keep_until_checked(target, state, &dropped), None, Movement::default()))
 }
 
-/// Keeps the new replicas that are in sync already until the others are known to be intact. They
+/// Keeps the new replicas that have been in sync until the others are known to be intact. They
 /// are both added and removed, so they belong neither to the original replicas nor to the wanted.
-fn keep_until_checked(mut target: Target, dropped: &[BrokerId]) -> Target {
-    for list in [&mut target.replicas, &mut target.isr, &mut target.adding, &mut target.removing] {
+fn keep_until_checked(mut target: Target, state: &PartitionState, dropped: &[BrokerId]) -> Target {
+    for list in [&mut target.replicas, &mut target.adding, &mut target.removing] {
         list.extend(dropped);
     }
+
+    target.isr.extend(dropped.iter().filter(|broker| state.isr.contains(broker)));
     target
 }
 

@@ -1,11 +1,12 @@
 //! What a broker must know of the cluster and its past before it deletes records.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::cluster_settings::ClusterSettings;
-use crate::ids::{LeaderEpoch, LogId, TopicId};
+use crate::cluster::partition::PartitionState;
+use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 
 /// The most deleted topics that are remembered. The log of an older one is set aside.
 const MAX_DELETED_TOPICS: usize = 10_000;
@@ -21,6 +22,8 @@ pub struct Safeguards {
     pub settings: ClusterSettings,
     /// The epoch in which a comparison last elected a leader that may lack committed records.
     pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
+    /// The replicas that reassignments under way are adding, as far as they have been in sync.
+    once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
 }
 
 impl Safeguards {
@@ -30,6 +33,23 @@ impl Safeguards {
         }
         self.deleted_topics.push_back(topic);
         self.doubted_leaders.retain(|log, _| log.topic != topic);
+        self.once_in_sync.retain(|log, _| log.topic != topic);
+    }
+
+    pub(super) fn partition_changed(&mut self, log: LogId, state: &PartitionState) {
+        let before = self.once_in_sync.remove(&log).unwrap_or_default();
+        let has_been = |broker: &BrokerId| state.isr.contains(broker) || before.contains(broker);
+        let after: BTreeSet<BrokerId> = state.adding.iter().copied().filter(has_been).collect();
+
+        if !after.is_empty() {
+            self.once_in_sync.insert(log, after);
+        }
+    }
+
+    /// Returns the new replicas of a partition that have been in sync. Even if they have fallen
+    /// behind since, they may have the only intact copy of a record.
+    pub(super) fn once_in_sync(&self, log: LogId) -> impl Iterator<Item = BrokerId> + '_ {
+        self.once_in_sync.get(&log).into_iter().flatten().copied()
     }
 
     /// Returns the epoch in which a comparison last elected a leader that may lack committed
