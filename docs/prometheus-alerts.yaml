@@ -341,6 +341,26 @@ groups:
           action: >-
             Check the bucket and its credentials. `quipu cluster health` has the details.
 
+      - alert: QuipuRemoteReadOnly
+        expr: max by (job) (quipu_problems{job="quipu",code="remote_read_only"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          health: remote_read_only
+          summary: "The cluster does not write to its bucket, since another one may own it."
+          action: >-
+            If no other cluster uses the bucket, run `quipu bucket take-over`. `quipu cluster health` has the details.
+
+      - alert: QuipuRestorePointOld
+        expr: max by (job) (quipu_problems{job="quipu",code="restore_point_old"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          health: restore_point_old
+          summary: "The copies in the bucket are older than the upload interval allows."
+          action: >-
+            Check the bucket, the rate of uploads and open transactions. `quipu cluster health` has the details.
+
       - alert: QuipuCompactionStalled
         expr: quipu_problems{job="quipu",code="compaction_stalled"} > 0
         for: 30m
@@ -431,6 +451,17 @@ groups:
           summary: "Brokers differ in a setting of the cluster."
           action: >-
             Give all brokers the same setting. `quipu cluster health` has the details.
+
+      - alert: QuipuRemoteLeftOut
+        expr: max by (job) (quipu_problems{job="quipu",code="remote_left_out"}) > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          health: remote_left_out
+          summary: "The bucket has objects that a take-over has left out."
+          action: >-
+            Restore what you need of them, and then run `quipu bucket give-up`. `quipu cluster health` has the
+            details.
 
       - alert: QuipuCleanupPaused
         expr: max by (job) (quipu_problems{job="quipu",code="cleanup_paused"}) > 0

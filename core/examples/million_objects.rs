@@ -4,7 +4,8 @@ use std::error::Error;
 
 use quipu_core::cluster::image::MetadataImage;
 use quipu_core::cluster::records::MetadataRecord;
-use quipu_core::cluster::remote::remote_log::{RemoteChange, RemoteRecord};
+use quipu_core::cluster::remote::catalog::RemoteRecord;
+use quipu_core::cluster::remote::remote_log::RemoteChange;
 use quipu_core::ids::{LeaderEpoch, LogId, Offset};
 use quipu_core::storage::remote::manifest::Manifest;
 use quipu_core::storage::remote::segment::{RemoteSegment, SegmentId};
@@ -37,6 +38,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             index_bytes: 1_500,
             max_timestamp: time,
             uploaded_at: time,
+            position: None,
         };
 
         let change = RemoteChange::Add(segment, None);

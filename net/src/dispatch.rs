@@ -62,6 +62,7 @@ impl Driver {
                 }
                 Effect::RemoteLook { lookup, search } => self.look_remote(lookup, *search),
                 Effect::Remote { job, order } => self.run_remote(job, *order),
+                Effect::Sweep(order) => self.sweep(*order),
                 Effect::Clean(order) => self.clean(order),
                 Effect::Note(note) => self.note(note),
                 Effect::Stopped => self.phases.reach(Phase::Stopped),
@@ -71,6 +72,7 @@ impl Driver {
                 | Effect::Rules(_)
                 | Effect::Quotas(..)
                 | Effect::ListenerStores(_)
+                | Effect::AccessKeys(_)
                 | Effect::LogLevels(_)
                 | Effect::Cluster(_)
                 | Effect::Identity { .. }

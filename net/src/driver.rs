@@ -243,6 +243,12 @@ impl Driver {
                 Effect::ListenerStores(configs) => {
                     self.stores.iter().for_each(|stores| stores.set(&configs))
                 }
+                Effect::AccessKeys(keys) => self
+                    .shell
+                    .downloads
+                    .storage
+                    .iter()
+                    .for_each(|store| store.set_keys(keys.clone())),
                 Effect::LogLevels(levels) => {
                     self.log_filter.iter().for_each(|filter| filter.set(&levels))
                 }

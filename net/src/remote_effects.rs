@@ -12,6 +12,8 @@ use quipu_core::storage::ops::Found;
 use quipu_core::storage::remote::orders::RemoteOrder;
 use quipu_core::storage::remote::read::RemoteLookup;
 use quipu_core::storage::remote::store::{RemoteError, RemoteResult};
+use quipu_core::sweep;
+use quipu_core::sweep::order::SweepOrder;
 
 use crate::driver::Driver;
 use crate::remote::downloads::{Catalog, NO_STORE};
@@ -31,6 +33,17 @@ impl Driver {
         storage.spawn(Box::new(move || {
             let result = order.run(&*store, &*driver.shell.reader);
             driver.report(vec![Input::RemoteDone { job, result }]);
+        }));
+    }
+
+    /// Sweeps the store on one of its threads. The machine orders that only if it has one.
+    pub(crate) fn sweep(self: &Arc<Driver>, order: SweepOrder) {
+        let Some(storage) = &self.shell.downloads.storage else { return };
+
+        let driver = Arc::clone(self);
+        let store = Arc::clone(storage);
+        storage.spawn(Box::new(move || {
+            driver.report(vec![Input::Swept(sweep::run(&*store, &order).into())]);
         }));
     }
 

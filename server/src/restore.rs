@@ -1,9 +1,12 @@
 //! `quipu restore`: prepares the data directory of a new cluster from a remote storage.
 
+mod directory;
+mod next_steps;
 mod output;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::num::ParseIntError;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -13,35 +16,31 @@ use quipu_cli::signals;
 use quipu_cli::table::printable;
 use quipu_core::config::remote::REMOTE_URL;
 use quipu_core::config::{ConfigError, Settings};
-use quipu_core::ids::{BrokerId, Offset, TopicId};
+use quipu_core::ids::{BrokerId, Offset};
 use quipu_core::restore::error::RestoreError;
 use quipu_core::restore::report::RestoreReport;
-use quipu_core::restore::target::{Discard, NewDirectory, Target};
+use quipu_core::restore::target::{Discard, Target};
 use quipu_core::restore::{Restore, RestoreOptions};
+use quipu_core::storage::StorageError;
 use quipu_core::storage::remote::owner;
-use quipu_core::storage::{FreshIdentity, StorageError, Store, StoreOptions};
 use quipu_core::time::Timestamp;
-use quipu_disk::descriptors;
-use quipu_disk::real_disk::RealDisk;
 
+use self::directory::HeldDirectory;
 use self::output::Progress;
 use crate::data_dir::error::DataDirError;
-use crate::data_dir::{DataDir, unfinished_restore};
-use crate::file_modes;
 use crate::remote_storage::error::StoreError;
 use crate::remote_storage::{Bucket, Use};
 
-/// The exit code of a restore that has left out missing or damaged objects.
+/// The exit code of a restore that lacks anything.
 const INCOMPLETE: u8 = 3;
-/// What an empty directory may have all the same.
-const NO_DATA: [&str; 3] = ["lost+found", ".lock", unfinished_restore::MARKER];
 
 /// Flags of `quipu restore`.
 #[derive(Args, Debug)]
 #[command(
     after_help = "Keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from --set. \
-                        The exit code is 3 if objects were missing or damaged; the rest is \
-                        restored all the same."
+                        The exit code is 3 if the result lacks anything that was asked for; the \
+                        rest is restored all the same. An interrupted restore goes on when it is \
+                        run again."
 )]
 pub(crate) struct RestoreArgs {
     /// The old cluster's quipu.remote.storage.url
@@ -56,9 +55,17 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     until: Option<Timestamp>,
 
-    /// Restore the manifest with this number, which ends its key, instead of the newest one
-    #[arg(long, value_name = "NUMBER")]
-    manifest: Option<i64>,
+    /// Restore the cluster as it was before this topic was last deleted
+    #[arg(long, value_name = "TOPIC", conflicts_with = "manifest")]
+    before_deleting: Option<String>,
+
+    /// Restore only this topic, even if it was deleted; may be repeated
+    #[arg(long, value_name = "TOPIC", conflicts_with = "take_over")]
+    topic: Vec<String>,
+
+    /// Restore the manifest whose key has these numbers, instead of the newest one
+    #[arg(long, value_name = "[GENERATION-]NUMBER", value_parser = manifest)]
+    manifest: Option<ManifestName>,
 
     /// Fence the old cluster and go on in its prefix; old records of tiered topics stay there
     #[arg(long, conflicts_with = "dry_run")]
@@ -79,6 +86,13 @@ pub(crate) struct RestoreArgs {
     /// A setting of the store, such as quipu.remote.s3.endpoint=http://minio:9000
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
+}
+
+/// A manifest as an operator names it.
+#[derive(Clone, Copy, Debug)]
+struct ManifestName {
+    generation: Option<u32>,
+    number: Offset,
 }
 
 /// The reason why the command fails.
@@ -102,8 +116,12 @@ enum Failure {
     Entropy(#[from] EntropyError),
     #[error("nothing was restored: {0}")]
     Plan(RestoreError),
-    #[error("{0}; empty the data directory before you try again")]
+    #[error(
+        "{0}. Run the same command again, and it goes on; or empty the data directory to begin anew"
+    )]
     Write(RestoreError),
+    #[error("{} has an interrupted restore with other flags; repeat those, or empty the directory", .0.display())]
+    OtherFlags(PathBuf),
 }
 
 impl RestoreArgs {
@@ -114,8 +132,8 @@ impl RestoreArgs {
         match self.restore() {
             Ok(report) => {
                 output::print_report(&report, self.dry_run);
-                self.print_next_step(report.interval_ms);
-                if report.is_intact() { ExitCode::SUCCESS } else { INCOMPLETE.into() }
+                next_steps::print(self, &report);
+                if report.is_complete() { ExitCode::SUCCESS } else { INCOMPLETE.into() }
             }
             Err(why) => {
                 eprintln!("error: {}", printable(&why.to_string()));
@@ -132,30 +150,50 @@ impl RestoreArgs {
         owner::current(&open(Use::Probe)?).map_err(|why| Failure::Plan(why.into()))?;
 
         let bucket = open(Use::Restore)?;
-        let options = RestoreOptions {
-            broker: BrokerId(self.node_id),
-            until: self.until,
-            manifest: self.manifest.map(Offset),
-            takes_over: self.take_over,
-            now: moment::now(),
+        let options = self.options()?;
+        let write = |restore: Restore<'_>, target: &mut dyn Target| {
+            let mut progress = Progress::new(restore.bytes());
+            restore.write(target, &mut |bytes| progress.advance(bytes))
+        };
+
+        let Some(path) = self.data_dir.as_deref().filter(|_| !self.dry_run) else {
+            let restore = Restore::plan(&bucket, options).map_err(Failure::Plan)?;
+            return write(restore, &mut Discard).map_err(Failure::Plan);
         };
 
         // A directory that cannot be used must not leave the old cluster fenced.
-        let held =
-            self.data_dir.as_deref().filter(|_| !self.dry_run).map(hold_empty).transpose()?;
-        let restore = Restore::plan(&bucket, options).map_err(Failure::Plan)?;
-
-        let mut progress = Progress::new(restore.bytes());
-        let mut write = |restore: Restore<'_>, target: &mut dyn Target| {
-            restore.write(target, &mut |bytes| progress.advance(bytes))
+        let (held, journal) = HeldDirectory::hold(path)?;
+        let open = |kept_bytes| held.open(self.node_id, self.cluster_id.clone(), kept_bytes);
+        let (restore, mut target) = match journal {
+            Some(journal) if !journal.options().asks_the_same(&options) => {
+                return Err(Failure::OtherFlags(path.to_path_buf()));
+            }
+            Some(journal) => {
+                eprintln!("continuing the interrupted restore");
+                let (target, logs) = open(journal.intact_bytes)?;
+                (Restore::resume(&bucket, journal, logs).map_err(Failure::Write)?, target)
+            }
+            None => (Restore::plan(&bucket, options).map_err(Failure::Plan)?, open(0)?.0),
         };
-        let Some(held) = held else { return write(restore, &mut Discard).map_err(Failure::Plan) };
 
-        let report = write(restore, &mut self.open(&held)?).map_err(Failure::Write)?;
-        unfinished_restore::end(held.path())?;
-
-        held.release();
+        let report = write(restore, &mut target).map_err(Failure::Write)?;
+        drop(target);
+        held.finish()?;
         Ok(report)
+    }
+
+    fn options(&self) -> Result<RestoreOptions, Failure> {
+        Ok(RestoreOptions {
+            broker: BrokerId(self.node_id),
+            until: self.until,
+            manifest: self.manifest.map(|name| name.number),
+            generation: self.manifest.and_then(|name| name.generation),
+            before_deleting: self.before_deleting.clone(),
+            topics: self.topic.iter().cloned().collect(),
+            takes_over: self.take_over,
+            token: u128::from_le_bytes(entropy()?) as u64,
+            now: moment::now(),
+        })
     }
 
     fn settings(&self) -> Result<Settings, Failure> {
@@ -169,54 +207,18 @@ impl RestoreArgs {
         settings.set(REMOTE_URL, &self.from)?;
         Ok(settings)
     }
-
-    fn open(&self, held: &DataDir) -> Result<NewDirectory<RealDisk>, Failure> {
-        let fresh = FreshIdentity {
-            cluster_id: None,
-            new_cluster_id: self.cluster_id.clone().unwrap_or(TopicId(entropy()?).to_string()),
-            node_id: self.node_id,
-            directory_id: entropy()?,
-        };
-        let files = descriptors::claim().files;
-        let options = StoreOptions { max_open_files: files, ..StoreOptions::default() };
-
-        let disk = RealDisk::new(held.path().to_path_buf(), files / 4);
-        Ok(NewDirectory::new(Store::open(disk, options, &fresh, moment::now())?.0))
-    }
-
-    fn print_next_step(&self, interval_ms: i64) {
-        let Some(directory) = self.data_dir.as_deref().filter(|_| !self.dry_run) else { return };
-        let url = if self.take_over { &self.from } else { "NEW_URL" };
-
-        output::say(format_args!(
-            "next: quipu serve --data-dir {} --node-id {} --set {REMOTE_URL}={url} \
-             --set quipu.remote.upload.interval.ms={interval_ms}",
-            directory.display(),
-            self.node_id
-        ));
-    }
 }
 
-/// Locks an empty directory and marks it, so that no broker starts there before the restore has ended.
-fn hold_empty(path: &Path) -> Result<DataDir, Failure> {
-    let is_data =
-        |entry: &std::fs::DirEntry| !NO_DATA.iter().any(|name| entry.file_name() == *name);
+fn manifest(text: &str) -> Result<ManifestName, ParseIntError> {
+    let mut parts = text.split('-');
+    let first = parts.next().unwrap_or_default();
 
-    match std::fs::read_dir(path).map(|entries| entries.flatten().any(|entry| is_data(&entry))) {
-        Ok(true) => {
-            unfinished_restore::check(path)?;
-            return Err(Failure::NotEmpty(path.to_path_buf()));
+    Ok(match parts.next() {
+        Some(number) => {
+            ManifestName { generation: Some(first.parse()?), number: Offset(number.parse()?) }
         }
-        Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-            return Err(Failure::Unreadable { path: path.to_path_buf(), cause });
-        }
-        Ok(false) | Err(_) => {}
-    }
-
-    file_modes::close_new_files();
-    let held = DataDir::hold(path)?;
-    unfinished_restore::begin(held.path())?;
-    Ok(held)
+        None => ManifestName { generation: None, number: Offset(first.parse()?) },
+    })
 }
 
 fn time(text: &str) -> Result<Timestamp, TimeError> {

@@ -134,6 +134,7 @@ impl BrokerCoverage {
             Input::Damaged { .. } => sometimes("damage: met by a fetch"),
             Input::Cleaned { .. }
             | Input::RemoteDone { .. }
+            | Input::Swept(_)
             | Input::Downloaded { .. }
             | Input::Unreadable { .. }
             | Input::Wake
@@ -244,12 +245,14 @@ impl UnderWay {
             Effect::Clean(CleanerOrder::Begin(_)) => sometimes("compaction: begun"),
             Effect::Clean(CleanerOrder::Continue)
             | Effect::Remote { .. }
+            | Effect::Sweep(_)
             | Effect::Note(_)
             | Effect::Placed { .. }
             | Effect::Close { .. }
             | Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::AccessKeys(_)
             | Effect::LogLevels(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)

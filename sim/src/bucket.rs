@@ -7,6 +7,10 @@ use std::ops::{Bound, Range};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use quipu_core::ids::{LogId, TopicId};
+use quipu_core::storage::remote::keys::{Named, Owner};
+use quipu_core::storage::remote::segment::SegmentName;
+use quipu_core::storage::remote::shared::table_of;
 use quipu_core::storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +40,10 @@ pub struct SimBucket(Rc<RefCell<State>>);
 
 struct State {
     objects: BTreeMap<String, Bytes>,
+    /// The segments that each key has, or has had.
+    segments: BTreeMap<String, Vec<(LogId, SegmentName)>>,
+    /// The keys of existing objects whose deletion was asked for since the claims last looked.
+    doomed: Vec<String>,
     /// The writes that have failed, and will take effect.
     late: Vec<(Moment, Write)>,
     /// The keys whose objects were deleted since the claims last asked.
@@ -56,6 +64,8 @@ impl SimBucket {
     pub fn new(seed: u64, faults: BucketFaults) -> SimBucket {
         SimBucket(Rc::new(RefCell::new(State {
             objects: BTreeMap::new(),
+            segments: BTreeMap::new(),
+            doomed: Vec::new(),
             late: Vec::new(),
             deleted: Vec::new(),
             faults,
@@ -91,6 +101,7 @@ impl SimBucket {
     pub fn copy(&self) -> SimBucket {
         let copy = SimBucket::new(0, BucketFaults::default());
         copy.0.borrow_mut().objects.clone_from(&self.0.borrow().objects);
+        copy.0.borrow_mut().segments.clone_from(&self.0.borrow().segments);
         copy
     }
 
@@ -102,6 +113,41 @@ impl SimBucket {
     /// Deletes an object, whatever the faults are.
     pub fn remove(&self, key: &str) {
         self.0.borrow_mut().objects.remove(key);
+    }
+
+    /// Flips a bit of an object.
+    pub fn damage(&self, key: &str, draw: u64) {
+        let state = &mut *self.0.borrow_mut();
+        state.rng = Rng::new(draw);
+
+        let bytes = state.flip_a_bit(&state.objects[key].clone());
+        state.objects.insert(key.to_owned(), bytes);
+    }
+
+    /// Returns the segments that a key has, or has had.
+    pub fn segments_in(&self, key: &str) -> Vec<(LogId, SegmentName)> {
+        self.0.borrow().segments.get(key).cloned().unwrap_or_default()
+    }
+
+    /// Returns the segments of a partition in all objects, each with its key, by their first offsets.
+    pub fn segments_of(&self, owner: Owner, log: LogId) -> Vec<(SegmentName, String)> {
+        let state = self.0.borrow();
+        let directory = owner.directory();
+        let keys = state.list(&directory, None);
+        let all = keys
+            .flat_map(|key| state.segments.get(key).into_iter().flatten().map(move |it| (it, key)));
+
+        let mut own: Vec<_> = all
+            .filter(|((of, _), _)| *of == log)
+            .map(|((_, name), key)| (*name, key.clone()))
+            .collect();
+        own.sort();
+        own
+    }
+
+    /// Returns the keys whose deletion was asked for since the last call.
+    pub fn take_doomed(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.borrow_mut().doomed)
     }
 
     /// Returns all keys, in order.
@@ -151,6 +197,7 @@ impl State {
         match write {
             Write::PutIfAbsent(key, _) if self.objects.contains_key(&key) => return false,
             Write::Put(key, bytes) | Write::PutIfAbsent(key, bytes) => {
+                self.segments.insert(key.clone(), segments_in(&key, &bytes).unwrap_or_default());
                 self.objects.insert(key, bytes);
             }
             Write::Delete(mut keys) => {
@@ -181,6 +228,18 @@ impl State {
             *byte ^= 1 << (bit % 8);
         }
         bytes.into()
+    }
+}
+
+fn segments_in(key: &str, object: &Bytes) -> Option<Vec<(LogId, SegmentName)>> {
+    let owner = Owner { id: TopicId::parse(key.split('/').next()?)?, generation: 0 };
+
+    match owner.parse(key)? {
+        Named::Segment(log, name) => Some(vec![(log, name)]),
+        Named::Shared(id) => {
+            Some(table_of(id, object)?.iter().map(|it| (it.log, it.segment.name())).collect())
+        }
+        Named::Manifest(_) => None,
     }
 }
 
@@ -224,7 +283,10 @@ impl ObjectStore for SimBucket {
     }
 
     fn delete(&self, keys: &[String]) -> RemoteResult<()> {
-        self.0.borrow_mut().write(Write::Delete(keys.to_vec())).map(drop)
+        let state = &mut *self.0.borrow_mut();
+
+        state.doomed.extend(keys.iter().filter(|key| state.objects.contains_key(*key)).cloned());
+        state.write(Write::Delete(keys.to_vec())).map(drop)
     }
 }
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 103] = [
+pub const NAMES: [&str; 107] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -25,6 +25,9 @@ pub const NAMES: [&str; 103] = [
     "answer: read from disk during a round",
     "answer: storage error",
     "broker: greets as another run, or with another directory",
+    "bucket: an object is lost",
+    "bucket: an operator ends read-only",
+    "bucket: tiering is switched",
     "compaction: a deletion removed",
     "compaction: a log compacted",
     "compaction: begun",
@@ -96,6 +99,7 @@ pub const NAMES: [&str; 103] = [
     "request: before it was ready",
     "request: heartbeat during a replay",
     "request: join during a replay",
+    "restore: continued after a crash",
     "snapshot: of the metadata",
     "start: a log offline",
     "start: a torn tail cut off",

@@ -51,6 +51,8 @@ pub struct History {
     /// For each partition, the offset from which on its records may be lost, because they were on a
     /// damaged disk only.
     pub excused: BTreeMap<TopicPartition, i64>,
+    /// Whether the plan has a bucket, which may have the records after those.
+    pub has_bucket: bool,
     /// The partitions whose only excuse is a lost disk, with the time of the loss. Records that are
     /// sent later must stay.
     pub excused_until: BTreeMap<TopicPartition, Moment>,

@@ -13,6 +13,7 @@ mod newer_groups;
 mod printed;
 mod printed_groups;
 mod requests;
+mod sample_bucket;
 mod stage;
 
 use std::fs;
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 pub use cluster::solo::{Met, Solo};
 pub use difference::Difference;
+pub use sample_bucket::sample_bucket;
 
 use cluster::Cluster;
 use stage::Stage;

@@ -130,6 +130,10 @@ impl Watch {
         self.claims.clear();
     }
 
+    pub(crate) fn is_off(&self) -> bool {
+        self.is_off
+    }
+
     /// Returns the number of elections won in the metadata quorum of several brokers.
     pub fn elections(&self) -> u64 {
         self.quorum_coverage.won

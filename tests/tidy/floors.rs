@@ -12,8 +12,8 @@ const FLOORS: &[&[&str]] = &[
     &["wire", "storage"],
     &["log", "coordinator", "security", "balancer", "health", "request"],
     &["replica", "cluster", "group", "share", "transaction", "sasl"],
-    &["quorum"],
-    &["peer", "restore"],
+    &["quorum", "inventory"],
+    &["peer", "restore", "sweep"],
     &["broker"],
     &["exchange"],
 ];

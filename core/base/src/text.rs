@@ -17,6 +17,15 @@ pub fn size(bytes: i64) -> String {
     }
 }
 
+/// Returns milliseconds in the largest unit of which they are at least two.
+pub fn duration(ms: i64) -> String {
+    let units = [("days", 86_400_000), ("h", 3_600_000), ("min", 60_000)];
+    let (name, unit_ms) =
+        units.into_iter().find(|(_, unit_ms)| ms >= 2 * unit_ms).unwrap_or(("s", 1_000));
+
+    format!("{} {name}", ms / unit_ms)
+}
+
 /// Formats an address as clients take it: `kafka:9092`, `[::1]:9092`.
 pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::cluster::registered_broker::DirectoryId;
 use crate::config::listener_security::StoreConfigs;
 use crate::config::log_levels::LogLevels;
+use crate::config::remote::AccessKeys;
 use crate::ids::{
     BrokerId, ConnId, LaneId, LoadId, LogDirId, LogId, LogRange, LookupId, Offset, TopicId,
     WriteSequence,
@@ -28,6 +29,7 @@ use crate::storage::remote::object::RemoteObject;
 use crate::storage::remote::orders::{RemoteOrder, RemoteOutcome};
 use crate::storage::remote::read::RemoteLookup;
 use crate::storage::remote::store::RemoteResult;
+use crate::sweep::order::{SweepOrder, Swept};
 use crate::wire;
 use crate::wire::version_flags::VersionFlags;
 
@@ -104,6 +106,8 @@ pub enum Input {
         /// What it has achieved, or why it has failed.
         result: RemoteResult<RemoteOutcome>,
     },
+    /// The sweep that [`Effect::Sweep`] ordered has ended.
+    Swept(Box<Swept>),
     /// The shell has tried to download a part of an object for a client.
     Downloaded {
         /// The object.
@@ -263,6 +267,10 @@ pub enum Effect {
         /// The order.
         order: Box<RemoteOrder>,
     },
+    /// Run [`crate::sweep::run`], in the same way.
+    Sweep(Box<SweepOrder>),
+    /// Use this access key and secret for the remote storage, or else those of the start.
+    AccessKeys(Option<AccessKeys>),
     /// Let the cleaner of the log directory do one step, beside the lane. The next order follows
     /// after its answer.
     Clean(CleanerOrder),

@@ -123,14 +123,7 @@ impl Broker {
             ),
             Input::Gone { conn } => timers::connection_closed(parts, step, conn),
 
-            Input::Greeted { by } => handshakes::handshake_completed(
-                &mut parts.metadata,
-                &mut parts.metadata_log,
-                &mut parts.lifecycle,
-                &parts.logs,
-                step,
-                by,
-            ),
+            Input::Greeted { by } => handshakes::handshake_completed(parts, step, by),
             Input::Peer { from, message } => peers::messages::receive(parts, step, from, message),
             Input::Absent { broker } => peers::messages::absent(parts, step, broker),
             Input::Unlinked { broker } => peers::messages::peer_link_broken(parts, step, broker),
@@ -153,6 +146,7 @@ impl Broker {
             Input::RemoteDone { job, result } => {
                 parts.remote.job_ended(&parts.metadata, &mut parts.logs, step, job, result)
             }
+            Input::Swept(swept) => parts.remote.swept(&parts.metadata, step, *swept),
             Input::Downloaded { object, position, result } => {
                 parts.remote.downloaded(&parts.metadata, step, &object, position, result)
             }

@@ -55,7 +55,7 @@ impl Broker {
         Observations {
             brokers: brokers.collect(),
             quorum,
-            reports: [(parts.metadata.me().0, own_status::status(parts, now.mono))].into(),
+            reports: [(parts.metadata.me().0, own_status::status(parts, now))].into(),
             silent: BTreeMap::new(),
             denied: Vec::new(),
         }

@@ -6,13 +6,14 @@ use crate::broker::controller::balancer;
 use crate::broker::controller::replication_factor::OFFSETS_FACTOR;
 use crate::broker::partitions::{kept_records, offline_dirs, scrubber, stalled_moves};
 use crate::broker::parts::Parts;
+use crate::broker::remote;
 use crate::cluster::balancer::state::Exclusion;
 use crate::health::problem::{NamedPartition, Problem};
 use crate::health::status::BrokerStatus;
 use crate::ids::LogId;
 use crate::quorum::Quorum;
 use crate::quoted::quoted;
-use crate::time::Instant;
+use crate::time::{Instant, Now};
 
 /// A reassignment is a problem once it has copied nothing for so many intervals of the balancer.
 const STALLED_INTERVALS: u32 = 2;
@@ -20,7 +21,7 @@ const STALLED_INTERVALS: u32 = 2;
 const GROUPS_SHOWN: usize = 20;
 
 /// Returns the whole status. This looks at every log.
-pub(crate) fn status(parts: &Parts, now: Instant) -> BrokerStatus {
+pub(crate) fn status(parts: &Parts, now: Now) -> BrokerStatus {
     let config = parts.metadata.config();
     let quorum_voters = parts.metadata_log.quorum().into_iter().flat_map(|it| it.voters().nodes());
     let factor =
@@ -28,15 +29,17 @@ pub(crate) fn status(parts: &Parts, now: Instant) -> BrokerStatus {
 
     let all = [
         readiness(parts),
-        of_links(parts, now),
+        of_links(parts, now.mono),
         of_machine(parts),
         of_records(parts),
-        of_tasks(parts, now),
+        remote::status::problems(&parts.metadata, &parts.remote, now),
+        of_tasks(parts, now.mono),
     ];
     BrokerStatus {
         voters: parts.metadata.expected_voters().into_iter().flatten().map(|id| id.0).collect(),
         quorum_voters: quorum_voters.map(|id| id.0).collect(),
         offsets_factor: factor.and_then(|factor| usize::try_from(factor).ok()),
+        restore_point_age_ms: remote::status::restore_point_age_ms(&parts.metadata, now),
         problems: all.into_iter().flatten().chain(of_cluster(parts)).collect(),
     }
 }
@@ -128,11 +131,9 @@ fn of_records(parts: &Parts) -> Vec<Problem> {
 
 /// Returns the background tasks that make no progress.
 fn of_tasks(parts: &Parts, now: Instant) -> Vec<Problem> {
-    let Parts { metadata, controller, logs, shares, remote, .. } = parts;
+    let Parts { metadata, controller, logs, shares, .. } = parts;
     let mut problems = Vec::new();
 
-    let of_remote = remote.problems.all().into_iter().filter(|_| remote.is_in_use());
-    problems.extend(of_remote.map(|report| Problem::RemoteStorage { report }));
     problems.extend(scrubber::is_too_slow(metadata, logs).then_some(Problem::ScrubBehind));
 
     let failed = &logs.compactions.failed;

@@ -11,7 +11,7 @@ use crate::group::HISTORY;
 use crate::health::code::Code;
 use crate::health::problem::Problem;
 use crate::health::status::{BrokerStatus, STATUS};
-use crate::time::Instant;
+use crate::time::Now;
 
 pub use quipu_base::status::TRAFFIC;
 
@@ -119,7 +119,7 @@ const STATUS_DOC: &str =
 pub(crate) fn entries(
     parts: &Parts,
     history: &History,
-    now: Instant,
+    now: Now,
     names: &[String],
 ) -> Vec<ConfigEntry> {
     let status = own_status::status(parts, now);

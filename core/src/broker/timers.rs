@@ -383,7 +383,7 @@ impl Part for ClientMetrics {
 
 impl Part for Remote {
     fn next_deadline(&self, parts: &Parts) -> Option<Instant> {
-        self.next_due(&parts.metadata).filter(|_| parts.logs.is_ready())
+        self.next_due().filter(|_| parts.logs.is_ready())
     }
 
     fn wake(parts: &mut Parts, step: &mut StepContext) {

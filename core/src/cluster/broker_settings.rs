@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::registered_broker::Endpoint;
 use crate::config::BrokerConfig;
+use crate::config::remote::OF_THE_CLUSTER;
 use crate::config::topic_defaults::{self, Safer};
 
 /// What a broker's file, environment and flags say about the protection of data.
@@ -21,6 +22,9 @@ pub struct BrokerSettings {
     pub listeners: BTreeMap<String, String>,
     /// `quipu.remote.storage.url`.
     pub remote_storage: Option<String>,
+    /// Its upload interval and delete delay, as far as it sets them. One that it has set and removed has
+    /// no value.
+    pub copies: BTreeMap<String, Option<i64>>,
 }
 
 /// What an authorizer checks, from the least to the most.
@@ -50,12 +54,16 @@ impl BrokerSettings {
             (true, false) => AuthorizerMode::On,
         };
 
+        let as_number =
+            |name: &str| Some((name.to_owned(), Some(settings.get(name)?.trim().parse().ok()?)));
+
         BrokerSettings {
             defaults: topic_defaults::fixed(settings),
             inherits: false,
             authorizer,
             listeners: endpoints.iter().map(with_protocol).collect(),
             remote_storage: settings.get("quipu.remote.storage.url").map(str::to_owned),
+            copies: OF_THE_CLUSTER.into_iter().filter_map(as_number).collect(),
         }
     }
 
@@ -68,6 +76,9 @@ impl BrokerSettings {
             if let Some(value) = topic_defaults::built_in(name) {
                 self.defaults.entry(name.clone()).or_insert(value);
             }
+        }
+        for name in earlier.copies.keys().filter(|_| earlier.inherits) {
+            self.copies.entry(name.clone()).or_default();
         }
         self
     }

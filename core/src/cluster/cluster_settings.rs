@@ -15,9 +15,22 @@ pub struct ClusterSettings {
     groups: BTreeMap<BrokerSettings, BTreeSet<BrokerId>>,
     /// The defaults that brokers inherit, if any has ever set them. They outlast those brokers.
     defaults: BTreeMap<String, String>,
+    /// The upload interval and the delete delay that apply.
+    pub(super) copies: BTreeMap<String, i64>,
 }
 
 impl ClusterSettings {
+    /// Returns the settings of a restored cluster, whose only broker inherits these values.
+    pub(super) fn restored(
+        broker: BrokerId,
+        defaults: BTreeMap<String, String>,
+        copies: BTreeMap<String, i64>,
+    ) -> ClusterSettings {
+        let settings = BrokerSettings { inherits: true, ..BrokerSettings::default() };
+
+        ClusterSettings { groups: [(settings, [broker].into())].into(), defaults, copies }
+    }
+
     /// Replaces the settings of a broker, or removes them.
     pub(super) fn set(&mut self, broker: BrokerId, settings: Option<&BrokerSettings>) {
         self.groups.retain(|_, brokers| {
@@ -38,6 +51,7 @@ impl ClusterSettings {
             .iter()
             .map(|(name, value)| (name.clone(), self.common(name, value)))
             .collect();
+        self.agree_on_copies();
     }
 
     fn add(&mut self, broker: BrokerId, settings: &BrokerSettings) {

@@ -39,11 +39,12 @@ impl MetadataImage {
     ) -> (Settings, Vec<String>) {
         let mut settings = config.settings().clone();
         let ignored = settings.set_dynamic(&self.dynamic_configs(ConfigOwner::Cluster), own);
-        if config.is_alone() || self.safeguards.settings.is_empty() {
+        if self.safeguards.settings.is_empty() {
             return (settings, ignored);
         }
 
-        for def in self.defaults_in_use() {
+        // A dedicated controller reports none of its own, and checks the configs of topics with them.
+        for def in topic_defaults::all() {
             let adopted = self.adopted(config, &settings, def);
             if let Some(value) = adopted.filter(|it| Some(it) != settings.effective(def).as_ref()) {
                 settings.adopt(def, value);
@@ -70,7 +71,21 @@ impl MetadataImage {
         all.iter()
             .filter(|(_, values)| values.len() > 1)
             .map(|(name, values)| describe(name, values))
+            .chain(cluster.copy_differences())
             .collect()
+    }
+
+    /// Returns the defaults for topics that are in effect, as far as they are set.
+    pub(super) fn defaults_in_effect(&self) -> BTreeMap<String, String> {
+        let cluster = &self.safeguards.settings;
+        let in_effect = |def: &ConfigDef| {
+            let values = self.values(cluster, def);
+            let value = safest(def.name, &values).or_else(|| values.into_keys().next())?;
+
+            Some((def.name.to_owned(), value))
+        };
+
+        self.defaults_in_use().filter_map(in_effect).collect()
     }
 
     /// Checks that no retention or compaction would delete more records without these brokers.

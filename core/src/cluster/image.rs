@@ -13,7 +13,7 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::{PartitionChange, PartitionState};
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::registered_broker::{DirectoryId, Holder, Registration};
-use crate::cluster::remote::remote_log::RemoteCatalog;
+use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::safeguards::Safeguards;
 use crate::cluster::topic_names::shown_ambiguously;
 use crate::config::client_metrics::SubscriptionConfigs;
@@ -131,6 +131,8 @@ impl MetadataImage {
             MetadataRecord::VoterAllowed { broker } => self.voter_allowed(*broker),
             MetadataRecord::Balancer(record) => self.balancer.apply(record),
             MetadataRecord::Remote(record) => self.remote.apply(record),
+            MetadataRecord::RemoteStore { at, change } => self.remote.change_store(*at, change),
+            MetadataRecord::Regrown(topic) => self.safeguards.regrowth.reached(*topic),
             MetadataRecord::Security(record) => self.security.apply(record),
             MetadataRecord::LeaseGranted { .. } => {}
             MetadataRecord::LeaderEpochsRaised(epoch) => self.raise_leader_epochs(*epoch),

@@ -10,7 +10,8 @@ use crate::cluster::broker_settings::BrokerSettings;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::partition::PartitionChange;
 use crate::cluster::registered_broker::{DirectoryId, Endpoint, PeerAddress};
-use crate::cluster::remote::remote_log::RemoteRecord;
+use crate::cluster::remote::catalog::RemoteRecord;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use crate::security::state::SecurityRecord;
 use crate::time::Instant;
@@ -218,6 +219,16 @@ pub enum MetadataRecord {
     /// The leader that a comparison has just elected may lack committed records, which a replica
     /// outside of that comparison may have.
     LeaderDoubted(LogId),
+    /// The cluster's standing in its remote storage has changed.
+    RemoteStore {
+        /// The offset in the metadata log where the records of this decision begin.
+        at: Offset,
+        /// The change.
+        change: Box<StoreChange>,
+    },
+    /// A restored cluster has as many replicas of a topic as its original had, or without a topic as
+    /// many voters.
+    Regrown(Option<TopicId>),
 }
 
 impl From<BalancerRecord> for MetadataRecord {

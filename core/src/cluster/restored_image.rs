@@ -1,13 +1,19 @@
 //! The metadata with which a restored cluster begins: that of a single broker.
 
+use std::collections::BTreeMap;
+
+use crate::cluster::balancer::state::BalancerRecord;
+use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::producer_ids::lowest_id;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::cluster::topic_names::TRANSACTION_STATE;
+use crate::config::remote::{ACCESS_KEYS, UPLOAD_INTERVAL};
+use crate::config::{BrokerConfig, Settings};
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
-use crate::storage::remote::keys::Owner;
+use crate::storage::remote::keys::{ManifestId, Owner};
 use crate::time::Timestamp;
 
 /// How far leader epochs are raised: beyond any that the old cluster may have reached after its last
@@ -26,8 +32,50 @@ impl MetadataImage {
         self.topics().filter(|topic| topic.name != TRANSACTION_STATE)
     }
 
-    /// Returns the image of a new cluster with the topics, configs and users of this one.
-    pub(crate) fn restored(&self, broker: BrokerId, now: Timestamp) -> MetadataImage {
+    /// Returns whether it has the settings of its brokers, as from feature level 14 on.
+    pub(crate) fn has_settings(&self) -> bool {
+        !self.safeguards.settings.is_empty()
+    }
+
+    /// Returns the defaults for topics that a restored cluster inherits.
+    pub(crate) fn restored_defaults(&self) -> BTreeMap<String, String> {
+        self.defaults_in_effect()
+    }
+
+    /// Returns a config with the defaults for topics that were in effect.
+    pub(crate) fn restored_config(&self) -> BrokerConfig {
+        let mut settings = Settings::new();
+        for (name, value) in self.defaults_in_effect() {
+            // A value that this release refuses has no effect on a broker either.
+            let _ = settings.set(&name, &value);
+        }
+
+        settings.set_dynamic(&self.dynamic_configs(ConfigOwner::Cluster), &BTreeMap::new());
+        BrokerConfig::new(settings)
+    }
+
+    /// Appends the snapshot for a manifest to other bytes. It lacks the keys of the store, with which
+    /// any reader could write, and which would override those of a restored cluster.
+    pub(crate) fn encode_for_manifest(&self, before: Vec<u8>) -> Vec<u8> {
+        let is_key = |name: &String| ACCESS_KEYS.contains(&name.as_str());
+        if !self.broker_configs.values().any(|configs| configs.keys().any(is_key)) {
+            return self.encode_after(before);
+        }
+
+        let mut image = self.clone();
+        image.broker_configs.values_mut().for_each(|it| it.retain(|name, _| !is_key(name)));
+        image.encode_after(before)
+    }
+
+    /// Returns the image of a new cluster with the configs and users of this one, and with these of its
+    /// topics. `interval_ms` is the upload interval of the manifest, or 0.
+    pub(crate) fn restored(
+        &self,
+        topics: &[&Topic],
+        broker: BrokerId,
+        interval_ms: i64,
+        now: Timestamp,
+    ) -> MetadataImage {
         let mut image = MetadataImage {
             security: self.security.clone(),
             group_configs: self.group_configs.clone(),
@@ -44,14 +92,58 @@ impl MetadataImage {
 
         let for_all = self.broker_configs.get_key_value(&ConfigOwner::Cluster);
         image.broker_configs.extend(for_all.map(|(owner, configs)| (*owner, configs.clone())));
-        self.restored_topics().for_each(|topic| image.restore_topic(topic, broker));
+        topics.iter().for_each(|topic| image.restore_topic(topic, broker));
+
+        let mut copies = self.safeguards.settings.copies.clone();
+        copies.extend((interval_ms > 0).then(|| (UPLOAD_INTERVAL.to_owned(), interval_ms)));
+        image.safeguards.settings =
+            ClusterSettings::restored(broker, self.defaults_in_effect(), copies);
+
+        // The old brokers may have had a longer retention in their files.
+        if !self.has_settings() {
+            let name = "quipu.cleanup.paused".into();
+            let value = Some("true".into());
+            image.apply(&MetadataRecord::ConfigSet { of: ConfigOwner::Cluster, name, value });
+        }
+
+        let voters = self.voters.len().max(self.safeguards.regrowth.voters);
+        image.safeguards.regrowth.is_restored = true;
+        image.safeguards.regrowth.voters = if voters > 1 { voters } else { 0 };
+        if self.former_size() > 1 {
+            image.apply(&BalancerRecord::OnByDefault.into());
+        }
+
+        for topic in topics {
+            let factor = self.factor_of(topic);
+            image.safeguards.regrowth.factors.extend((factor > 1).then_some((topic.id, factor)));
+        }
         image
     }
 
-    /// Lets a restored image go on in the prefix of the old cluster, with these objects.
-    pub(crate) fn take_over(&mut self, owner: Owner, logs: Vec<(LogId, RemoteLog)>) {
-        self.remote.owner = Some(owner);
-        logs.into_iter().for_each(|(log, remote)| self.remote.insert(log, remote));
+    /// Returns the number of brokers that a restored cluster needs to be as safe as this one.
+    pub(crate) fn former_size(&self) -> usize {
+        let voters = self.voters.len().max(self.safeguards.regrowth.voters);
+
+        self.topics().map(|topic| self.factor_of(topic)).fold(voters.max(1), usize::max)
+    }
+
+    /// Lets a restored image go on in the prefix of the old cluster, with these objects of its manifest.
+    pub(crate) fn take_over(
+        &mut self,
+        old: &MetadataImage,
+        owner: Owner,
+        manifest: ManifestId,
+        logs: Vec<(LogId, RemoteLog)>,
+    ) {
+        self.remote = old.remote.taken_over(owner, manifest, logs);
+    }
+
+    /// Returns the replication factor that a topic has, or is still to get back.
+    fn factor_of(&self, topic: &Topic) -> usize {
+        let wanted = self.safeguards.regrowth.factors.get(&topic.id).copied();
+        let factors = topic.partitions.iter().map(|state| state.target_replicas().len());
+
+        factors.chain(wanted).max().unwrap_or(1)
     }
 
     fn restore_topic(&mut self, old: &Topic, broker: BrokerId) {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::partition::PartitionState;
+use crate::cluster::regrowth::Regrowth;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
 
 /// The most deleted topics that are remembered. The log of an older one is set aside.
@@ -24,6 +25,8 @@ pub struct Safeguards {
     pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
     /// The replicas that reassignments under way are adding, as far as they have been in sync.
     once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
+    /// What a restored cluster has yet to get back.
+    pub regrowth: Regrowth,
 }
 
 impl Safeguards {
@@ -34,6 +37,7 @@ impl Safeguards {
         self.deleted_topics.push_back(topic);
         self.doubted_leaders.retain(|log, _| log.topic != topic);
         self.once_in_sync.retain(|log, _| log.topic != topic);
+        self.regrowth.reached(Some(topic));
     }
 
     pub(super) fn partition_changed(&mut self, log: LogId, state: &PartitionState) {

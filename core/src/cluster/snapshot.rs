@@ -10,6 +10,9 @@ use crate::cluster::image::{Configs, MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
 use crate::cluster::records::ConfigOwner;
 use crate::cluster::registered_broker::Registration;
+use crate::cluster::remote::catalog::RemoteCatalog;
+use crate::cluster::remote::store_state::StoreState;
+use crate::cluster::safeguards::Safeguards;
 use crate::ids::{BrokerId, LeaderEpoch, TopicId};
 use crate::security::state::SecurityState;
 
@@ -70,8 +73,13 @@ impl MetadataImage {
         let balanced = (parts, &self.client_metrics, &self.balancer, &self.added_voters);
 
         let tiered = (balanced, &self.remote);
-        if self.level >= FeatureLevel::SAFEGUARDS {
-            return encode_large(&(tiered, &self.safeguards), start(GUARDED));
+
+        // A standalone broker stores no feature level.
+        if self.level >= FeatureLevel::SAFEGUARDS
+            || self.safeguards != Safeguards::default()
+            || self.remote.store != StoreState::default()
+        {
+            return encode_large(&(tiered, &self.safeguards, &self.remote.store), start(GUARDED));
         }
         if self.remote.owner.is_some() {
             return encode_large(&tiered, start(TIERED));
@@ -114,7 +122,10 @@ impl MetadataImage {
     pub fn decode(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
         let read = match bytes.split_first() {
             Some((&GUARDED, body)) => decode_balanced(body).and_then(|(image, rest)| {
-                let (remote, safeguards) = postcard::from_bytes(rest)?;
+                let (mut remote, safeguards, store): (RemoteCatalog, _, _) =
+                    postcard::from_bytes(rest)?;
+
+                remote.store = store;
                 Ok(MetadataImage { remote, safeguards, ..image })
             }),
             Some((&TIERED, body)) => decode_balanced(body).and_then(|(image, rest)| {
@@ -401,7 +412,7 @@ mod tests {
             .collect();
         assert_eq!(
             hex,
-            "011a040101106c6f672e726574656e74696f6e2e6d73022d3101000000011b12\
+            "011a040101106c6f672e726574656e74696f6e2e6d73022d310100000000011b12\
              011c0000000000000000000000000000000100"
         );
     }

@@ -2,6 +2,7 @@
 //! real or simulated, uses it.
 
 mod batch_check_queue;
+pub mod downloads;
 pub mod producer_queue;
 pub mod quota_charges;
 pub mod records;

@@ -67,6 +67,8 @@ struct Before {
 }
 
 const NONE: Timestamp = Timestamp(-1);
+/// How far a timestamp must be ahead of the clock to count as wrong, in milliseconds.
+const FUTURE_MS: i64 = 60_000;
 
 impl Segments {
     /// Returns the segments of a new log: one empty segment.
@@ -214,12 +216,33 @@ impl Segments {
     /// the active segment can expire. By size, a segment expires if the segments after it are still
     /// at least as large as the limit; with a limit of 0, all segments expire.
     pub fn expired(&self, keep: Retention, now: Timestamp, end: Offset) -> Option<Offset> {
+        self.expired_by(keep, now, end, Segment::newest)
+    }
+
+    /// Does the same for the local part of a tiered log. Its records stay in the remote storage, so a
+    /// timestamp in the future keeps no segment on the disk.
+    pub fn expired_locally(&self, keep: Retention, now: Timestamp, end: Offset) -> Option<Offset> {
+        let newest = |segment: &Segment| match segment.written_at {
+            _ if segment.newest().0 <= now.0.saturating_add(FUTURE_MS) => segment.newest(),
+            NONE => Timestamp(0),
+            written_at => written_at,
+        };
+
+        self.expired_by(keep, now, end, newest)
+    }
+
+    fn expired_by(
+        &self,
+        keep: Retention,
+        now: Timestamp,
+        end: Offset,
+        newest: impl Fn(&Segment) -> Timestamp,
+    ) -> Option<Offset> {
         let mut size = self.bytes();
         let mut start = None;
         for (i, segment) in self.segments.iter().enumerate() {
             let span = &segment.span;
-            let newest =
-                if span.max_timestamp.0 >= 0 { span.max_timestamp } else { segment.written_at };
+            let newest = newest(segment);
             let old =
                 keep.age_ms.is_some_and(|ms| newest != NONE && now.0.saturating_sub(newest.0) > ms);
             let large = keep.bytes.is_some_and(|limit| size - span.bytes >= limit);
@@ -310,6 +333,11 @@ impl Segments {
 }
 
 impl Segment {
+    /// Returns the time from which its age counts, or -1.
+    fn newest(&self) -> Timestamp {
+        if self.span.max_timestamp.0 >= 0 { self.span.max_timestamp } else { self.written_at }
+    }
+
     /// Returns an empty segment.
     fn at(base: Offset) -> Segment {
         let span = SegmentSpan { base, bytes: 0, first_timestamp: NONE, max_timestamp: NONE };

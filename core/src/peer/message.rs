@@ -13,6 +13,7 @@ use crate::cluster::heartbeats::{BrokerControlState, Heartbeat};
 use crate::cluster::log_comparison::{Condition, LogReport};
 use crate::cluster::registered_broker::DirectoryId;
 use crate::cluster::remote::changes::RemoteProposal;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::producer_state::ProducerTable;
 use crate::quorum::messages::{Body, Message, QuorumAnswer};
@@ -258,8 +259,8 @@ pub enum ToController {
     /// The broker proposes changes of remote logs that it leads. Without any, it asks only that the
     /// cluster draws its id for the store. Since version 14.
     Remote(Vec<RemoteProposal>),
-    /// The remote storage has a manifest with this number, which is ahead of the broker's metadata.
-    /// Since version 14.
+    /// The remote storage has a manifest with this number, which is ahead of the broker's metadata. Only
+    /// brokers of version 14 send it.
     ManifestAhead(Offset),
     /// The broker's settings. They precede its request to be registered. Since version 15.
     Settings(Incarnation, Box<BrokerSettings>),
@@ -267,6 +268,8 @@ pub enum ToController {
     Intact(Incarnation, Vec<(LogId, i32)>),
     /// What the next part of a report for the balancer lacks. Since version 15.
     Trouble(TroubleReport),
+    /// The broker proposes a change of the cluster's standing in its store. Since version 15.
+    Store(Box<StoreChange>),
 }
 
 /// The replicas of a broker that the balancer must heal, or cannot wait for.
@@ -400,7 +403,10 @@ impl PeerMessage {
             _ if self.forwarded_bytes() > LARGEST_FORWARDED_BEFORE => 15,
             PeerMessage::Recovery(_)
             | PeerMessage::ToController(
-                ToController::Settings(..) | ToController::Intact(..) | ToController::Trouble(_),
+                ToController::Settings(..)
+                | ToController::Intact(..)
+                | ToController::Trouble(_)
+                | ToController::Store(_),
             ) => 15,
             PeerMessage::AnswerWithProducers { .. }
             | PeerMessage::LinkedMarkers { .. }

@@ -6,16 +6,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::cluster::remote::remote_log::RemoteLog;
+use crate::config::TopicConfig;
 use crate::config::remote::{CLOCK_ERROR_MS, checked_since};
-use crate::config::{BrokerConfig, TopicConfig};
 use crate::ids::{LogId, Offset, ProducerId};
 use crate::record::commit_link::CommitLink;
 use crate::restore::error::RestoreError;
 use crate::restore::source::Source;
-use crate::storage::ops::Lookup;
+use crate::restore::until::TimeCut;
 use crate::storage::remote::object::{Commit, RemoteObject};
-use crate::storage::remote::read::RemoteLookup;
 use crate::storage::remote::store::{ObjectRange, RemoteError};
 use crate::time::Timestamp;
 
@@ -25,8 +27,11 @@ const INDEXES_AT_ONCE: usize = 32;
 /// A transaction: its producer with the epoch, and when it began and was decided.
 type TransactionId = ((ProducerId, i16), Timestamp, Timestamp);
 
+/// A commit marker: its partition, its offset, and its link.
+type FoundMarker = (LogId, Offset, CommitLink);
+
 /// The end of a restored log.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Cut {
     pub(super) end: Offset,
     /// No transaction that is open at the end has a record below this offset.
@@ -44,41 +49,50 @@ struct Tail {
 }
 
 /// Returns the end of each copied log, and the number of committed transactions that it leaves out.
+/// `named` is the catalog of the manifest, without the objects that came after it.
 pub(super) fn decide(
     source: &mut Source<'_>,
+    named: &RemoteCatalog,
     until: Option<Timestamp>,
 ) -> Result<(BTreeMap<LogId, Cut>, usize), RestoreError> {
-    let newest = until.map_or(source.head.written_at, |until| until.min(source.head.written_at));
-    let since = checked_since(newest, source.head.interval_ms);
+    let head = source.manifest.head;
+    let newest = until.map_or(head.written_at, |until| until.min(head.written_at));
+    let since = checked_since(newest, head.interval_ms);
 
-    let logs: Vec<LogId> = source.image.remote().logs().keys().copied().collect();
+    let logs: Vec<LogId> = source.manifest.image.remote().logs().keys().copied().collect();
     let mut tails = BTreeMap::new();
     for log in logs {
         tails.insert(log, read_tail(source, log, since, until)?);
     }
 
-    let left_out = cut_partial_transactions(&mut tails, since, &uncopied(source));
+    let left_out = cut_partial_transactions(&mut tails, since, &uncopied(source, named));
     Ok((tails.into_iter().map(|(log, tail)| (log, tail.cut)).collect(), left_out))
 }
 
-/// Returns whether a partition is not expected to have markers: it is deleted, or is not copied.
-fn uncopied<'a>(source: &'a Source<'_>) -> impl Fn(LogId) -> bool + 'a {
-    let defaults = BrokerConfig::default();
-    let topics = source.image.topics();
-    let copied =
-        topics.filter(|it| !TopicConfig::resolve(&defaults, &it.configs).tiering.is_copy_disabled);
-    let copied: BTreeSet<_> = copied.map(|topic| topic.id).collect();
+/// Returns whether a partition is not expected to have a transaction with these markers: it is deleted,
+/// or is not copied. An unknown topic may also be newer than the manifest, if the markers are.
+fn uncopied<'a>(
+    source: &'a Source<'_>,
+    named: &'a RemoteCatalog,
+) -> impl Fn(LogId, &[FoundMarker]) -> bool + 'a {
+    let is_named =
+        |(log, offset, _): &FoundMarker| named.log(*log).is_some_and(|it| *offset < it.end);
 
-    move |log| !copied.contains(&log.topic)
+    move |log, found| match source.manifest.image.topic_by_id(log.topic) {
+        Some(topic) => {
+            TopicConfig::resolve(&source.config, &topic.configs).tiering.is_copy_disabled
+        }
+        None => named.deletion_of(log.topic).is_some() || found.iter().any(is_named),
+    }
 }
 
 /// Returns the number of transactions that have lost a marker.
 fn cut_partial_transactions(
     tails: &mut BTreeMap<LogId, Tail>,
     since: Timestamp,
-    is_uncopied: &dyn Fn(LogId) -> bool,
+    is_uncopied: &dyn Fn(LogId, &[FoundMarker]) -> bool,
 ) -> usize {
-    let mut markers: BTreeMap<TransactionId, Vec<(LogId, Offset, CommitLink)>> = BTreeMap::new();
+    let mut markers: BTreeMap<TransactionId, Vec<FoundMarker>> = BTreeMap::new();
     for (log, tail) in tails.iter() {
         for commit in &tail.commits {
             if let Some((id, link)) = id_of(commit).zip(commit.link).filter(|(id, _)| id.1 >= since)
@@ -88,11 +102,12 @@ fn cut_partial_transactions(
         }
     }
 
-    let is_whole = |id: &TransactionId, found: &[(LogId, Offset, CommitLink)]| {
+    let is_whole = |id: &TransactionId, found: &[FoundMarker]| {
         let logs: BTreeSet<LogId> = found.iter().map(|(log, ..)| *log).collect();
         let mut missing = found.iter().map(|(.., link)| link.next).filter(|it| !logs.contains(it));
 
-        missing.all(|log| is_uncopied(log) || tails.get(&log).is_some_and(|it| it.may_have(id)))
+        missing
+            .all(|log| is_uncopied(log, found) || tails.get(&log).is_some_and(|it| it.may_have(id)))
     };
     let partial = markers.iter().filter(|(id, found)| !is_whole(id, found));
     let mut partial: Vec<TransactionId> = partial.map(|(id, _)| *id).collect();
@@ -141,36 +156,49 @@ fn read_tail(
     since: Timestamp,
     until: Option<Timestamp>,
 ) -> Result<Tail, RestoreError> {
-    let planned = source.image.remote().log(log).expect("a copied log");
-    let RemoteLog { start, end, .. } = *planned;
+    let RemoteLog { start, end, .. } = *source.log(log).expect("a copied log");
 
     loop {
+        let remote = source.log(log).expect("a copied log");
         let cut = Cut { end, settled_below: end };
-        let mut tail = Tail { start, cut, commits: Vec::new(), unknown_until: Timestamp(i64::MAX) };
-        let Some(remote) = source.log(log) else { return Ok(tail) };
+        let unknown_until = remote.deleted_until;
+        let mut tail = Tail { start, cut, commits: Vec::new(), unknown_until };
 
-        tail.unknown_until = remote.deleted_until;
         let segments = remote.segments.after(start).take_while(|segment| segment.id.base < end);
         let recent =
             segments.filter(|it| it.uploaded_at.0 >= since.0.saturating_sub(CLOCK_ERROR_MS));
         let objects: Vec<RemoteObject> = recent.map(|it| source.object(log, it)).collect();
+        tail.note_gaps(source, remote);
 
-        if tail.read(source, &objects, until)? {
+        if tail.read(source, &objects, until.map(TimeCut::new))? {
             return Ok(tail);
         }
     }
 }
 
 impl Tail {
+    /// A gap may have had the markers of all that was decided before the next upload.
+    fn note_gaps(&mut self, source: &Source<'_>, remote: &RemoteLog) {
+        let mut from = remote.start;
+
+        while let Some(gap) = remote.first_gap(from..remote.end) {
+            let next = remote.segments.after(gap.end).next();
+            let until = next.map_or(source.manifest.head.written_at, |next| next.uploaded_at);
+
+            self.unknown_until = self.unknown_until.max(until);
+            from = gap.end;
+        }
+    }
+
     /// Returns false if one of the objects has been replaced.
     fn read(
         &mut self,
         source: &mut Source<'_>,
         objects: &[RemoteObject],
-        until: Option<Timestamp>,
+        mut time_cut: Option<TimeCut>,
     ) -> Result<bool, RestoreError> {
         for some in objects.chunks(INDEXES_AT_ONCE) {
-            let request = |it: &RemoteObject| (it.key(), Some(it.segment.index_range()));
+            let request = |it: &RemoteObject| it.request(it.segment.index_range());
             let wanted: Vec<ObjectRange> = some.iter().map(request).collect();
 
             for (object, bytes) in some.iter().zip(source.store.get_all(&wanted)) {
@@ -178,19 +206,19 @@ impl Tail {
                     return Ok(true);
                 }
 
-                match bytes.and_then(|bytes| self.add(source, object, &bytes, until)) {
+                match bytes.and_then(|bytes| self.add(source, object, &bytes, &mut time_cut)) {
                     Ok(()) => {}
                     Err(RemoteError::Missing(_)) if source.is_replaced(object)? => {
                         return Ok(false);
                     }
                     // The download reports it.
-                    Err(RemoteError::Missing(_) | RemoteError::Damaged { .. }) => {
-                        self.skip(object, until)
-                    }
+                    Err(error) if error.is_of_object() => self.skip(object, time_cut.as_ref()),
                     Err(error) => return Err(error.into()),
                 }
             }
         }
+
+        self.end_at(time_cut.and_then(|it| it.undecided).unwrap_or(self.cut.end));
         Ok(true)
     }
 
@@ -199,7 +227,7 @@ impl Tail {
         source: &Source<'_>,
         object: &RemoteObject,
         index: &bytes::Bytes,
-        until: Option<Timestamp>,
+        time_cut: &mut Option<TimeCut>,
     ) -> Result<(), RemoteError> {
         let index = object.check_index(index)?;
         if index.has_transactions {
@@ -210,37 +238,18 @@ impl Tail {
         let last = self.commits.last().map(|commit| commit.offset);
         self.commits.extend(index.commits.iter().filter(|it| Some(it.offset) > last));
 
-        let mut end = self.cut.end;
-        if let Some(until) = until.filter(|until| has_later(object, *until)) {
-            let what = Lookup::AtOrAfter(Timestamp(until.0 + 1));
-            let found =
-                RemoteLookup { object: *object, what, from: self.start }.run(source.store)?;
-
-            if let Some((found, number)) =
-                found.and_then(|it| Some((it, index.block_after(it.offset)?)))
-            {
-                let batches = object.read_block(source.store, &index.blocks[number])?.batches;
-                let bases = batches.iter().map(|batch| batch.header().base_offset);
-                end = bases.take_while(|base| *base <= found.offset).last().unwrap_or(end);
-            }
-        }
-
-        self.end_at(end);
+        let search = |it: &mut TimeCut| it.search(source.store, object, &index, self.start);
+        let end = time_cut.as_mut().map(search).transpose()?.flatten();
+        self.end_at(end.unwrap_or(self.cut.end));
         Ok(())
     }
 
-    fn skip(&mut self, object: &RemoteObject, until: Option<Timestamp>) {
+    fn skip(&mut self, object: &RemoteObject, time_cut: Option<&TimeCut>) {
         self.unknown_until = self.unknown_until.max(object.segment.uploaded_at);
         self.cut.settled_below = self.cut.settled_below.min(object.segment.id.base);
 
-        if until.is_some_and(|until| has_later(object, until)) {
+        if time_cut.is_some_and(|it| it.may_end_in(object)) {
             self.end_at(object.segment.id.base);
         }
     }
-}
-
-/// Returns whether an object may have records that were written after a time. Producers choose the
-/// timestamps, so the time of the upload counts too.
-fn has_later(object: &RemoteObject, time: Timestamp) -> bool {
-    object.segment.uploaded_at > time && object.segment.max_timestamp > time
 }

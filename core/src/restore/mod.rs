@@ -1,100 +1,155 @@
 //! A restore: the data directory of a new single broker, from the objects of a cluster alone.
 //!
-//! It reads the newest manifest, decides where each log ends so that no transaction is there in part,
-//! and writes the logs and then the metadata. It reaches the store and the disk only through their
-//! traits.
+//! It reads a manifest, adds the objects that came after it, decides where each log ends so that no
+//! transaction is there in part, and writes the logs and then the metadata. It reaches the store and the
+//! disk only through their traits.
 
+mod adoption;
+mod choice;
 mod cuts;
 pub mod error;
+pub mod journal;
 mod log_copy;
+mod log_writer;
+mod lost_markers;
+mod options;
 pub mod report;
 mod source;
 pub mod target;
+mod until;
 
 use std::collections::BTreeMap;
 
-use crate::cluster::image::Topic;
+use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::remote::remote_log::{Purpose, RemoteLog};
 use crate::cluster::topic_names::CLUSTER_METADATA;
-use crate::config::remote::compaction_lag_ms;
-use crate::config::{BrokerConfig, TopicConfig};
-use crate::ids::{BrokerId, LogId, Offset};
+use crate::config::TopicConfig;
+use crate::config::remote::{compaction_lag_ms, late_after_ms};
+use crate::ids::{LogId, Offset};
+use crate::inventory::manifests::ReadManifest;
 use crate::quorum::ElectionState;
+use crate::restore::adoption::Adoption;
+use crate::restore::choice::Choice;
 use crate::restore::cuts::Cut;
 use crate::restore::error::RestoreError;
-use crate::restore::log_copy::LogCopy;
-use crate::restore::report::{RestoreReport, RestoredPartition};
+use crate::restore::journal::{Entry, Journal, Notes, Plan};
+use crate::restore::log_copy::{Ends, LogCopy, NO_OBJECT};
+use crate::restore::log_writer::LogWriter;
+use crate::restore::report::{LostRange, RestoreReport, RestoredPartition};
 use crate::restore::source::Source;
 use crate::restore::target::{FIRST_POSITION, Target};
-use crate::storage::ops::StoreOp;
-use crate::storage::remote::keys::Owner;
-use crate::storage::remote::owner;
-use crate::storage::remote::store::ObjectStore;
-use crate::time::Timestamp;
+use crate::storage::ops::{RecoveredLog, StoreOp};
+use crate::storage::remote::owner::{self, TakeOver};
+use crate::storage::remote::store::{ObjectStore, RemoteError};
 
-/// What an operator has asked for.
-#[derive(Clone, Copy, Debug)]
-pub struct RestoreOptions {
-    /// The id of the new broker.
-    pub broker: BrokerId,
-    /// The time after which records are left out.
-    pub until: Option<Timestamp>,
-    /// The number of the manifest, if it is not the newest.
-    pub manifest: Option<Offset>,
-    /// Whether the old cluster is fenced, and the new one goes on in its prefix.
-    pub takes_over: bool,
-    /// The time now.
-    pub now: Timestamp,
-}
+pub use crate::restore::options::RestoreOptions;
 
 /// A restore that knows what it will write.
 pub struct Restore<'a> {
     options: RestoreOptions,
     source: Source<'a>,
-    /// The new owner of the prefix, after a take-over.
-    successor: Option<Owner>,
     cuts: BTreeMap<LogId, Cut>,
     report: RestoreReport,
+    /// What an interrupted restore has left, if this one continues it.
+    begun: Option<Begun>,
+}
+
+#[derive(Default)]
+struct Begun {
+    notes: Notes,
+    logs: BTreeMap<LogId, RecoveredLog>,
 }
 
 impl<'a> Restore<'a> {
-    /// Reads the manifest and the indexes of the newest objects. A take-over fences the old cluster
-    /// here; nothing else writes to the store.
+    /// Reads the manifest, the listing and the indexes of the newest objects. A take-over fences the old
+    /// cluster here; nothing else writes to the store.
     ///
     /// # Errors
-    /// The prefix has no readable manifest, or the store has failed.
+    /// The prefix has nothing that fits the options, or the store has failed.
     pub fn plan(
         store: &'a dyn ObjectStore,
         options: RestoreOptions,
     ) -> Result<Restore<'a>, RestoreError> {
-        let mut source = Source::open(store, options.manifest)?;
-        let mut successor = None;
+        let mut owner = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
+        let mut choice = choice::choose(store, owner, &options)?;
 
         // The old cluster may delete objects of any manifest but the newest one before the fence.
         if options.takes_over {
-            successor = Some(owner::take_over(store, source.owner)?);
-            source = Source::open(store, options.manifest)?;
+            let request = TakeOver { token: options.token, is_forced: false };
+            owner = owner::take_over(store, owner, request)?;
+            choice = choice::choose(store, owner, &options)?;
         }
 
-        let (cuts, partial_transactions) = cuts::decide(&mut source, options.until)?;
-        let report = RestoreReport {
-            cluster_id: source.image.cluster_id().map(str::to_owned),
-            written_at: source.head.written_at,
-            interval_ms: source.head.interval_ms,
-            damaged_manifests: std::mem::take(&mut source.damaged_manifests),
-            partial_transactions,
-            ..RestoreReport::default()
+        let adopted = Adoption::run(store, owner, &choice, options.now)?;
+        if !choice.exists && adopted.unnamed_topics.is_empty() {
+            return Err(choice.damaged.pop().map_or(RestoreError::NoManifest, Into::into));
+        }
+        if let Some(name) = options.topics.iter().find(|name| adopted.image.topic(name).is_none()) {
+            return Err(RestoreError::NoSuchTopic(name.clone()));
+        }
+
+        let mut report = first_report(&choice, &options);
+        let ReadManifest { id, head, image: named } = choice.manifest;
+        let mut source = Source {
+            store,
+            owner,
+            config: adopted.image.restored_config(),
+            manifest: ReadManifest { id, head, image: adopted.image },
+            lacks: adopted.lacks,
+            is_newest: choice.is_newest,
+            later: None,
         };
-        Ok(Restore { options, source, successor, cuts, report })
+        let cuts;
+        (cuts, report.partial_transactions) =
+            cuts::decide(&mut source, named.remote(), options.until)?;
+
+        report.unreadable_later = adopted.unreadable;
+        report.unnamed_topics = adopted.unnamed_topics;
+        report.unnamed_topics.retain(|name| is_wanted(&options, name));
+        Ok(Restore { options, source, cuts, report, begun: None })
+    }
+
+    /// Goes on with an interrupted restore, whose directory has these logs.
+    ///
+    /// # Errors
+    /// The journal is of another store, or the store has failed.
+    pub fn resume(
+        store: &'a dyn ObjectStore,
+        journal: Journal,
+        found: Vec<RecoveredLog>,
+    ) -> Result<Restore<'a>, RestoreError> {
+        let Plan { options, owner, id, head, image, is_newest, lacks, cuts, report } = journal.plan;
+        let current = owner::current(store)?.ok_or(RestoreError::NoCluster)?;
+        if current.id != owner.id || options.takes_over && current != owner {
+            return Err(RestoreError::OtherStore);
+        }
+        if let Some(damage) = found.iter().find_map(|found| found.damage.clone()) {
+            return Err(RestoreError::Disk(damage));
+        }
+
+        let image =
+            MetadataImage::decode(&image).map_err(|why| RestoreError::Disk(why.to_string()))?;
+        let config = image.restored_config();
+        let manifest = ReadManifest { id, head, image };
+        let source = Source { store, owner, manifest, config, lacks, is_newest, later: None };
+
+        let logs = found.into_iter().map(|found| (found.log, found)).collect();
+        let begun = Some(Begun { notes: journal.notes, logs });
+        Ok(Restore { options, source, cuts, report, begun })
     }
 
     /// Returns about how many bytes will be downloaded.
     pub fn bytes(&self) -> u64 {
+        let image = &self.source.manifest.image;
         let of_log = |(log, cut): (&LogId, &Cut)| {
-            let remote = self.source.image.remote().log(*log)?;
-            let below = |offset| remote.segments.bytes_below(offset);
+            let topic = image.topic_by_id(log.topic)?;
+            let remote =
+                image.remote().log(*log).filter(|_| is_wanted(&self.options, &topic.name))?;
+            let written = self.begun.as_ref().and_then(|begun| begun.logs.get(log));
+            let from = self.local_start(remote, cut).max(written.map_or(Offset(0), |it| it.end));
 
-            Some(below(cut.end).saturating_sub(below(self.local_start(remote, cut))))
+            let below = |offset| remote.segments.bytes_below(offset);
+            Some(below(cut.end).saturating_sub(below(from)))
         };
 
         self.cuts.iter().filter_map(of_log).sum()
@@ -110,36 +165,54 @@ impl<'a> Restore<'a> {
         target: &mut dyn Target,
         progress: &mut dyn FnMut(u64),
     ) -> Result<RestoreReport, RestoreError> {
-        let old = self.source.image.clone();
-        let mut kept = Vec::new();
+        let is_resumed = self.begun.is_some();
+        if !is_resumed {
+            journal::note(target, &Entry::Plan(self.to_plan().into()))?;
+        }
 
-        for topic in old.restored_topics() {
+        let mut begun = self.begun.take().unwrap_or_default();
+        let old = self.source.manifest.image.clone();
+        let mut topics: Vec<&Topic> = old.restored_topics().collect();
+        topics.retain(|topic| is_wanted(&self.options, &topic.name));
+
+        let mut common_ends = Vec::new();
+        for topic in &topics {
             for partition in 0..topic.partitions.len() as i32 {
                 let log = LogId { topic: topic.id, partition };
-                let remote = old.remote().log(log);
-
-                let common_end = self.write_log(topic, log, remote, target, progress)?;
-                kept.extend(remote.map(|remote| (log, remote.restored_to(common_end))));
+                common_ends.push((log, self.write_log(topic, log, &mut begun, target, progress)?));
             }
         }
 
-        let mut image = old.restored(self.options.broker, self.options.now);
-        if let Some(owner) = self.successor {
-            image.take_over(owner, kept);
+        let RestoreOptions { broker, now, takes_over, .. } = self.options;
+        let mut image = old.restored(&topics, broker, self.source.manifest.head.interval_ms, now);
+        if takes_over {
+            let ReadManifest { id, image: old, .. } = &self.source.manifest;
+            let kept = |(log, end)| Some((log, old.remote().log(log)?.restored_to(end)));
+            let kept = common_ends.into_iter().filter_map(kept).collect();
+
+            image.take_over(old, self.source.owner, *id, kept);
         }
 
-        let log = LogId::METADATA;
-        let (at, epoch) = FIRST_POSITION;
-        let election = ElectionState { epoch, ..ElectionState::default() };
-        target.run(vec![
-            StoreOp::Election { state: election.encode().into() },
-            target::create(log, CLUSTER_METADATA, 4096),
-            StoreOp::Snapshot { log, at, epoch, bytes: image.encode().into() },
-            StoreOp::Restart { log, at, epoch: Some(epoch) },
-        ])?;
+        target.run(metadata_ops(&image, begun.logs.contains_key(&LogId::METADATA)))?;
+        target.run(Vec::from_iter(is_resumed.then_some(StoreOp::ForgetCrash)))?;
         target.run(vec![StoreOp::Checkpoint { clean: true }])?;
-
         Ok(self.report)
+    }
+
+    fn to_plan(&self) -> Plan {
+        let Source { owner, manifest, lacks, is_newest, .. } = &self.source;
+
+        Plan {
+            options: self.options.clone(),
+            owner: *owner,
+            id: manifest.id,
+            head: manifest.head,
+            image: manifest.image.encode(),
+            is_newest: *is_newest,
+            lacks: lacks.clone(),
+            cuts: self.cuts.clone(),
+            report: self.report.clone(),
+        }
     }
 
     /// Returns the offset up to which the old objects say the same as the restored log.
@@ -147,47 +220,65 @@ impl<'a> Restore<'a> {
         &mut self,
         topic: &Topic,
         log: LogId,
-        remote: Option<&RemoteLog>,
+        begun: &mut Begun,
         target: &mut dyn Target,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Offset, RestoreError> {
+        let config = TopicConfig::resolve(&self.source.config, &topic.configs);
         let mut restored = RestoredPartition::empty(&topic.name, log.partition);
-        let Some((remote, cut)) = remote.zip(self.cuts.get(&log)) else {
+        restored.is_uncopied = config.tiering.is_copy_disabled || self.report.interval_ms == 0;
+
+        let Some((remote, cut)) = self.source.log(log).cloned().zip(self.cuts.get(&log).copied())
+        else {
             self.report.partitions.push(restored);
             return Ok(Offset(0));
         };
 
-        let from = self.local_start(remote, cut);
-        let mut copy = LogCopy::new(topic, log, from..cut.end, self.options.now);
-        restored.lost = copy.download(&mut self.source, target, progress)?;
+        let from = self.local_start(&remote, &cut);
+        let writer = LogWriter::new(&topic.name, &config, log, from..cut.end, begun.logs.get(&log));
+        let lost = begun.notes.lost.remove(&log).unwrap_or_default();
+        let mut copy = LogCopy::new(&topic.name, writer, target, lost, self.options.now);
 
-        let end_of = |name: &str, partition| {
-            let topic = self.source.image.topic(name)?.id;
-            Some(self.cuts.get(&LogId { topic, partition }).map_or(Offset(0), |cut| cut.end))
-        };
-        let ending = copy.finish(target, end_of)?;
-
+        copy.download(&mut self.source, progress)?;
+        let (ending, lost) = copy.finish(self, begun.notes.endings.remove(&log))?;
         self.report.aborted_transactions += ending.aborted.len();
         self.report.lowered_offsets += ending.lowered_offsets;
 
         let start = if from > remote.start { remote.start } else { ending.start };
         restored.offsets = Some(start.min(cut.end)..cut.end);
         restored.left_out = (remote.end - cut.end).unsigned_abs();
-        restored.is_compacted_later = self.is_compacted_later(topic, remote, cut);
+        restored.lost = self.lost_below(log, from).into_iter().chain(lost).collect();
+        restored.is_compacted_later = config.compacts && self.is_uploaded_later(&remote, &cut);
         self.report.partitions.push(restored);
 
         Ok(ending.aborted.into_iter().fold(cut.end, Offset::min))
     }
 
+    /// Returns what the store lacks of the records that a take-over leaves there.
+    fn lost_below(&self, log: LogId, below: Offset) -> Vec<LostRange> {
+        let Some(remote) = self.source.log(log) else { return Vec::new() };
+        let lacks = self.source.lacks.get(&log).into_iter().flatten();
+        let lacks = lacks.filter_map(|lack| lack.remaining(remote));
+
+        let lost = lacks.filter(|lack| lack.offsets.end <= below).map(|lack| {
+            let segment =
+                lack.segment.and_then(|_| remote.segments.after(lack.offsets.start).next());
+            let why = match segment {
+                Some(segment) => RemoteError::Missing(self.source.object(log, segment).key()),
+                None => RemoteError::Unavailable(NO_OBJECT.into()),
+            };
+            LostRange { offsets: lack.offsets, why }
+        });
+        lost.collect()
+    }
+
     /// Returns whether records after the chosen time may have replaced earlier ones in the objects.
-    fn is_compacted_later(&self, topic: &Topic, remote: &RemoteLog, cut: &Cut) -> bool {
+    fn is_uploaded_later(&self, remote: &RemoteLog, cut: &Cut) -> bool {
         let Some(until) = self.options.until.filter(|_| cut.end < remote.end) else { return false };
-        let compacted_from =
-            until.0.saturating_add(compaction_lag_ms(self.source.head.interval_ms));
+        let compacted_from = until.0.saturating_add(compaction_lag_ms(self.report.interval_ms));
         let mut needed = remote.segments.after(remote.start).take_while(|it| it.id.base < cut.end);
 
-        TopicConfig::resolve(&BrokerConfig::default(), &topic.configs).compacts
-            && needed.any(|segment| segment.uploaded_at.0 > compacted_from)
+        needed.any(|segment| segment.uploaded_at.0 > compacted_from)
     }
 
     /// Returns the first offset to download. A take-over leaves the old records of a tiered partition
@@ -200,4 +291,53 @@ impl<'a> Restore<'a> {
             Purpose::Tier | Purpose::Copy => remote.start,
         }
     }
+}
+
+impl Ends for Restore<'_> {
+    fn of(&self, log: LogId) -> Option<Offset> {
+        self.source.manifest.image.topic_by_id(log.topic)?;
+        Some(self.cuts.get(&log).map_or(Offset(0), |cut| cut.end))
+    }
+
+    fn of_named(&self, topic: &str, partition: i32) -> Option<Offset> {
+        self.of(LogId { topic: self.source.manifest.image.topic(topic)?.id, partition })
+    }
+}
+
+fn is_wanted(options: &RestoreOptions, topic: &str) -> bool {
+    options.topics.is_empty() || options.topics.contains(topic)
+}
+
+/// Returns what the report says of the manifest.
+fn first_report(choice: &Choice, options: &RestoreOptions) -> RestoreReport {
+    let ReadManifest { head, image, .. } = &choice.manifest;
+    let last = choice.later.last().unwrap_or(&choice.manifest);
+    let wanted = options.until.unwrap_or(last.head.written_at).min(last.head.written_at);
+    let restore_point = last.image.restore_point(last.head).map(|point| point.min(wanted));
+    let late_ms = late_after_ms(head.interval_ms);
+
+    RestoreReport {
+        cluster_id: image.cluster_id().map(str::to_owned),
+        written_at: head.written_at,
+        interval_ms: head.interval_ms,
+        restore_point,
+        is_late: restore_point.is_some_and(|point| wanted.0.saturating_sub(point.0) > late_ms),
+        defaults: image.has_settings().then(|| image.restored_defaults()),
+        brokers: image.former_size(),
+        damaged_manifests: choice.damaged.clone(),
+        ..RestoreReport::default()
+    }
+}
+
+/// Returns the operations that store the metadata. An interrupted restore may have made its log.
+fn metadata_ops(image: &MetadataImage, has_log: bool) -> Vec<StoreOp> {
+    let log = LogId::METADATA;
+    let (at, epoch) = FIRST_POSITION;
+    let election = ElectionState { epoch, ..ElectionState::default() };
+
+    let mut ops = vec![StoreOp::Election { state: election.encode().into() }];
+    ops.extend((!has_log).then(|| target::create(log, CLUSTER_METADATA, 4096)));
+    ops.push(StoreOp::Snapshot { log, at, epoch, bytes: image.encode().into() });
+    ops.push(StoreOp::Restart { log, at, epoch: Some(epoch) });
+    ops
 }

@@ -1,22 +1,38 @@
 //! What a restore has brought back, and what it could not.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
 
 use crate::ids::Offset;
 use crate::storage::remote::store::RemoteError;
 use crate::time::Timestamp;
 
 /// The result of a restore.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreReport {
     /// The id of the old cluster. A single broker has stored none.
     pub cluster_id: Option<String>,
     /// When the manifest was written.
     pub written_at: Timestamp,
-    /// The old cluster's `quipu.remote.upload.interval.ms`.
+    /// The old cluster's `quipu.remote.upload.interval.ms`, or 0.
     pub interval_ms: i64,
+    /// The restore point: the time until which all records were copied, if the cluster made copies.
+    pub restore_point: Option<Timestamp>,
+    /// Whether the copies were late then.
+    pub is_late: bool,
+    /// The names that were made up for topics which no manifest knows.
+    pub unnamed_topics: Vec<String>,
+    /// The old brokers' defaults for topics, which the new ones inherit. `None` if the manifest does not
+    /// have them, so that cleanup is paused.
+    pub defaults: Option<BTreeMap<String, String>>,
+    /// The number of brokers that the old cluster's replicas and voters need.
+    pub brokers: usize,
     /// Why newer manifests could not be used.
     pub damaged_manifests: Vec<RemoteError>,
+    /// Why objects from after the manifest could not be used, although no other one has their records.
+    pub unreadable_later: Vec<RemoteError>,
     /// All partitions, by topic name and index.
     pub partitions: Vec<RestoredPartition>,
     /// The committed transactions that were left out, because a partition lacks them or an earlier
@@ -29,7 +45,7 @@ pub struct RestoreReport {
 }
 
 /// The result for one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredPartition {
     /// Its topic.
     pub topic: String,
@@ -43,10 +59,12 @@ pub struct RestoredPartition {
     pub is_compacted_later: bool,
     /// The offsets whose objects are missing or damaged.
     pub lost: Vec<LostRange>,
+    /// Whether the configs had the cluster copy none of its records, or only the older ones.
+    pub is_uncopied: bool,
 }
 
 /// Offsets without records in the restored log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostRange {
     /// The offsets.
     pub offsets: Range<Offset>,
@@ -58,6 +76,15 @@ impl RestoreReport {
     /// Returns whether every object that was needed could be read.
     pub fn is_intact(&self) -> bool {
         self.damaged_manifests.is_empty() && self.partitions.iter().all(|it| it.lost.is_empty())
+    }
+
+    /// Returns whether the restore has all that was asked for, but for the last upload interval.
+    pub fn is_complete(&self) -> bool {
+        self.is_intact()
+            && !self.is_late
+            && self.unnamed_topics.is_empty()
+            && self.unreadable_later.is_empty()
+            && self.partitions.iter().all(|it| !it.is_uncopied)
     }
 }
 
@@ -71,6 +98,7 @@ impl RestoredPartition {
             left_out: 0,
             is_compacted_later: false,
             lost: Vec::new(),
+            is_uncopied: false,
         }
     }
 }

@@ -16,6 +16,15 @@ pub trait Target {
     /// # Errors
     /// The disk is full or has failed.
     fn run(&mut self, ops: Vec<StoreOp>) -> Result<(), RestoreError>;
+
+    /// Appends bytes to the [journal](crate::restore::journal), durably. A target without one cannot be
+    /// continued.
+    ///
+    /// # Errors
+    /// The disk is full or has failed.
+    fn note(&mut self, _entry: &[u8]) -> Result<(), RestoreError> {
+        Ok(())
+    }
 }
 
 /// The target of a restore that only checks the objects.

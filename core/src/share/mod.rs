@@ -10,6 +10,7 @@
 //! stores it again before it delivers a record or confirms an acknowledgement. The members of a
 //! group are in `group/`.
 
+pub(crate) mod clamp;
 pub mod coordinator;
 pub mod dead_letters;
 pub(crate) mod in_flight;

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use quipu_core::config::remote::AccessKeys;
 use quipu_core::storage::remote::store::ObjectStore;
 
 /// An object store with threads of its own. A store that hangs must not take the threads that read
@@ -9,4 +10,7 @@ use quipu_core::storage::remote::store::ObjectStore;
 pub trait RemoteStorage: ObjectStore + Debug + Send + Sync + 'static {
     /// Runs work that may block on the store. The node bounds how much runs at once.
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
+
+    /// Uses the keys that an operator has set while the broker runs, if the store needs any.
+    fn set_keys(&self, _keys: Option<AccessKeys>) {}
 }

@@ -11,6 +11,7 @@ pub mod balancer;
 pub mod broker_activity;
 pub mod broker_reports;
 pub mod brokers;
+pub mod bucket;
 pub mod cluster_view;
 pub mod configs;
 pub mod connection;

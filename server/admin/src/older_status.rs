@@ -11,6 +11,7 @@ pub(crate) fn status_of(report: &BrokerReport) -> BrokerStatus {
         voters: report.voters.clone(),
         quorum_voters: report.quorum_voters.clone(),
         offsets_factor: report.offsets_factor,
+        restore_point_age_ms: None,
         problems: of_machine(report).into_iter().flatten().chain(of_lists(report)).collect(),
     })
 }

@@ -235,6 +235,13 @@ pub enum CommandError {
     )]
     UnsafeToStop { broker: i32, why: Hindrance },
     #[error(
+        "no broker reports that it has this command. It needs a current release of Quipu, and the ACLs \
+         DescribeConfigs, AlterConfigs and Alter on the cluster"
+    )]
+    NoBucketCommands,
+    #[error("the take-over has not ended, and the cluster keeps trying: {0}")]
+    NotTakenOver(String),
+    #[error(
         "broker {broker} stays in maintenance: it has {replicas} out of sync. Start it, or let it \
          catch up, and run this again"
     )]

@@ -2,6 +2,7 @@
 
 use quipu_base::health::finding::Finding;
 use quipu_base::health::verdict::{Health, describe_effects};
+use quipu_base::text::duration;
 use serde_json::{Value, json};
 
 /// Returns the lines for people: each problem with its effects, the notes, and the verdict.
@@ -14,6 +15,9 @@ pub(crate) fn text(health: &Health) -> Vec<String> {
     }
 
     lines.extend(health.service.filter(|_| !health.is_well()).map(|service| service.describe()));
+    lines.extend(
+        health.restore_point_age_ms.map(|ms| format!("the restore point is {} old", duration(ms))),
+    );
     lines.push(health.verdict.clone());
     lines
 }
@@ -35,6 +39,7 @@ pub(crate) fn json(health: &Health) -> Value {
         "can_write": health.service.is_some_and(|it| it.unwritable == 0),
         "unreadable_partitions": health.service.map(|it| it.unreadable),
         "unwritable_partitions": health.service.map(|it| it.unwritable),
+        "restore_point_age_ms": health.restore_point_age_ms,
         "problems": all(true),
         "notes": all(false),
         "text": health.verdict,

@@ -10,6 +10,7 @@ mod alter;
 mod arguments;
 mod audit;
 mod balance;
+mod bucket;
 mod cells;
 pub mod check_status;
 pub mod client_file;

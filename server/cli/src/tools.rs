@@ -6,6 +6,7 @@ use clap::Subcommand;
 
 use crate::acl::AclCommand;
 use crate::audit::AuditArgs;
+use crate::bucket::BucketCommand;
 use crate::cluster::ClusterCommand;
 use crate::consume::ConsumeArgs;
 use crate::doctor::DoctorArgs;
@@ -41,6 +42,9 @@ pub enum Tool {
     /// Show the cluster and its problems, and change its voters and replicas
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Take the remote storage over, or give up what that has left out
+    #[command(subcommand)]
+    Bucket(BucketCommand),
     /// Show, create and delete the users of SASL/SCRAM
     #[command(subcommand)]
     User(UserCommand),
@@ -67,6 +71,7 @@ impl Tool {
             Tool::Consume(args) => args.run().await?,
             Tool::Group(command) => command.run().await?,
             Tool::Txn(command) => command.run().await?,
+            Tool::Bucket(command) => command.run().await?,
             Tool::User(command) => command.run().await?,
             Tool::Acl(command) => command.run().await?,
             Tool::Quota(command) => command.run().await?,

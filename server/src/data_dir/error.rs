@@ -26,8 +26,8 @@ pub(crate) enum DataDirError {
     )]
     OfAnotherBroker { path: String, owner: String, node_id: i32 },
     #[error(
-        "`quipu restore` has not finished writing {path}; unless it still runs, empty the directory \
-         and run it again"
+        "`quipu restore` has not finished writing {path}; unless it still runs, run it again with the \
+         same flags, and it goes on"
     )]
     UnfinishedRestore { path: PathBuf },
     #[error("another directory has taken the place of {path}")]

@@ -1,6 +1,7 @@
 //! The file that marks a data directory while a restore writes it. A broker would take what an
-//! interrupted restore has left for a new or a damaged cluster.
+//! interrupted restore has left for a new or a damaged cluster. The file holds the restore's journal.
 
+use std::fs::File;
 use std::path::Path;
 use std::{fs, io};
 
@@ -18,9 +19,17 @@ pub(crate) fn check(directory: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// Marks a directory, before anything else is written to it.
-pub(crate) fn begin(directory: &Path) -> Result<(), DataDirError> {
-    change(directory, |marker| fs::write(marker, ""))
+/// Marks a directory, before anything else is written to it. Returns what the file has so far.
+pub(crate) fn begin(directory: &Path) -> Result<Vec<u8>, DataDirError> {
+    change(directory, |marker| open(marker).and_then(|_| fs::read(marker)))
+}
+
+/// Opens the file for further entries, after so many bytes.
+pub(crate) fn journal(directory: &Path, kept_bytes: usize) -> Result<File, DataDirError> {
+    change(directory, |marker| {
+        let file = open(marker)?;
+        file.set_len(kept_bytes as u64).map(|()| file)
+    })
 }
 
 /// Removes the mark, once everything else is durable.
@@ -28,9 +37,13 @@ pub(crate) fn end(directory: &Path) -> Result<(), DataDirError> {
     change(directory, |marker| fs::remove_file(marker))
 }
 
-fn change(directory: &Path, change: fn(&Path) -> io::Result<()>) -> Result<(), DataDirError> {
+fn open(marker: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).open(marker)
+}
+
+fn change<T>(directory: &Path, change: impl Fn(&Path) -> io::Result<T>) -> Result<T, DataDirError> {
     let path = directory.join(MARKER);
-    let sync = |()| sync_directory(directory).map_err(io::Error::other);
+    let sync = |result| sync_directory(directory).map(|()| result).map_err(io::Error::other);
 
     change(&path).and_then(sync).map_err(|cause| DataDirError::Denied {
         doing: "write",

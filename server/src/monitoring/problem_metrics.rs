@@ -23,4 +23,9 @@ pub(super) fn write(page: &mut Page, node: &Monitor, partitions: &[PartitionMetr
     };
     page.gauge("quipu_problems", "Findings of health in this node's status and metadata.")
         .each(Code::ALL.iter().filter(|code| !code.needs_a_tool()).map(series));
+
+    if let Some(age_ms) = health.restore_point_age_ms {
+        page.gauge("quipu_restore_point_age_seconds", "Time of which a restore may lack records.")
+            .one(age_ms as f64 / 1_000.0);
+    }
 }

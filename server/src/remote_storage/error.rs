@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::path::PathBuf;
 
 use object_store::client::HttpError;
 use quipu_core::storage::remote::store::RemoteError;
@@ -35,9 +36,14 @@ pub(crate) enum StoreError {
     #[error(
         "the remote storage has no credentials: set quipu.remote.s3.access.key.id and \
          quipu.remote.s3.secret.access.key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
+         quipu.remote.s3.credentials.file, or \
          quipu.remote.s3.instance.credentials=true for the role of this instance"
     )]
     NoCredentials,
+    #[error("set quipu.remote.s3.credentials.file or quipu.remote.s3.access.key.id, and not both")]
+    TwoCredentials,
+    #[error("quipu.remote.s3.credentials.file, {}, cannot be used: {why}", path.display())]
+    CredentialsFile { path: PathBuf, why: String },
     #[error("the authorities for the S3 server cannot be loaded: {}", of_ca_file(.0))]
     Authorities(#[from] SecurityError),
     #[error("the settings of the remote storage are wrong: {0}")]
@@ -58,6 +64,12 @@ pub(super) fn explain(key: &str, error: &object_store::Error) -> RemoteError {
     if code == Some("InvalidRange") || text.contains("Requested range was invalid") {
         return RemoteError::Damaged { key: key.to_owned(), why: "it is too short".into() };
     }
+    if code == Some("InvalidObjectState") {
+        return RemoteError::damaged(
+            key,
+            "it is in an archive class, and must be restored from there",
+        );
+    }
 
     let remedy = REMEDIES.iter().find(|(known, _)| code == Some(known));
     let said = match code {
@@ -71,6 +83,14 @@ pub(super) fn explain(key: &str, error: &object_store::Error) -> RemoteError {
         None if code.is_none() && is_unreachable(error) => format!("{said}; check {ENDPOINT}"),
         None => said,
     })
+}
+
+/// Returns whether a put may have been refused for its lack of a checksum. Servers word that differently.
+pub(super) fn asks_for_checksum(error: &object_store::Error) -> bool {
+    let text = error.to_string().to_lowercase();
+
+    text.contains("400 bad request")
+        && ["checksum", "md5", "object lock"].iter().any(|it| text.contains(it))
 }
 
 /// Returns the text of an XML element.

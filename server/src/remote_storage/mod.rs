@@ -1,5 +1,6 @@
 //! The remote storage of a broker or a restore: an S3 bucket or a directory, through `object_store`.
 
+mod credentials_file;
 mod directory;
 pub(crate) mod error;
 mod http_client;
@@ -8,6 +9,7 @@ mod s3;
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +21,16 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt, PutMode, PutPayload};
 use quipu_core::config::Settings;
-use quipu_core::config::remote::REMOTE_URL;
+use quipu_core::config::remote::{AccessKeys, REMOTE_URL};
 use quipu_core::storage::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 use quipu_disk::platform;
 use quipu_net::RemoteStorage;
 use tokio::runtime::Runtime;
 
 use self::directory::Listing;
-use self::error::{ENDPOINT, StoreError, explain};
+use self::error::{ENDPOINT, StoreError, asks_for_checksum, explain};
 use self::location::Location;
+use self::s3::S3Client;
 
 const TIMEOUT: &str = "quipu.remote.request.timeout.ms";
 /// A transfer may take as long as at this rate, besides the time limit of a request.
@@ -40,12 +43,18 @@ const NICENESS: i32 = 10;
 /// The objects under a URL.
 #[derive(Debug)]
 pub(crate) struct Bucket {
-    store: Arc<dyn object_store::ObjectStore>,
+    client: Client,
     location: Location,
     /// It is never dropped: a request that hangs must not keep the process from ending.
     runtime: &'static Runtime,
     timeout: Duration,
     usage: Use,
+}
+
+#[derive(Debug)]
+enum Client {
+    Directory(Arc<LocalFileSystem>),
+    S3(Box<S3Client>),
 }
 
 /// What a store is opened for.
@@ -60,6 +69,17 @@ pub(crate) enum Use {
     Restore,
 }
 
+impl Use {
+    /// Returns how often a request may exceed its time limit.
+    fn attempts(self) -> usize {
+        match self {
+            Use::Broker => 1,
+            Use::Probe => 2,
+            Use::Restore => 5,
+        }
+    }
+}
+
 impl Bucket {
     /// Returns the store that the settings name, if any. It sends no request.
     pub(crate) fn open(settings: &Settings, usage: Use) -> Result<Option<Bucket>, StoreError> {
@@ -68,11 +88,13 @@ impl Bucket {
         let timeout_ms = settings.get(TIMEOUT).and_then(|ms| ms.trim().parse().ok());
         let timeout = Duration::from_millis(timeout_ms.unwrap_or(30_000));
 
-        let store: Arc<dyn object_store::ObjectStore> = match &location {
-            Location::Directory { .. } => {
-                Arc::new(LocalFileSystem::new().with_fsync(true).with_automatic_cleanup(true))
+        let client = match &location {
+            Location::Directory { .. } => Client::Directory(
+                LocalFileSystem::new().with_fsync(true).with_automatic_cleanup(true).into(),
+            ),
+            Location::S3 { bucket, .. } => {
+                Client::S3(S3Client::open(settings, bucket, usage, timeout)?.into())
             }
-            Location::S3 { bucket, .. } => Arc::new(s3::open(settings, bucket, usage, timeout)?),
         };
 
         let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -82,43 +104,81 @@ impl Bucket {
         }
         let runtime = Box::leak(Box::new(builder.build().map_err(StoreError::Threads)?));
 
-        Ok(Some(Bucket { store, location, runtime, timeout, usage }))
+        Ok(Some(Bucket { client, location, runtime, timeout, usage }))
     }
 
     fn path(&self, key: &str) -> Path {
         self.location.prefix().parts().chain(Path::from(key).parts()).collect()
     }
 
-    /// Runs a request that transfers so many bytes, within its time limit.
+    fn store(&self) -> Arc<dyn object_store::ObjectStore> {
+        match &self.client {
+            Client::Directory(files) => files.clone(),
+            Client::S3(client) => client.current(),
+        }
+    }
+
+    /// Runs a request that transfers so many bytes. A restore repeats one that exceeds its time limit.
     async fn within<T>(
         &self,
         key: &str,
         bytes: u64,
-        request: impl Future<Output = object_store::Result<T>>,
+        request: impl AsyncFn() -> object_store::Result<T>,
     ) -> RemoteResult<T> {
         let limit = self.timeout + Duration::from_millis(bytes * 1000 / SLOWEST_BYTES_A_SECOND);
+        let name_key = |error| match error {
+            RemoteError::Unavailable(why) if self.usage == Use::Restore => {
+                RemoteError::Unavailable(format!("{key}: {why}"))
+            }
+            other => other,
+        };
 
-        match tokio::time::timeout(limit, request).await {
-            Ok(result) => result.map_err(|error| explain(key, &error)),
-            Err(_) => Err(RemoteError::Unavailable(format!(
-                "the store has not answered within {} s ({TIMEOUT})",
-                limit.as_secs()
-            ))),
+        for _ in 0..self.usage.attempts() {
+            if let Ok(result) = tokio::time::timeout(limit, request()).await {
+                return result.map_err(|error| name_key(explain(key, &error)));
+            }
         }
+
+        let why = format!("the store has not answered within {} s ({TIMEOUT})", limit.as_secs());
+        Err(name_key(RemoteError::Unavailable(why)))
     }
 
     async fn read(&self, key: &str, range: Option<Range<u64>>) -> RemoteResult<Bytes> {
         let path = self.path(key);
 
-        match range {
-            Some(range) => {
-                let bytes = range.end - range.start;
-                self.within(key, bytes, self.store.get_range(&path, range)).await
+        if let Some(range) = range {
+            let get = async || self.store().get_range(&path, range.clone()).await;
+            return self.within(key, range.end - range.start, get).await;
+        }
+
+        // Only the answer tells how long its body may take.
+        let found = self.within(key, 0, async || self.store().get(&path).await).await?;
+        let size = found.meta.size;
+        let first = Cell::new(Some(found));
+        let body = async || match first.take() {
+            Some(found) => found.bytes().await,
+            None => self.store().get(&path).await?.bytes().await,
+        };
+        self.within(key, size, body).await
+    }
+
+    async fn write(
+        &self,
+        key: &str,
+        payload: &PutPayload,
+        mode: PutMode,
+    ) -> object_store::Result<()> {
+        let path = self.path(key);
+        let put = async || {
+            self.store().put_opts(&path, payload.clone(), mode.clone().into()).await.map(drop)
+        };
+
+        match (put().await, &self.client) {
+            (Err(error), Client::S3(client)) if asks_for_checksum(&error) => {
+                client.send_checksums();
+                put().await
             }
-            None => {
-                let found = self.within(key, 0, self.store.get(&path)).await?;
-                self.within(key, found.meta.size, found.bytes()).await
-            }
+            (result, _) => result,
         }
     }
 
@@ -130,7 +190,7 @@ impl Bucket {
         sizes: &[usize],
     ) -> object_store::Result<Vec<Bytes>> {
         let options = GetOptions { range: Some(range.into()), ..GetOptions::default() };
-        let mut body = self.store.get_opts(&self.path(key), options).await?.into_stream();
+        let mut body = self.store().get_opts(&self.path(key), options).await?.into_stream();
         let mut chunk = Bytes::new();
         let mut pieces = Vec::new();
 
@@ -157,8 +217,8 @@ impl Bucket {
     ) -> object_store::Result<Vec<String>> {
         let directory = self.path(directory);
         let objects = match after {
-            Some(after) => self.store.list_with_offset(Some(&directory), &self.path(after)),
-            None => self.store.list(Some(&directory)),
+            Some(after) => self.store().list_with_offset(Some(&directory), &self.path(after)),
+            None => self.store().list(Some(&directory)),
         };
 
         let prefix = self.location.prefix().as_ref();
@@ -172,17 +232,16 @@ impl ObjectStore for Bucket {
     fn put(&self, key: &str, parts: &[Bytes]) -> RemoteResult<()> {
         let payload: PutPayload = parts.iter().cloned().collect();
         let bytes = payload.content_length() as u64;
+        let put = async || self.write(key, &payload, PutMode::Overwrite).await;
 
-        self.runtime.block_on(self.within(key, bytes, self.store.put(&self.path(key), payload)))?;
-        Ok(())
+        self.runtime.block_on(self.within(key, bytes, put))
     }
 
     fn put_if_absent(&self, key: &str, bytes: Bytes) -> RemoteResult<bool> {
-        let put = async {
-            match self.store.put_opts(&self.path(key), bytes.into(), PutMode::Create.into()).await {
-                Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-                result => result.map(|_| true),
-            }
+        let payload = PutPayload::from(bytes);
+        let put = async || match self.write(key, &payload, PutMode::Create).await {
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            result => result.map(|()| true),
         };
 
         self.runtime.block_on(self.within(key, 0, put))
@@ -202,11 +261,9 @@ impl ObjectStore for Bucket {
 
         // The stream of a file comes in chunks of a few KiB.
         let path = self.path(key);
-        let read = async {
-            match self.location {
-                Location::Directory { .. } => self.store.get_ranges(&path, &ranges).await,
-                Location::S3 { .. } => self.read_pieces(key, position..end, sizes).await,
-            }
+        let read = async || match self.location {
+            Location::Directory { .. } => self.store().get_ranges(&path, &ranges).await,
+            Location::S3 { .. } => self.read_pieces(key, position..end, sizes).await,
         };
         self.runtime.block_on(self.within(key, end - position, read))
     }
@@ -222,7 +279,7 @@ impl ObjectStore for Bucket {
                 Listing { root, tidies: self.usage == Use::Broker }.list(directory, after, most)
             }
             Location::S3 { .. } => {
-                let page = self.list_bucket(directory, after, most);
+                let page = async || self.list_bucket(directory, after, most).await;
 
                 match self.runtime.block_on(self.within(directory, 0, page)) {
                     Err(RemoteError::Missing(_)) => Err(RemoteError::Unavailable(format!(
@@ -237,7 +294,7 @@ impl ObjectStore for Bucket {
 
     fn delete(&self, keys: &[String]) -> RemoteResult<()> {
         let delete = async |key: &String| match self
-            .within(key, 0, self.store.delete(&self.path(key)))
+            .within(key, 0, async || self.store().delete(&self.path(key)).await)
             .await
         {
             Err(RemoteError::Missing(_)) => Ok(()),
@@ -252,5 +309,11 @@ impl ObjectStore for Bucket {
 impl RemoteStorage for Bucket {
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
         self.runtime.spawn_blocking(work);
+    }
+
+    fn set_keys(&self, keys: Option<AccessKeys>) {
+        if let Client::S3(client) = &self.client {
+            client.set_keys(keys);
+        }
     }
 }

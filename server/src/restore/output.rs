@@ -1,16 +1,18 @@
 //! What `quipu restore` prints: its progress, and its report.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{IsTerminal, stderr};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use quipu_admin::moment;
-use quipu_admin::text::{counted, size};
+use quipu_admin::text::{counted, duration, size};
 use quipu_cli::progress_line::ERASE;
 use quipu_cli::remote::put;
 use quipu_cli::table::printable;
 use quipu_core::restore::report::{RestoreReport, RestoredPartition};
+use quipu_core::time::Timestamp;
 
 /// The time between two updates on a terminal, and between two lines elsewhere.
 const ON_TERMINAL: Duration = Duration::from_millis(500);
@@ -78,6 +80,7 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
         moment::text(report.written_at)
     ));
     topics.for_each(print_topic);
+    print_restore_point(report);
 
     for (count, noun, what) in [
         (report.partial_transactions, "committed transaction", "left out, to keep each one whole"),
@@ -94,17 +97,73 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
         say(format_args!("LOST: the changes in a newer manifest: {damage}"));
     }
     for partition in &report.partitions {
-        for lost in &partition.lost {
+        for run in partition.lost.chunk_by(|one, next| one.offsets.end == next.offsets.start) {
             let RestoredPartition { topic, partition, .. } = partition;
-            let first = lost.offsets.start;
-            let last = lost.offsets.end.0 - 1;
+            let first = run[0].offsets.start;
+            let last = run[run.len() - 1].offsets.end.0 - 1;
+            let others = match run.len() - 1 {
+                0 => String::new(),
+                count => format!(", and {} after it", counted(count, "more place")),
+            };
 
-            say(format_args!("LOST: {topic}-{partition}, offsets {first} to {last}: {}", lost.why));
+            say(format_args!(
+                "LOST: {topic}-{partition}, offsets {first} to {last}: {}{others}",
+                run[0].why
+            ));
         }
     }
 }
 
+fn print_restore_point(report: &RestoreReport) {
+    match report.restore_point {
+        None => say(
+            "LACKING: the cluster had no quipu.remote.upload.interval.ms, so the store has only the \
+             older records of tiered topics",
+        ),
+        Some(Timestamp(..=0)) => say("LACKING: the first copies of the cluster were not complete"),
+        Some(point) => say(format_args!(
+            "restore point: {}, {} ago",
+            moment::text(point),
+            duration(moment::now().0.saturating_sub(point.0).max(0))
+        )),
+    }
+
+    if report.is_late && report.restore_point > Some(Timestamp(0)) {
+        say("LACKING: the copies were late, so the records after the restore point may be missing");
+    }
+}
+
 fn print_warnings(report: &RestoreReport) {
+    match &report.defaults {
+        Some(defaults) if defaults.is_empty() => {}
+        Some(defaults) => {
+            let pairs: Vec<String> =
+                defaults.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            say(format_args!(
+                "these defaults of the old brokers still apply: {}",
+                pairs.join(", ")
+            ));
+        }
+        None => say(
+            "warning: the manifest lacks the old brokers' settings, so retention and compaction are \
+             paused; `quipu cluster health` says how to go on",
+        ),
+    }
+
+    for why in &report.unreadable_later {
+        say(format_args!("LACKING: the newest records of some partitions: {why}"));
+    }
+    for name in &report.unnamed_topics {
+        say(format_args!("LACKING: no manifest has the name and the configs of the topic {name}"));
+    }
+
+    let uncopied = report.partitions.iter().filter(|it| it.is_uncopied && report.interval_ms > 0);
+    for topic in uncopied.map(|it| &it.topic).collect::<BTreeSet<_>>() {
+        say(format_args!(
+            "LACKING: {topic} has remote.log.copy.disable=true, so it was not copied"
+        ));
+    }
+
     for partition in report.partitions.iter().filter(|it| it.is_compacted_later) {
         say(format_args!(
             "warning: {}-{} was compacted after that time, and may lack the keys that changed later",

@@ -61,11 +61,16 @@ fn share_group_has_lag() {
 
 #[test]
 fn each_query_of_the_dashboard_has_series() {
+    let bucket = tempfile::tempdir().unwrap();
     let mut nodes = cluster::<1>();
+    nodes[0]
+        .set("QUIPU_REMOTE_STORAGE_URL", &format!("file://{}", bucket.path().display()))
+        .set("QUIPU_REMOTE_UPLOAD_INTERVAL_MS", "1000");
     start_all(&mut nodes);
+
     nodes[0].run("produce t", "x\n");
     nodes[0].run("consume t -g g --count 1", "");
-    let page = nodes[0].get("/metrics");
+    let page = nodes[0].wait_for("\nquipu_restore_point_age_seconds ", || nodes[0].get("/metrics"));
     for name in ["bytesin", "bytesout"] {
         assert!(page.contains(&format!("_{name}_total{{topic=\"t\"}} 69\n")), "{page}");
     }

@@ -73,7 +73,7 @@ fn restore_needs_a_cluster_and_an_empty_directory() {
 }
 
 #[test]
-fn interrupted_restore_is_neither_served_nor_continued() {
+fn interrupted_restore_is_not_served_and_goes_on() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
 
@@ -84,14 +84,16 @@ fn interrupted_restore_is_neither_served_nor_continued() {
     limited.args(["-c", script, env!("CARGO_BIN_EXE_quipu"), &url]).arg(&data);
     assert!(!limited.output().unwrap().status.success());
 
-    let again = restore(Path::new(FROZEN), &["--data-dir", data.to_str().unwrap()]);
-    let serve =
-        quipu().args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(&data).output();
+    let into = ["--data-dir", data.to_str().unwrap()];
+    let serve = quipu().args(["serve", "--listen", "127.0.0.1:0"]).args(into).output().unwrap();
+    let refusal = String::from_utf8(serve.stderr).unwrap();
+    assert!(refusal.contains("`quipu restore` has not finished writing"), "{refusal}");
 
-    for output in [again, serve.unwrap()] {
-        let refusal = String::from_utf8(output.stderr).unwrap();
-        assert!(refusal.contains("`quipu restore` has not finished writing"), "{refusal}");
-    }
+    let again = restore(Path::new(FROZEN), &into);
+    assert!(again.status.success(), "{again:?}");
+
+    let broker = Broker::start_in(directory, &[]);
+    assert_eq!(broker.said(&["consume", "copied", "-e", "--committed"]), "first\nthird\n");
 }
 
 #[test]

@@ -2,8 +2,10 @@
 //! claim breaks. It can be made smaller and run again.
 
 pub mod brokers;
+pub mod bucket;
 pub mod costs;
 pub mod draw;
+pub(crate) mod empty_history;
 pub mod fault;
 pub(crate) mod fault_texts;
 pub(crate) mod features;
@@ -18,7 +20,6 @@ use quipu_core::config::balancer::BALANCER;
 use quipu_core::storage::StoreOptions;
 use serde::{Deserialize, Serialize};
 
-use crate::bucket::BucketFaults;
 use crate::workload::Workload;
 use crate::workload::assigned_consumer::{AssignedConsumer, AssignedConsumerPlan};
 use crate::workload::balancer_operator::{BalancerOperator, BalancerOperatorPlan};
@@ -48,6 +49,7 @@ use crate::workload::transactional_processor::{
 };
 use crate::workload::wraparound_producer::{WraparoundProducer, WraparoundProducerPlan};
 use crate::world::network::Weather;
+pub use bucket::BucketPlan;
 use costs::{Costs, Expectations};
 use fault::FaultPlan;
 use limits::Limits;
@@ -96,7 +98,7 @@ pub struct Plan {
     /// Set if the plan is about a heavy load. The claims B1 to B7 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expectations: Option<Expectations>,
-    /// Set if the brokers have a remote storage. The claims T1 to T8 apply then.
+    /// Set if the brokers have a remote storage. The claims T1 to T13 apply then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketPlan>,
     /// Whether the run goes on as soon as the healed cluster has converged. Otherwise the cluster is
@@ -107,19 +109,6 @@ pub struct Plan {
     /// read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub salvages: bool,
-}
-
-/// The remote storage of a cluster.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct BucketPlan {
-    /// Its faults.
-    pub faults: BucketFaults,
-    /// The times at which a restore is rehearsed, in milliseconds of true time.
-    pub restores_at_ms: Vec<u64>,
-    /// Whether a [`fault::Fault::RollBack`] of a single broker leaves its partitions as they are. Only the
-    /// metadata goes back in time then, as in a cluster after `--recover-quorum`.
-    #[serde(default)]
-    pub keeps_partitions: bool,
 }
 
 fn is_none(number: &u64) -> bool {

@@ -214,7 +214,9 @@ impl Process {
                 let result = reader.look(log, what, below);
                 self.inputs.push_back(Input::Looked { lookup, result });
             }
-            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
+            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+                panic!("it has no remote storage")
+            }
             Effect::Clean(order) => {
                 let result = self.cleaner.run(order);
                 self.inputs.push_back(Input::Cleaned { result });
@@ -232,6 +234,7 @@ impl Process {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::AccessKeys(_)
             | Effect::LogLevels(_)
             | Effect::Send { .. }
             | Effect::Cluster(_)

@@ -1,6 +1,7 @@
 //! Shows the steps of brokers to the claims about the remote storage.
 
 use quipu_client::TopicPartition;
+use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Effect;
 use quipu_core::ids::LogId;
 use quipu_core::storage::ops::StoreOp;
@@ -25,6 +26,13 @@ impl Watch {
             let is_intact = |log| !self.partitions.replicas.is_damaged(log, scene.server);
             let is_claimed = |log| is_claimed(&self.models, &self.partitions, scene, log);
             catalog.told(scene, &self.models[scene.server], effect, is_intact, is_claimed);
+        }
+    }
+
+    /// Checks the deletions that the sweep of a broker has just asked for.
+    pub(crate) fn swept(&mut self, broker: &Broker) {
+        if let Some(catalog) = &mut self.catalog {
+            catalog.check_deletions(broker.image().remote());
         }
     }
 

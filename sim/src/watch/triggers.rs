@@ -30,10 +30,11 @@ pub(super) fn of_effect(
             Some(Trigger::IsrProposal)
         }
         Effect::Reply { response: Response::Produce(_), .. } => Some(Trigger::Acknowledgement),
-        Effect::Remote { order, .. } => {
-            matches!(order.work, RemoteWork::Upload(_) | RemoteWork::PutManifest(..))
-                .then_some(Trigger::Upload)
-        }
+        Effect::Remote { order, .. } => matches!(
+            order.work,
+            RemoteWork::Upload(_) | RemoteWork::UploadShared { .. } | RemoteWork::PutManifest(..)
+        )
+        .then_some(Trigger::Upload),
         _ => None,
     }
 }

@@ -1,6 +1,7 @@
 //! The events of a simulated world.
 
 use bytes::Bytes;
+use quipu_core::exchange::downloads::Download;
 use quipu_core::ids::LogRange;
 use quipu_core::ids::{ConnId, LaneId, LoadId, LogId, LookupId, Offset};
 use quipu_core::peer::message::Channel;
@@ -9,6 +10,7 @@ use quipu_core::storage::ops::Lookup;
 use quipu_core::storage::remote::orders::{RemoteOrder, RemoteOutcome};
 use quipu_core::storage::remote::read::RemoteLookup;
 use quipu_core::storage::remote::store::RemoteResult;
+use quipu_core::sweep::order::{SweepOrder, Swept};
 
 use super::address::{LinkId, Place, Way};
 use super::event_queue::Moment;
@@ -109,6 +111,8 @@ pub enum Event {
     Tide(usize),
     /// An operator rehearses a restore.
     Restore,
+    /// The deed with this index in the plan of the bucket is due.
+    Bucket(usize),
     /// The load ends, and all faults are healed.
     Heal,
     /// The world checks whether the cluster has settled.
@@ -141,6 +145,12 @@ pub enum RemoteEvent {
     Runs(LoadId, Box<RemoteOrder>),
     /// Its result reaches the broker.
     Ends(LoadId, Box<RemoteResult<RemoteOutcome>>),
+    /// A sweep reaches the bucket.
+    Sweeps(Box<SweepOrder>),
+    /// Its result reaches the broker.
+    Swept(Box<Swept>),
+    /// Blocks are downloaded in advance.
+    Downloads(Box<Download>),
     /// An object is searched by time.
     Searches(LookupId, Box<RemoteLookup>),
 }

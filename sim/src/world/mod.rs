@@ -4,6 +4,7 @@ pub(crate) mod address;
 mod armed_faults;
 mod balancing;
 mod broker_restarts;
+mod bucket_operator;
 pub mod client_process;
 pub mod clock;
 mod cluster_faults;
@@ -35,6 +36,7 @@ mod process;
 pub mod progress;
 mod quorum_convergence;
 mod replica_convergence;
+mod sequels;
 pub mod server;
 mod servers;
 mod settling;
@@ -50,14 +52,15 @@ use quipu_client::TopicPartition;
 
 use crate::history::{Fate, History, Trim};
 use crate::plan::brokers::BALANCED_FROM;
+use crate::plan::empty_history::history_of;
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::{Broken, Watch};
-use crate::workload::topic_plan::TopicPlan;
 use address::{LinkId, Place, Way};
 use armed_faults::ArmedFaults;
 use balancing::BalancerChecks;
+use bucket_operator::BucketOperator;
 use client_process::User;
 use clock::Clock;
 use decommissioned_brokers::Decommissioned;
@@ -116,6 +119,7 @@ pub struct World {
     load_checks: Option<LoadChecks>,
     /// The claims about the balancer, if the cluster has one.
     balancer: Option<BalancerChecks>,
+    bucket_operator: BucketOperator,
     quorum_convergence: QuorumConvergence,
     replica_convergence: ReplicaConvergence,
     phase: Phase,
@@ -192,6 +196,7 @@ impl World {
             progress: progress::Progress::default(),
             load_checks: None,
             balancer: BalancerChecks::of(&plan),
+            bucket_operator: BucketOperator::default(),
             quorum_convergence: QuorumConvergence::default(),
             replica_convergence: ReplicaConvergence::default(),
             phase: Phase::Load,
@@ -359,7 +364,11 @@ impl World {
             Event::Fault(_) | Event::Tide(_) => {}
             Event::Heal if self.phase == Phase::Load => self.heal(),
             Event::Heal => {}
-            Event::Restore => self.rehearse_restore(),
+            Event::Restore => {
+                bucket_operator::follow_advice(self);
+                self.rehearse_restore()
+            }
+            Event::Bucket(index) => bucket_operator::do_deed(self, index),
             Event::Look => self.look(),
         }
     }
@@ -523,28 +532,6 @@ impl World {
         self.begin_trials();
         self.queue.plan_in(LOOK, Event::Look);
     }
-}
-
-/// Creates the history of a run, with what is known from the plan.
-fn history_of(plan: &Plan) -> History {
-    let several = plan.servers.len() > 1;
-    let keeps =
-        |topic: &&TopicPlan| topic.configs.iter().all(|(name, _)| !name.starts_with("retention."));
-    let name = |topic: &TopicPlan| topic.name.clone();
-
-    History {
-        offsets_kept_us: offsets_kept(plan),
-        several,
-        keeps: plan.topics().filter(keeps).map(name).collect(),
-        missing_topics: plan.topics().map(name).collect(),
-        ..History::default()
-    }
-}
-
-/// Returns after how many microseconds of true time offsets of an empty group may expire at the
-/// earliest, by the fastest clock.
-fn offsets_kept(plan: &Plan) -> u64 {
-    plan.config("offsets.retention.minutes", 10_080) as u64 * 60_000_000 / 100 * 94
 }
 
 /// The former name of [`client_process`].

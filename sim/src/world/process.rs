@@ -1,6 +1,7 @@
 //! The contents of a broker's process: the state machine, its storage, its connections, and the
 //! operations in progress between them.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Backpressure, Client, Effect, Request};
 use quipu_core::cluster::features::FeatureLevel;
 use quipu_core::config::BrokerConfig;
+use quipu_core::exchange::downloads::DownloadCache;
 use quipu_core::exchange::producer_queue::ProducerQueue;
 use quipu_core::exchange::quota_charges::QuotaMeter;
 use quipu_core::exchange::replies::{OpenRequest, Replies};
@@ -39,6 +41,7 @@ pub(super) struct Process {
     /// The lanes of its directories that were online at the start.
     pub(super) lanes: BTreeMap<LaneId, Lane>,
     pub(super) reader: Readers<SimDisk>,
+    pub(super) downloads: RefCell<DownloadCache<()>>,
     pub(super) cleaner: Cleaners<SimDisk>,
     /// The order that the cleaner is carrying out.
     pub(super) cleaning: Option<CleanerOrder>,
@@ -114,6 +117,7 @@ impl Process {
         found: Recovered,
     ) -> Process {
         let addresses = config.voters.clone();
+        let downloads = DownloadCache::new(config.remote.read_memory_bytes).into();
         let layout = dirs.layout(config.is_alone());
         let LogDirParts { lanes, readers, cleaners } = dirs.into_parts(layout);
         let broker = Broker::new(config, seed, found).with_lanes(layout).supporting(supports);
@@ -133,6 +137,7 @@ impl Process {
             },
             broker,
             reader: readers,
+            downloads,
             cleaner: cleaners,
             cleaning: None,
             merged: None,

@@ -29,7 +29,7 @@ use super::address::{LinkId, Place};
 pub use super::address::{PORT, peer_address};
 use super::clock::Clock;
 use super::disk_speed::DiskSpeed;
-use super::event::{Event, Read, ServerEvent};
+use super::event::{Event, Read, RemoteEvent, ServerEvent};
 use super::event_queue::{EventQueue, Moment};
 use super::meter::Meter;
 use super::network::{Network, Packet};
@@ -449,12 +449,18 @@ impl Server {
             Effect::Look { lookup, log, what, below } => {
                 self.plan_read(around.queue, Read::Look(lookup, log, what, below));
             }
-            Effect::RemoteLook { lookup, search } => self.plan_search(around.queue, lookup, search),
-            Effect::Remote { job, order } => self.plan_order(around.queue, job, order),
+            Effect::RemoteLook { lookup, search } => {
+                self.plan_remote(around.queue, RemoteEvent::Searches(lookup, search))
+            }
+            Effect::Remote { job, order } => {
+                self.plan_remote(around.queue, RemoteEvent::Runs(job, order))
+            }
+            Effect::Sweep(order) => self.plan_remote(around.queue, RemoteEvent::Sweeps(order)),
             Effect::Clean(order) => self.plan_cleaning(around.queue, order),
             Effect::Rules(rules) => process.rules = rules,
             Effect::Quotas(quotas, window) => process.meter.set(quotas, window),
             Effect::ListenerStores(_)
+            | Effect::AccessKeys(_)
             | Effect::LogLevels(_)
             | Effect::OldestProtocol(_)
             | Effect::Voters(_) => {}

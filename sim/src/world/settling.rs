@@ -31,6 +31,7 @@ impl World {
         self.give_up_on_retired_replicas();
         self.bring_back_decommissioned_broker();
         self.help_quorum();
+        super::bucket_operator::follow_advice(self);
         self.elect_instead_of_offline_replicas();
         self.look_at_progress();
         if self.faults_last() {
@@ -68,6 +69,7 @@ impl World {
                     now,
                 );
                 self.watch.check_last_copies();
+                super::sequels::run(self);
                 self.rehearse_restore();
                 self.phase = Phase::Over;
             }
@@ -104,6 +106,7 @@ impl World {
             servers: &self.servers,
             history: &self.history,
             watch: &mut self.watch,
+            rehearsed: &mut self.bucket_operator.rehearsed,
         }
     }
 
@@ -176,7 +179,7 @@ impl World {
     }
 
     /// Describes what the cluster still waits for.
-    fn waiting(&self) -> Vec<String> {
+    pub(super) fn waiting(&self) -> Vec<String> {
         let of = |u: &User| {
             format!("user {} ({}) waits for {}", u.id, u.workload.kind(), u.workload.waits_for())
         };
@@ -210,7 +213,7 @@ impl World {
 
     /// Returns the clients that wait for something, or are to be started again. In the last phase,
     /// only the final reader counts.
-    fn restless(&self) -> impl Iterator<Item = &User> {
+    pub(super) fn restless(&self) -> impl Iterator<Item = &User> {
         let draining = self.phase == Phase::Drain;
         self.users
             .iter()
@@ -218,7 +221,7 @@ impl World {
     }
 
     /// Ends all clients, and starts the final reader.
-    fn drain(&mut self) {
+    pub(super) fn drain(&mut self) {
         // The cluster has to converge again after the power loss.
         self.quorum_convergence = QuorumConvergence::default();
         self.replica_convergence = ReplicaConvergence::default();

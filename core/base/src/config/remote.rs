@@ -6,7 +6,24 @@ use crate::time::Timestamp;
 
 /// The name of the config with the store's URL.
 pub const REMOTE_URL: &str = "quipu.remote.storage.url";
-const UPLOAD_INTERVAL: &str = "quipu.remote.upload.interval.ms";
+/// The name of the config that switches the copies on.
+pub const UPLOAD_INTERVAL: &str = "quipu.remote.upload.interval.ms";
+/// The name of the config that says how long deleted records stay in the store.
+pub const DELETE_DELAY: &str = "quipu.remote.delete.delay.ms";
+/// The configs that have one value for the whole cluster.
+pub const OF_THE_CLUSTER: [&str; 2] = [UPLOAD_INTERVAL, DELETE_DELAY];
+/// The configs with the access key and its secret.
+pub const ACCESS_KEYS: [&str; 2] =
+    ["quipu.remote.s3.access.key.id", "quipu.remote.s3.secret.access.key"];
+/// The config of all brokers that carries an operator's commands for the store. It is never stored.
+pub const COMMAND: &str = "quipu.remote.command";
+/// The command that makes the cluster the owner of its store.
+pub const TAKE_OVER: &str = "take-over";
+/// The command that lets sweeps delete what take-overs have left out.
+pub const GIVE_UP: &str = "give-up";
+
+/// The delete delay of a new store, in milliseconds.
+pub const DEFAULT_DELETE_DELAY_MS: i64 = 24 * 3_600_000;
 
 /// How far the clocks of brokers may differ for a restore, in milliseconds.
 pub const CLOCK_ERROR_MS: i64 = 15 * 60_000;
@@ -21,7 +38,9 @@ const AS_TOTAL: i64 = -2;
 pub struct RemoteConfig {
     /// Whether `quipu.remote.storage.url` is set.
     pub has_store: bool,
-    /// `quipu.remote.upload.interval.ms`, if it is set.
+    /// Whether any broker of the cluster sets it.
+    pub cluster_has_store: bool,
+    /// `quipu.remote.upload.interval.ms`, if it is set. A broker replaces it by the cluster's.
     pub upload_interval_ms: Option<i64>,
     /// `quipu.remote.object.bytes`.
     pub object_bytes: usize,
@@ -39,6 +58,15 @@ pub struct RemoteConfig {
     pub fetch_wait_ms: u64,
     /// `remote.list.offsets.request.timeout.ms`.
     pub lookup_timeout_ms: u64,
+}
+
+/// The access key of a store, and its secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AccessKeys {
+    /// `quipu.remote.s3.access.key.id`.
+    pub id: String,
+    /// `quipu.remote.s3.secret.access.key`.
+    pub secret: String,
 }
 
 /// A topic's configs.
@@ -72,12 +100,35 @@ pub fn checked_since(end: Timestamp, interval_ms: i64) -> Timestamp {
     Timestamp(end.0.saturating_sub(interval_ms.saturating_mul(3)).saturating_sub(TRANSACTIONS_MS))
 }
 
+/// Returns the age of the restore point from which copies count as late.
+pub fn late_after_ms(interval_ms: i64) -> i64 {
+    interval_ms.saturating_mul(2).saturating_add(10_000)
+}
+
+impl AccessKeys {
+    /// Returns the keys in the settings, if they have both.
+    pub fn of(settings: &Settings) -> Option<AccessKeys> {
+        let [id, secret] =
+            ACCESS_KEYS.map(|name| settings.optional(name).map(|it| it.trim().to_owned()));
+
+        Some(AccessKeys { id: id?, secret: secret? })
+    }
+}
+
+impl std::fmt::Debug for AccessKeys {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("AccessKeys").field("id", &self.id).finish_non_exhaustive()
+    }
+}
+
 impl RemoteConfig {
-    pub(super) fn new(settings: &Settings) -> RemoteConfig {
+    /// Reads the configs of one broker.
+    pub fn new(settings: &Settings) -> RemoteConfig {
         let has_interval = settings.optional(UPLOAD_INTERVAL).is_some();
 
         RemoteConfig {
             has_store: settings.optional(REMOTE_URL).is_some(),
+            cluster_has_store: settings.optional(REMOTE_URL).is_some(),
             upload_interval_ms: has_interval.then(|| settings.number(UPLOAD_INTERVAL)),
             object_bytes: settings.number("quipu.remote.object.bytes"),
             read_memory_bytes: settings.number("quipu.remote.read.memory.bytes"),
@@ -94,6 +145,17 @@ impl RemoteConfig {
     /// the last third of the interval is for the transfers.
     pub fn copy_period_ms(&self) -> Option<i64> {
         self.upload_interval_ms.map(|interval| interval / 3)
+    }
+
+    /// Returns how often manifests are stored, and small uploads are collected.
+    pub fn period_ms(&self) -> i64 {
+        self.copy_period_ms().unwrap_or(self.task_interval_ms)
+    }
+
+    /// Returns the size below which an upload shares its object with others. Without an interval, uploads
+    /// are whole segments, of which only unusually small ones do.
+    pub fn small_bytes(&self) -> usize {
+        self.object_bytes / if self.upload_interval_ms.is_some() { 32 } else { 128 }
     }
 
     /// Returns the time after which compaction keeps linked commit markers, so that a restore can tell

@@ -33,7 +33,7 @@ pub fn validate_tiering_change(
     let after = TopicConfig::resolve(broker, after).tiering;
 
     match (before.is_enabled, after.is_enabled) {
-        (false, true) if !broker.remote.has_store => Err(ConfigError::NoRemoteStorage),
+        (false, true) if !broker.remote.cluster_has_store => Err(ConfigError::NoRemoteStorage),
         (true, false) if !after.deletes_on_disable => Err(ConfigError::TieringDisabled),
         _ => Ok(()),
     }

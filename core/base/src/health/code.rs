@@ -123,6 +123,12 @@ codes! {
     /// The bucket fails, or lacks objects.
     RemoteStorage: "remote_storage", Warning,
         "Check the bucket and its credentials.";
+    /// The cluster does not write to its bucket, since another one may own it.
+    RemoteReadOnly: "remote_read_only", Warning,
+        "If no other cluster uses the bucket, run `quipu bucket take-over`.";
+    /// The copies in the bucket are older than the upload interval allows.
+    RestorePointOld: "restore_point_old", Warning,
+        "Check the bucket, the rate of uploads and open transactions.";
     /// The compaction of a log fails.
     CompactionStalled: "compaction_stalled", Warning,
         "Remove the cause that the log of the broker names, which mostly is a lack of space.";
@@ -156,6 +162,9 @@ codes! {
     /// Truncated or replaced records are set aside.
     RecordsSetAside: "records_set_aside", Note,
         "Remove them with `quipu log remove` once they are not needed.";
+    /// The bucket has objects that a take-over has left out.
+    RemoteLeftOut: "remote_left_out", Note,
+        "Restore what you need of them, and then run `quipu bucket give-up`.";
     /// Not all replicas are read within `quipu.scrub.interval.ms`.
     ScrubBehind: "scrub_behind", Note,
         "Raise quipu.scrub.bytes.per.second.";

@@ -75,6 +75,12 @@ pub enum Problem {
     LinkDown { brokers: [i32; 2] },
     /// It refuses ordinary users, because no controller has confirmed its ACLs for too long.
     AclsStale,
+    /// The cluster only reads its remote storage.
+    RemoteReadOnly { report: String },
+    /// The copies in the remote storage are late. Without an age, the first ones are not complete.
+    RestorePointOld { age_ms: Option<i64>, interval_ms: i64 },
+    /// The remote storage has objects that stay until an operator gives them up.
+    RemoteLeftOut { report: String },
 }
 
 impl Problem {
@@ -98,6 +104,9 @@ impl Problem {
             Problem::LogsSetAside { .. } => Code::LogsSetAside,
             Problem::RecordsSetAside { .. } => Code::RecordsSetAside,
             Problem::RemoteStorage { .. } => Code::RemoteStorage,
+            Problem::RemoteReadOnly { .. } => Code::RemoteReadOnly,
+            Problem::RestorePointOld { .. } => Code::RestorePointOld,
+            Problem::RemoteLeftOut { .. } => Code::RemoteLeftOut,
             Problem::ScrubBehind => Code::ScrubBehind,
             Problem::CompactionStalled { .. } => Code::CompactionStalled,
             Problem::DeadLettersBlocked { .. } => Code::DeadLettersBlocked,

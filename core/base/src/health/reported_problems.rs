@@ -1,9 +1,10 @@
 //! The findings for the problems that brokers report about themselves.
 
+use crate::health::code::Code;
 use crate::health::finding::{Finding, finding};
 use crate::health::observations::Observations;
 use crate::health::problem::Problem;
-use crate::text::named;
+use crate::text::{duration, named};
 
 /// The most paths that a finding names.
 const PATHS_SHOWN: usize = 3;
@@ -14,7 +15,10 @@ pub(super) fn of_reports(view: &Observations) -> Vec<Finding> {
 
     for (id, status) in &view.reports {
         for problem in &status.problems {
+            let is_repeated =
+                |it: &Finding| it.code == Code::RestorePointOld && it.code == problem.code();
             let (nodes, text) = match of_cluster(problem) {
+                _ if findings.iter().any(is_repeated) => continue,
                 Some((_, text)) if findings.iter().any(|it| it.text == text) => continue,
                 Some(found) => found,
                 None => {
@@ -66,6 +70,20 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
                  them, and their peer addresses"
             );
             (vec![*first, *second], text)
+        }
+        Problem::RemoteReadOnly { report } | Problem::RemoteLeftOut { report } => {
+            (Vec::new(), report.clone())
+        }
+        Problem::RestorePointOld { age_ms, interval_ms } => {
+            let lacks = age_ms.map_or("they have not been complete yet".to_owned(), |ms| {
+                format!("a restore may lack the last {}", duration(ms))
+            });
+            let text = format!(
+                "the copies in the remote storage are late: {lacks}, although \
+                 quipu.remote.upload.interval.ms is {interval_ms}. Check the store, \
+                 remote.log.manager.copy.max.bytes.per.second and `quipu txn list`"
+            );
+            (Vec::new(), text)
         }
         Problem::HealingBlocked { broker, report } => (vec![*broker], report.clone()),
         Problem::MoveStalled { replica, partitions } => {

@@ -27,6 +27,8 @@ pub struct BrokerStatus {
     pub quorum_voters: BTreeSet<i32>,
     /// `offsets.topic.replication.factor`, if somebody has set it.
     pub offsets_factor: Option<usize>,
+    /// The age of the cluster's restore point in milliseconds, if it makes copies and has one.
+    pub restore_point_age_ms: Option<i64>,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -82,7 +84,7 @@ mod tests {
 
     #[test]
     fn format_1_is_frozen() {
-        assert_eq!(status().encode(), ["AQICBAAAAgUGAQIAAAUJAQF0Bg=="]);
+        assert_eq!(status().encode(), ["AQICBAAAAAIFBgECAAAFCQEBdAY="]);
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub struct Health {
     pub verdict: String,
     /// Whether clients can read and write. `None` if no broker has told the partitions.
     pub service: Option<Service>,
+    /// The age of the restore point in milliseconds, if the cluster makes copies and has one.
+    pub restore_point_age_ms: Option<i64>,
     /// True if the user may not describe the cluster. A lack of problems says little then.
     pub is_denied: bool,
 }
@@ -46,7 +48,15 @@ impl Health {
             0 => format!("healthy: {seen}"),
             _ => format!("unhealthy: {}; {seen}", counted(problems, "problem")),
         };
-        Health { findings, verdict, service: Some(service), is_denied }
+        let ages = view.reports.values().filter_map(|status| status.restore_point_age_ms);
+
+        Health {
+            findings,
+            verdict,
+            service: Some(service),
+            restore_point_age_ms: ages.min(),
+            is_denied,
+        }
     }
 
     /// Returns the health of a cluster whose brokers cannot finish their start, for this reason.
@@ -55,6 +65,7 @@ impl Health {
             findings: vec![finding(Code::QuorumUnknown, Vec::new(), text)],
             verdict: "unhealthy: 1 problem; no broker serves clients".into(),
             service: None,
+            restore_point_age_ms: None,
             is_denied: false,
         }
     }

@@ -175,12 +175,7 @@ fn described(
             ConfigOwner::Broker(id) if id == metadata.me() => {
                 let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
                 let named = configuration_keys.as_deref().unwrap_or_default();
-                entries.extend(status_configs::entries(
-                    parts,
-                    step.history(),
-                    step.now.mono,
-                    named,
-                ));
+                entries.extend(status_configs::entries(parts, step.history(), step.now, named));
 
                 let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
                 (

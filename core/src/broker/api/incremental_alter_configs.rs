@@ -3,13 +3,17 @@
 use crate::broker::controller::balancer;
 use crate::broker::controller::config_changes::{AlterScope, Resource};
 use crate::broker::controller::state::ActiveController;
+use crate::broker::controller::store_commands;
 use crate::broker::controller::voter_upkeep;
 use crate::broker::controller::{config_changes, decide, replication_factor};
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
+use crate::cluster::balancer::command::COMMAND as BALANCER_COMMAND;
+use crate::cluster::records::MetadataRecord;
 use crate::config::AlterOp;
+use crate::config::remote::COMMAND as STORE_COMMAND;
 use crate::wire::ErrorCode;
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::BROKER;
@@ -22,15 +26,24 @@ pub(crate) fn handle(
     logs: &mut Logs,
     request: incremental::IncrementalAlterConfigsRequest,
 ) {
-    if let Some(command) = balancer::commands::command_in(&request) {
-        return command_balancer(
-            context,
+    let now = context.step.now.mono;
+    let commanded = match command_in(&request) {
+        Some((BALANCER_COMMAND, command)) => {
+            Some(balancer::commands::decide(metadata, controller, context.client, now, command))
+        }
+        Some((STORE_COMMAND, command)) => Some(store_commands::decide(
             metadata,
-            controller,
             logs,
+            context.client,
+            context.step.draw(),
             command,
-            request.validate_only,
-        );
+        )),
+        _ => None,
+    };
+    if let Some(decided) = commanded {
+        let decided =
+            decided.map(|records| if request.validate_only { Vec::new() } else { records });
+        return answer_command(context, metadata, controller, logs, decided);
     }
 
     let resources = request.resources.into_iter().map(|r| {
@@ -77,21 +90,24 @@ pub(crate) fn handle(
     replication_factor::extend_after_cordon(metadata, controller, logs, context.step, &records);
 }
 
-fn command_balancer(
+/// Returns the name and the value of the only config in a request, if that is for all brokers. A command
+/// has that form.
+fn command_in(request: &incremental::IncrementalAlterConfigsRequest) -> Option<(&str, &str)> {
+    let [resource] = &request.resources[..] else { return None };
+    let [config] = &resource.configs[..] else { return None };
+    let is_for_all = resource.resource_type == BROKER && resource.resource_name.is_empty();
+
+    Some((config.name.as_str(), config.value.as_deref().filter(|_| is_for_all)?))
+}
+
+fn answer_command(
     context: RequestContext,
     metadata: &mut Metadata,
     controller: &ActiveController,
     logs: &mut Logs,
-    command: &str,
-    validate_only: bool,
+    decided: Result<Vec<MetadataRecord>, ApiError>,
 ) {
-    let now = context.step.now.mono;
-    let decided = balancer::commands::decide(metadata, controller, context.client, now, command);
-    let (mut records, error_code, error_message) = voter_upkeep::split_result(decided);
-    if validate_only {
-        records.clear();
-    }
-
+    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
     let result = incremental::AlterConfigsResourceResponse {
         error_code,
         error_message,

@@ -2,8 +2,8 @@
 
 use crate::broker::controller::decide::decide;
 use crate::broker::controller::{
-    balancer, clock_checks, decide, feature_level, fence_requests, replication_factor,
-    security_changes, voter_upkeep,
+    activation, balancer, clock_checks, decide, feature_level, fence_requests, regrowth,
+    replication_factor, security_changes, voter_upkeep,
 };
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
@@ -49,6 +49,7 @@ pub(crate) fn heartbeat(
             decide::decide_some(&mut parts.metadata, &mut parts.logs, step, records);
 
             if joins {
+                regrowth::allow_voters(&mut parts.metadata, &mut parts.logs, step);
                 replication_factor::extend_internal_topics(
                     &mut parts.metadata,
                     &mut parts.controller,
@@ -119,6 +120,7 @@ pub(crate) fn reported(
         if is_news {
             voter_upkeep::compare_voter_lists(metadata, controller, step, from);
             feature_level::raise_feature_level(metadata, controller, logs, step);
+            activation::note_copy(metadata, controller, logs, step);
 
             security_changes::create_initial_users(metadata, logs, step);
         }

@@ -79,6 +79,7 @@ pub(crate) fn handle(
         ToController::Remote(proposals) => {
             remote_logs::decide_changes(metadata, logs, step, &proposals)
         }
+        ToController::Store(change) => remote_logs::decide_for_store(metadata, logs, step, *change),
         ToController::ManifestAhead(number) => {
             remote_logs::overtake_manifest(metadata, logs, step, number)
         }

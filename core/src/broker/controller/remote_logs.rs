@@ -1,4 +1,4 @@
-//! Deciding the changes of remote logs that leaders propose ([`crate::cluster::remote::changes`]).
+//! Deciding the changes of remote logs and of the store's state ([`crate::cluster::remote::changes`]).
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,9 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::step_context::StepContext;
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::remote::catalog::RemoteRecord;
 use crate::cluster::remote::changes::RemoteProposal;
-use crate::cluster::remote::remote_log::RemoteRecord;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::{LogId, Offset, TopicId};
 use crate::storage::remote::keys::Owner;
 
@@ -28,6 +29,11 @@ pub(crate) fn decide_changes(
     if metadata.draft().remote().owner.is_none() {
         let owner = Owner { id: TopicId(step.draw_bytes()), generation: 0 };
         records.push(MetadataRecord::Remote(RemoteRecord::Identified(owner)));
+
+        if metadata.draft_has_feature(FeatureLevel::SAFEGUARDS) {
+            let at = logs.partitions[&LogId::METADATA].log.end();
+            records.push(MetadataRecord::RemoteStore { at, change: StoreChange::New.into() });
+        }
     }
 
     // A second change of a partition is judged by the state after the first.
@@ -48,7 +54,32 @@ pub(crate) fn decide_changes(
     decide_some(metadata, logs, step, records);
 }
 
+/// Decides a change of the store's state, if the metadata allows it.
+pub(crate) fn decide_for_store(
+    metadata: &mut Metadata,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    change: StoreChange,
+) {
+    let records = Vec::from_iter(record_for_store(metadata, logs, change));
+    decide_some(metadata, logs, step, records);
+}
+
+/// Returns the record for such a change, which must be decided next.
+pub(crate) fn record_for_store(
+    metadata: &Metadata,
+    logs: &Logs,
+    change: StoreChange,
+) -> Option<MetadataRecord> {
+    let at = logs.partitions[&LogId::METADATA].log.end();
+    let is_allowed = metadata.draft_has_feature(FeatureLevel::SAFEGUARDS)
+        && metadata.draft().accepts_for_store(at, &change);
+
+    is_allowed.then(|| MetadataRecord::RemoteStore { at, change: change.into() })
+}
+
 /// Lets the numbers of manifests go on above one that a broker has found, unless that broker only lags.
+/// Only a broker from before feature level 14 asks for that.
 pub(crate) fn overtake_manifest(
     metadata: &mut Metadata,
     logs: &mut Logs,
@@ -58,7 +89,8 @@ pub(crate) fn overtake_manifest(
     let at = logs.partitions[&LogId::METADATA].log.end();
     let catalog = metadata.draft().remote();
 
-    if catalog.owner.is_some() && number > catalog.manifests.at(at) {
+    let is_older = !metadata.draft_has_feature(FeatureLevel::SAFEGUARDS);
+    if is_older && catalog.owner.is_some() && number > catalog.manifests.at(at) {
         let record = MetadataRecord::Remote(RemoteRecord::ManifestOvertaken { at, number });
         decide_some(metadata, logs, step, vec![record]);
     }

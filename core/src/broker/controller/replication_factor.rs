@@ -1,9 +1,9 @@
-//! The replication factor of automatically created topics, and more replicas for internal topics
-//! after the cluster has grown.
+//! The replication factor of automatically created topics, and more replicas for internal and
+//! restored topics after the cluster has grown.
 
 use std::collections::BTreeMap;
 
-use crate::broker::controller::decide::decide;
+use crate::broker::controller::decide::{decide, decide_some};
 use crate::broker::controller::state::ActiveController;
 use crate::broker::log_line::Subject;
 use crate::broker::metadata::cordon_checks;
@@ -136,9 +136,38 @@ pub(crate) fn extend_internal_topics(
         }
     }
 
+    extends_later |= extend_restored_topics(metadata, controller, logs, step);
     if let Some(active) = &mut controller.active {
         active.extends_later = extends_later;
     }
+}
+
+/// Gives restored topics their former replication factors. Returns whether some have to wait.
+fn extend_restored_topics(
+    metadata: &mut Metadata,
+    controller: &ActiveController,
+    logs: &mut Logs,
+    step: &mut StepContext,
+) -> bool {
+    let mut records = Vec::new();
+    let mut waits = false;
+
+    for (id, factor) in &metadata.draft().safeguards().regrowth.factors {
+        let Some(topic) = metadata.draft().topic_by_id(*id) else { continue };
+        if records.len() >= metadata.bounds().extensions_at_once {
+            waits = true;
+            break;
+        }
+
+        let (more, some_wait) = more_replicas(metadata, controller, &topic.name, *factor);
+        let is_reached = topic.partitions.iter().all(|it| it.target_replicas().len() >= *factor);
+        waits |= some_wait || !more.is_empty();
+        records.extend(more);
+        records.extend(is_reached.then_some(MetadataRecord::Regrown(Some(*id))));
+    }
+
+    decide_some(metadata, logs, step, records);
+    waits
 }
 
 /// Returns the changes that give a topic's partitions more replicas, and whether some have to

@@ -86,6 +86,18 @@ pub(super) fn admit(
     Ok(Some(MetadataRecord::SettingsReported(broker, Some(settings.into()))))
 }
 
+/// Returns the record for the settings of a standalone broker, if they have changed. They are stored only
+/// for manifests, and once they have been.
+pub(crate) fn of_standalone(metadata: &Metadata) -> Option<MetadataRecord> {
+    let cluster = &metadata.draft().safeguards().settings;
+    let earlier = cluster.of(metadata.me());
+    let own = BrokerSettings::new(metadata.config(), metadata.endpoints());
+    let own = earlier.into_iter().fold(own, BrokerSettings::after);
+
+    let is_news = Some(&own) != earlier && (own.remote_storage.is_some() || !cluster.is_empty());
+    is_news.then(|| MetadataRecord::SettingsReported(metadata.me(), Some(own.into())))
+}
+
 /// Follows a committed change of the cluster's defaults, such as a lower `min.insync.replicas`.
 pub(crate) fn defaults_changed(
     metadata: &mut Metadata,

@@ -46,6 +46,8 @@ pub(super) struct Active {
     pub(super) offered_settings: BTreeMap<BrokerId, (u64, BrokerSettings)>,
     /// True if internal topics may get more replicas once a reassignment has ended.
     pub(super) extends_later: bool,
+    /// Whether it was elected on a copy of its directory, before any other controller had registered it.
+    pub(super) began_on_copy: bool,
     /// The time until which new internal topics wait for voters that have not registered, if it has
     /// not passed.
     pub(super) awaits_voters_until: Option<Instant>,

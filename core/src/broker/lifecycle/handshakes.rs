@@ -16,7 +16,6 @@ use crate::broker::metadata::state::Metadata;
 use crate::broker::metadata_log::start_options;
 use crate::broker::metadata_log::state::MetadataLog;
 use crate::broker::partitions::lane::Completion;
-use crate::broker::partitions::logs::Logs;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
 use crate::cluster::registered_broker::DirectoryId;
@@ -146,14 +145,8 @@ pub(crate) fn runs_on_older_copy(
 }
 
 /// Handles another broker's handshake, or its answer to this broker's handshake.
-pub(crate) fn handshake_completed(
-    metadata: &mut Metadata,
-    metadata_log: &mut MetadataLog,
-    lifecycle: &mut Lifecycle,
-    logs: &Logs,
-    step: &mut StepContext,
-    by: PeerIdentity,
-) {
+pub(crate) fn handshake_completed(parts: &mut Parts, step: &mut StepContext, by: PeerIdentity) {
+    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
     let is_known = lifecycle.peers.newest.contains_key(&by.id);
     if !is_known && lifecycle.peers.newest.len() >= MAX_REMEMBERED {
         return;
@@ -166,6 +159,10 @@ pub(crate) fn handshake_completed(
     lifecycle.peers.newest.insert(broker, by);
     if matches!(logs.phase, Phase::Starting { .. } | Phase::Ready) {
         validate_handshake(metadata, metadata_log, lifecycle, step, broker);
+
+        if let Err(refusal) = start_options::check_single_restore(metadata, lifecycle) {
+            failure::refuse(parts, step, &refusal);
+        }
     }
 }
 

@@ -25,6 +25,14 @@ impl PeerIdentities {
         self.newest.values().filter(move |peer| peer.protocol >= protocol).map(|peer| peer.id)
     }
 
+    /// Returns a broker that has shaken hands, and belongs to this cluster.
+    pub(crate) fn first_of(&self, cluster: &str) -> Option<BrokerId> {
+        self.newest
+            .values()
+            .find(|peer| peer.cluster.as_deref() == Some(cluster))
+            .map(|peer| peer.id)
+    }
+
     /// Returns a broker that has shaken hands, and does not support this version of the protocol.
     pub(crate) fn first_below(&self, protocol: u16) -> Option<BrokerId> {
         self.newest.values().find(|peer| peer.protocol < protocol).map(|peer| peer.id)

@@ -1,12 +1,13 @@
 //! The registration of a standalone broker: a broker that was started without voters.
 //!
 //! Its metadata log names no voters and no feature level, so that it can become the first member
-//! of a cluster later, and so that the previous release can still open its data. One record,
+//! of a cluster later, and so that the previous release can still open its data,
+//! unless it has a remote storage. One record,
 //! `BrokerStarted`, takes the place of a registration and of the first heartbeat. From then on it
 //! is a registered, unfenced broker like any other.
 
 use crate::broker::controller::decide::decide;
-use crate::broker::controller::security_changes;
+use crate::broker::controller::{remote_logs, reported_settings, security_changes};
 use crate::broker::lifecycle::phase::Phase;
 use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::cordon_checks;
@@ -16,6 +17,7 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
 use crate::cluster::elect_leaders::elect_leaderless;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::cluster::view::ControllerView;
 use crate::replica::messages::Incarnation;
 
@@ -31,7 +33,12 @@ pub(crate) fn register(
     let incarnation = step.draw();
     lifecycle.run = Incarnation(incarnation);
 
+    if logs.reports.is_copy() {
+        remote_logs::decide_for_store(metadata, logs, step, StoreChange::Copied);
+    }
+
     let mut records = security_changes::initial_user_records(metadata, step);
+    records.extend(reported_settings::of_standalone(metadata));
     records.extend(cordon_checks::own_reports(metadata));
     records.push(MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation });
     decide(metadata, logs, step, records);

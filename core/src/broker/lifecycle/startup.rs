@@ -37,13 +37,6 @@ pub(crate) fn started(parts: &mut Parts, step: &mut StepContext) {
     let lowest = producer_ids::lowest_producer_id(&parts.metadata_log, step);
     parts.logs.forgotten.missed_history(parts.metadata.image().next_producer_id().max(lowest));
 
-    if parts.logs.reports.is_copy() && parts.metadata.config().remote.has_store {
-        step.warn(
-            "this copy of a data directory uses a remote storage. If its original cluster still \
-             runs, stop this one now: each would delete the objects of the other",
-        );
-    }
-
     log_placement::open_dirs(&parts.metadata, &mut parts.logs, step, &logs);
     parts.remote.begin(&parts.metadata, step.now.mono);
     open_partitions(parts, step, logs);

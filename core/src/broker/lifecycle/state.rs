@@ -64,7 +64,7 @@ pub(crate) struct Lifecycle {
     /// broker has none.
     pub(super) agreed: Option<Now>,
 
-    pub(super) peers: PeerIdentities,
+    pub(crate) peers: PeerIdentities,
     /// The brokers whose addresses refuse connections and that have sent nothing since.
     pub(super) absent: BTreeSet<BrokerId>,
     /// The last leader of the metadata quorum other than this broker, and when its last message

@@ -194,6 +194,7 @@ fn apply_committed(parts: &mut Parts, step: &mut StepContext, record: &MetadataR
     }
 
     apply_when_ready(parts, step, record);
+    parts.remote.applied(&parts.metadata, step.now.mono, record);
 }
 
 fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &MetadataRecord) {
@@ -220,9 +221,9 @@ fn apply_when_ready(parts: &mut Parts, step: &mut StepContext, record: &Metadata
         | MetadataRecord::ClientMetricsConfigured { .. } => {}
         MetadataRecord::CompactionWatermarkRaised { .. } | MetadataRecord::Balancer(_) => {}
         MetadataRecord::LeaderEpochsRaised(_) => settle_all_partitions(parts, step),
-        MetadataRecord::Remote(record) => {
-            parts.remote.applied(&parts.metadata, step.now.mono, record)
-        }
+        MetadataRecord::Remote(_)
+        | MetadataRecord::RemoteStore { .. }
+        | MetadataRecord::Regrown(_) => {}
         MetadataRecord::TopicCreated { id, name, replicas: r, .. } => {
             begin_topic(parts, step, *id, name, r.len())
         }
@@ -271,6 +272,7 @@ fn settings_changed(parts: &mut Parts, step: &mut StepContext) {
         metadata.count_reported_defaults();
     }
 
+    metadata.adopt_copy_settings();
     reported_settings::defaults_changed(metadata, controller, logs, step);
     if logs.is_ready() && metadata.effective_settings().0 != *metadata.config().settings() {
         configs::reconfigure(metadata, controller, logs, replication, step);

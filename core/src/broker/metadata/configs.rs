@@ -18,6 +18,7 @@ use crate::cluster::topic_names::is_internal;
 use crate::config::TopicConfig;
 use crate::config::group_protocols::ShareRules;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
+use crate::config::remote::{AccessKeys, RemoteConfig, UPLOAD_INTERVAL};
 use crate::config::{BrokerConfig, Settings, Source};
 use crate::ids::TopicId;
 use crate::log::roll_and_retention::Retention;
@@ -76,6 +77,24 @@ impl Metadata {
         let brokers = image.brokers().values().filter(|it| !it.endpoints.is_empty()).count();
 
         self.lacks_defaults = !self.config.is_alone() && reported < brokers;
+    }
+
+    /// Returns whether all brokers have reported their settings.
+    pub(crate) fn has_all_settings(&self) -> bool {
+        !self.lacks_defaults
+    }
+
+    /// Takes over the cluster's store and upload interval. Its own count too until all are reported.
+    pub(super) fn adopt_copy_settings(&mut self) {
+        let cluster = &self.images.image().safeguards().settings;
+        let own = RemoteConfig::new(self.config.settings());
+        let own_interval =
+            own.upload_interval_ms.filter(|_| self.lacks_defaults || cluster.is_empty());
+
+        let cluster_has_store = own.has_store || !cluster.store_urls().is_empty();
+        let interval = cluster.of_copies(UPLOAD_INTERVAL).or(own_interval);
+        let upload_interval_ms = interval.filter(|_| cluster_has_store);
+        self.config.remote = RemoteConfig { cluster_has_store, upload_interval_ms, ..own };
     }
 
     pub(crate) fn default_factor(&self) -> i16 {
@@ -179,8 +198,12 @@ pub(crate) fn reconfigure(
     metadata.left_out = left_out;
     metadata.count_reported_defaults();
     metadata.config = BrokerConfig::new(settings);
+    metadata.adopt_copy_settings();
     activation::reconfigure_active(metadata, controller);
     step.emit(Effect::ListenerStores(metadata.store_configs(metadata.image())));
+    if metadata.config.remote.has_store {
+        step.emit(Effect::AccessKeys(AccessKeys::of(metadata.config.settings())));
+    }
     metadata.default_topic_config = Arc::new(metadata.config().topic_defaults().clone());
 
     let image = metadata.image();

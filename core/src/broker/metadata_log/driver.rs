@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::controller::activation;
 use crate::broker::controller::decide::decide;
+use crate::broker::controller::{activation, remote_logs};
 use crate::broker::interface::Note;
 use crate::broker::lifecycle::failure;
 use crate::broker::lifecycle::standalone;
@@ -24,11 +24,13 @@ use crate::broker::replication::{follower_log, leader_updates};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::completion;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::log::Log;
 use crate::quorum::{Output, Quorum};
 use crate::record::Batch;
 use crate::storage::ops::StoreOp;
+use crate::storage::remote::owner::TakeOver;
 use crate::time::Instant;
 use crate::wire::ErrorCode;
 
@@ -129,9 +131,20 @@ fn lead_metadata(
     let cluster_id = lifecycle.identity().cluster_id.clone();
     let formed = forms.map(|voters| MetadataRecord::QuorumFormed { cluster_id, voters });
     let mut opening = Vec::from_iter(formed);
-    opening.extend(recovery_decision::records(metadata, metadata_log, lifecycle, step));
+    let recovered = recovery_decision::records(metadata, metadata_log, lifecycle, step);
+    let has_recovered = !recovered.is_empty();
+    opening.extend(recovered);
     opening.push(MetadataRecord::LeaderElected { leader: metadata.me(), epoch });
     decide(metadata, logs, step, opening);
+
+    // Lost metadata may name objects, and absent nodes may go on writing with it.
+    if has_recovered
+        && !logs.reports.is_copy()
+        && metadata.draft().remote().store.read_only.is_none()
+    {
+        let request = TakeOver { token: step.draw(), is_forced: false };
+        remote_logs::decide_for_store(metadata, logs, step, StoreChange::TakeOver(request));
+    }
     activation::become_active(metadata, controller, lifecycle, logs, step);
 
     leader_updates::propose_again(logs);

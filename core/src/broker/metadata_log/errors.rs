@@ -99,6 +99,11 @@ pub(crate) enum StartRefusal {
     )]
     OtherCluster { found: String, given: String },
     #[error(
+        "`quipu restore` has written this data directory, but broker {other} has its own metadata of the \
+         same cluster. Restore one broker only, and start the others with --join on empty directories"
+    )]
+    RestoredTwice { other: BrokerId },
+    #[error(
         "this broker has lost its metadata, and has not finished copying it. Start it with \
          --voters and without --recover-quorum, beside a broker that has the metadata"
     )]

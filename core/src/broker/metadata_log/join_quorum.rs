@@ -45,7 +45,12 @@ pub(crate) fn join(parts: &mut Parts, step: &mut StepContext) {
         }
     };
 
-    let Parts { metadata, metadata_log, lifecycle, logs, .. } = parts;
+    let Parts { metadata, metadata_log, lifecycle, logs, remote, .. } = parts;
+
+    let registered = metadata.draft().brokers().get(&metadata.me()).and_then(|it| it.directory);
+    let is_registered = registered == Some(lifecycle.identity().directory_id);
+    remote
+        .note_directory(logs.reports.is_copy(), is_registered.then_some(metadata_log.end_at_start));
 
     // A snapshot contains only committed metadata. The log reaches its end, or has restarted
     // there.
@@ -102,7 +107,8 @@ fn check_start(parts: &mut Parts, step: &mut StepContext) -> Result<(), StartRef
     }
 
     cluster_id::find_cluster(metadata, lifecycle, logs, step);
-    cluster_id::check_cluster_id(metadata, lifecycle)
+    cluster_id::check_cluster_id(metadata, lifecycle)?;
+    start_options::check_single_restore(metadata, lifecycle)
 }
 
 /// Returns whether no other broker can know more about the cluster than this one, or none has

@@ -60,6 +60,20 @@ pub(crate) fn check_voter_list(
     })
 }
 
+/// Checks that a restored directory is the first of its cluster. The logs of two restores look alike, so
+/// neither would be replaced by the other.
+pub(crate) fn check_single_restore(
+    metadata: &Metadata,
+    lifecycle: &Lifecycle,
+) -> Result<(), StartRefusal> {
+    let image = metadata.draft();
+    let is_first = image.safeguards().regrowth.is_restored && image.cluster_id().is_none();
+    let own = lifecycle.cluster_id().filter(|_| is_first);
+
+    own.and_then(|id| lifecycle.peers.first_of(id))
+        .map_or(Ok(()), |other| Err(StartRefusal::RestoredTwice { other }))
+}
+
 /// Handles the cluster id of another broker: if this broker does not know a cluster yet, it
 /// must not form a second one.
 pub(crate) fn check_cluster_of_peer(

@@ -35,10 +35,9 @@ impl Logs {
                 return false;
             }
 
-            let below = self.damaged.beyond_repair.get(log);
             partition.offline.is_some() && !self.truncations.is_ahead(*log)
                 || self.damaged.heard_in.contains_key(log)
-                || below.is_some_and(|(_, end)| partition.log.start() < *end)
+                || self.damaged.is_beyond_repair(&partition.log)
         };
 
         let damaged =

@@ -7,6 +7,7 @@ use crate::broker::partitions::replica_type::Replica;
 use crate::broker::step_context::StepContext;
 use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use crate::log::Log;
 use crate::time::Instant;
 
 /// The damaged logs on this broker.
@@ -51,6 +52,11 @@ impl DamagedLogs {
                 partition.topic, log.partition
             )));
         }
+    }
+
+    /// Returns whether a log has damage that no other replica can repair.
+    pub(crate) fn is_beyond_repair(&self, log: &Log) -> bool {
+        self.beyond_repair.get(&log.id()).is_some_and(|(_, end)| log.start() < *end)
     }
 
     /// Notes that this broker follows the partition in this epoch, so that the leader may learn

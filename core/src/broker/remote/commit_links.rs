@@ -45,10 +45,6 @@ fn copied_logs(metadata: &Metadata, partitions: &Partitions) -> Vec<LogId> {
     let logs = partitions.iter().flat_map(|(topic, indexes)| {
         indexes.iter().filter_map(move |index| metadata.log_of(topic, *index).ok())
     });
-    let is_copied = |log: &LogId| {
-        !metadata.topic_config(log.topic).tiering.is_copy_disabled
-            && purpose::wanted(metadata, *log).is_some()
-    };
 
-    logs.filter(is_copied).collect()
+    logs.filter(|log| purpose::is_copied(metadata, *log)).collect()
 }

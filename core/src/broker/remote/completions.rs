@@ -5,6 +5,7 @@ use crate::broker::partitions::logs::Logs;
 use crate::broker::remote::problems::Work;
 use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::LoadId;
 use crate::storage::remote::object::RemoteObject;
 use crate::storage::remote::orders::RemoteOutcome;
@@ -24,37 +25,37 @@ impl Remote {
         self.has_work = true;
 
         match (job, result) {
-            (Job::Upload(upload, began), Ok(RemoteOutcome::Uploaded(uploaded))) => {
-                self.upload_ended(metadata, step, &upload, began, Ok(uploaded))
+            (Job::Upload(job), Ok(RemoteOutcome::Uploaded(results))) => {
+                self.upload_ended(metadata, logs, step, &job, Ok(results))
             }
-            (Job::Upload(upload, began), Err(error)) => {
-                // If the cause is damage, the scrubber finds it too, and has it repaired.
-                if matches!(error, RemoteError::Local(_)) {
-                    logs.scrubber.check(step.now.mono, upload.log, upload.id.base..upload.below);
-                }
-
-                self.upload_ended(metadata, step, &upload, began, Err(error))
+            (Job::Upload(job), Err(error)) => {
+                self.upload_ended(metadata, logs, step, &job, Err(error))
             }
-            (Job::Survey(log, epoch), Ok(RemoteOutcome::Surveyed(finding))) => {
-                self.survey_ended(metadata, step, log, epoch, Ok(finding))
+            (Job::FindIntact(upload), Ok(RemoteOutcome::Intact(to))) => {
+                self.intact_found(metadata, &upload, Some(to))
             }
-            (Job::Survey(log, epoch), Err(error)) => {
-                self.survey_ended(metadata, step, log, epoch, Err(error))
+            (Job::FindIntact(upload), Err(_)) => self.intact_found(metadata, &upload, None),
+            (Job::Check(checks), Ok(RemoteOutcome::Checked(results))) => {
+                self.checks_ended(metadata, step, &checks, Ok(results))
             }
-            (Job::Manifest(id), Ok(_)) => {
-                self.problems.succeeded(step, Work::Manifests);
-                self.manifest_stored(metadata, id);
+            (Job::Check(checks), Err(error)) => {
+                self.checks_ended(metadata, step, &checks, Err(error))
             }
-            (Job::Manifest(_), Err(error)) => self.problems.failed(step, Work::Manifests, &error),
-            (Job::List, Ok(RemoteOutcome::Listed(keys))) => {
-                self.problems.succeeded(step, Work::Listing);
-                self.listed(metadata, step, Some(keys));
+            (Job::Look { generation, is_for_manifest }, Ok(RemoteOutcome::Looked(newest))) => {
+                self.looked(metadata, step, generation, is_for_manifest, newest)
             }
-            (Job::List, Err(error)) => {
-                self.problems.failed(step, Work::Listing, &error);
-                self.listed(metadata, step, None);
+            (Job::Look { .. }, Err(error)) => self.manifest_failed(step, Work::Looks, &error),
+            (Job::Manifest { stored, fences }, Ok(_)) => {
+                self.sweeps.is_fenced = fences;
+                self.report(metadata, step, StoreChange::Stored(stored));
             }
-            (Job::Delete, result) => self.deleted(step, result.err()),
+            (Job::Manifest { .. }, Err(error)) => {
+                self.manifest_failed(step, Work::Manifests, &error)
+            }
+            (Job::TakeOver(token), Ok(RemoteOutcome::TookOver(generation))) => {
+                self.report(metadata, step, StoreChange::TookOver { token, generation })
+            }
+            (Job::TakeOver(_), Err(error)) => self.manifest_failed(step, Work::TakeOver, &error),
             (job, outcome) => unreachable!("{job:?} has ended with {outcome:?}"),
         }
     }
@@ -94,17 +95,6 @@ impl Remote {
                 self.problems.set_lost(step, part, text);
             }
             Err(error) => self.problems.failed(step, Work::Downloads, &error),
-        }
-    }
-
-    /// The next sweep finds the objects again that are still there.
-    fn deleted(&mut self, step: &mut StepContext, error: Option<RemoteError>) {
-        self.counts.deletes += 1;
-        self.counts.delete_errors += u64::from(error.is_some());
-
-        match error {
-            None => self.problems.succeeded(step, Work::Deletions),
-            Some(error) => self.problems.failed(step, Work::Deletions, &error),
         }
     }
 }

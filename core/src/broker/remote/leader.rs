@@ -4,17 +4,19 @@ use crate::broker::log_line::Subject;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::replica_type::Replica;
 use crate::broker::parts::Parts;
-use crate::broker::remote::state::LedLog;
+use crate::broker::remote::claim::{self, has_store_state};
+use crate::broker::remote::copy_progress::Mark;
+use crate::broker::remote::state::{LedLog, Remote};
 use crate::broker::remote::upload_plan::{Source, local_retention};
 use crate::broker::remote::{purpose, repairs, retention};
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
-use crate::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
+use crate::cluster::remote::remote_log::{Purpose, RemoteChange};
 use crate::config::remote::checked_since;
 use crate::ids::{LogId, Offset};
 use crate::log::roll_and_retention::Retention;
 use crate::replica::Role;
-use crate::time::Timestamp;
+use crate::time::{Now, Timestamp};
 
 /// Does what is due for a partition: proposes changes, trims the local log, and queues an upload.
 pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
@@ -28,44 +30,47 @@ pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     let is_behind = replica.zip(current).is_some_and(|(it, all)| all.is_lacking_in(&it.log));
     remote.problems.set_behind(step, log, replica.filter(|_| is_behind));
     let Some(replica) = replica else {
+        remote.progress.forget(log);
         remote.led.remove(&log);
         return;
     };
 
     let now = step.now.wall;
-    let trusts_clock = lifecycle.clock_is_trusted(metadata, step.now);
-    let led = remote.led.entry(log).or_default();
+    let source = Source::of(metadata, logs, &replica.log);
+    let led = review(remote, metadata, replica, source.as_ref(), now);
+    let change = match source.filter(|it| Some(it.remote.purpose) == wanted) {
+        Some(source) => next_change(metadata, &source, led, now),
+        None => change_of_purpose(metadata, replica, wanted, now),
+    };
+
     let seen = metadata.position().0;
     let propose = |change| RemoteProposal { log, epoch: replica.epoch, seen, change };
-
-    if let Some(source) = Source::of(metadata, &replica.log) {
-        repairs::review(led, replica.epoch, &source);
-    }
-    if !remote.proposals.others.contains_key(&log)
-        && let Some(change) = next_change(metadata, replica, wanted, led, now)
-    {
+    if let Some(change) = change.filter(|_| !remote.proposals.others.contains_key(&log)) {
         remote.proposals.add(metadata, propose(change));
     }
-    let Some(current) = current else { return };
 
-    let start = due_start(metadata, replica, current, now, trusts_clock).max(led.delete_to);
+    let Some((source, led)) = source.zip(remote.led.get_mut(&log)) else { return };
+    let trusts_clock = lifecycle.clock_is_trusted(metadata, step.now);
+    let start = due_start(metadata, &source, now, trusts_clock).max(led.delete_to);
     if !is_behind && !remote.proposals.starts.contains_key(&log) {
         remote.proposals.add(metadata, propose(RemoteChange::RaiseStart(start, now)));
     }
-    if !std::mem::replace(&mut led.is_queued, true) {
+
+    remote.problems.set_lacking(step, replica, repairs::describe(&source, led));
+    if source.is_unknown_to_store(metadata) {
+        remote.uploads.unknown.insert(log);
+    } else if !std::mem::replace(&mut led.is_queued, true) {
         remote.uploads.queue.push_back(log);
     }
 
-    if current.purpose == Purpose::Tier {
-        // Until the survey, the disk may have the only copy of records that the metadata calls uploaded.
-        let wanted = wanted.filter(|_| is_behind || led.is_sound(replica.epoch));
+    if source.remote.purpose == Purpose::Tier {
         let keep = local_limits(metadata, log, wanted, trusts_clock);
-        let to = retention::local_start(current, &replica.log, keep, now);
+        let to = local_start(remote, metadata, &source, keep, step.now);
 
         if to > replica.log.start() {
             step.info(Subject::replica(replica).line(format!(
                 "{}-{}: the local log now starts at offset {to}, and the partition at {}",
-                replica.topic, log.partition, current.start
+                replica.topic, log.partition, source.remote.start
             )));
             logs.trim(step, log, to);
         }
@@ -75,27 +80,69 @@ pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
     }
 }
 
-/// Returns the change that gives a remote log its purpose, or that begins to rewrite it.
+/// Brings the state of a partition that is led here up to date, and returns it.
+fn review<'a>(
+    remote: &'a mut Remote,
+    metadata: &Metadata,
+    replica: &Replica,
+    source: Option<&Source<'_>>,
+    now: Timestamp,
+) -> &'a LedLog {
+    let local = &replica.log;
+    let led = remote.led.entry(local.id()).or_default();
+
+    if led.epoch.replace(replica.epoch) != Some(replica.epoch) {
+        let until = metadata.image().remote().store.restore_point().unwrap_or_default();
+        let mark = Mark { end: local.high_watermark(), at: now };
+
+        remote.progress.fell_behind(local.id(), until, mark);
+        led.is_compacted_ahead = source.is_some_and(|it| local.compacted_to() > it.remote.end);
+    }
+
+    let copied_to = source.map_or(local.start(), |it| it.remote.end);
+    match purpose::is_copied(metadata, local.id()) {
+        true => remote.progress.copied(local.id(), copied_to),
+        false => remote.progress.forget(local.id()),
+    }
+
+    let has_begun_anew = |it: &Source<'_>| it.remote.rewritten_to == Some(it.remote.start);
+    if source.is_none_or(|it| has_begun_anew(it) || it.remote.segments.is_empty()) {
+        led.rewritten_for = local.compacted_to();
+        led.is_compacted_ahead = false;
+    }
+    led.is_compacted_ahead &= source.is_some_and(Source::is_compacted_copy);
+    led
+}
+
+/// Returns the change that notes a gap of a tier, or that begins to rewrite a copy.
 fn next_change(
+    metadata: &Metadata,
+    source: &Source<'_>,
+    led: &LedLog,
+    now: Timestamp,
+) -> Option<RemoteChange> {
+    if source.remote.leaves_gap_to(source.local) && has_store_state(metadata) {
+        return Some(RemoteChange::Skip { to: source.local.start(), is_forgotten: true });
+    }
+
+    let interval_ms = source.store.upload_interval_ms.unwrap_or(0);
+    let expired = Timestamp(now.0.saturating_sub(source.config.delete_retention_ms));
+    let deleted_until = expired.min(checked_since(now, interval_ms));
+
+    let is_due =
+        source.needs_rewrite(led.rewritten_for, now) || repairs::needs_rewrite(source, led);
+    (is_due && !led.is_uploading).then_some(RemoteChange::Rewrite(deleted_until))
+}
+
+/// Returns the change that gives a remote log its purpose, or that ends it.
+fn change_of_purpose(
     metadata: &Metadata,
     replica: &Replica,
     wanted: Option<Purpose>,
-    led: &LedLog,
     now: Timestamp,
 ) -> Option<RemoteChange> {
     let local = &replica.log;
     let current = metadata.image().remote().log(local.id());
-    let config = metadata.topic_config(local.id().topic);
-
-    if let Some(source) = Source::of(metadata, local).filter(|it| Some(it.remote.purpose) == wanted)
-    {
-        let interval_ms = metadata.config().remote.upload_interval_ms.unwrap_or(0);
-        let expired = Timestamp(now.0.saturating_sub(config.delete_retention_ms));
-        let deleted_until = expired.min(checked_since(now, interval_ms));
-
-        let is_due = source.needs_rewrite() || repairs::needs_rewrite(led, replica.epoch, &source);
-        return (is_due && !led.is_uploading).then_some(RemoteChange::Rewrite(deleted_until));
-    }
 
     // Without the tier, the local start counts again. Deleted records must not come back with it.
     if let (Some(remote), Role::Leads(leading)) = (current, &replica.role)
@@ -118,20 +165,43 @@ fn next_change(
 /// Returns the start offset that a remote log should have.
 fn due_start(
     metadata: &Metadata,
-    replica: &Replica,
-    remote: &RemoteLog,
+    source: &Source<'_>,
     now: Timestamp,
     trusts_clock: bool,
 ) -> Offset {
-    let config = metadata.topic_config(replica.log.id().topic);
-
-    match remote.purpose {
-        Purpose::Copy => replica.log.start(),
+    let Source { remote, local, config, .. } = *source;
+    let by_retention = match remote.purpose {
+        Purpose::Copy => return local.start(),
         Purpose::Tier if !config.deletes => remote.start,
         Purpose::Tier => {
-            let keep = metadata.retention(replica.log.id().topic, trusts_clock);
-            retention::total_start(remote, &replica.log, keep, now)
+            let keep = metadata.retention(local.id().topic, trusts_clock);
+            retention::total_start(remote, local, keep, now)
         }
+    };
+
+    by_retention.max(repairs::deleted_to(source).unwrap_or_default())
+}
+
+/// Returns the offset at which the local part of a tier may start, and has the next objects checked.
+fn local_start(
+    remote: &mut Remote,
+    metadata: &Metadata,
+    source: &Source<'_>,
+    keep: Retention,
+    now: Now,
+) -> Offset {
+    let log = source.local.id();
+    let from = source.local.start().max(source.remote.start);
+    let start_below =
+        |stored| retention::local_start(source.remote, source.local, keep, now.wall, stored);
+
+    // The objects of a cluster that only reads may be deleted by their owner.
+    let may_write = remote.manifests.allow_writing(metadata) && claim::own_url(metadata).is_some();
+    let wanted = start_below(if may_write { repairs::kept_from(source) } else { from });
+
+    match wanted > from {
+        true => start_below(remote.check(metadata, now, log, from..wanted)).min(wanted),
+        false => wanted,
     }
 }
 

@@ -1,10 +1,14 @@
 //! Tiered storage, and the copies for a restore. The leader of a partition uploads its records and
-//! proposes each change of its remote log. One broker writes the manifests and deletes garbage.
+//! proposes each change of its remote log. One broker, the keeper, stores the manifests and sweeps.
 
+mod checks;
+mod claim;
 pub(super) mod commit_links;
 pub(super) mod completions;
+mod copy_progress;
 mod leader;
 pub(super) mod lost_history;
+mod manifests;
 pub(super) mod problems;
 pub(super) mod producers;
 mod proposals;
@@ -13,9 +17,9 @@ pub(super) mod reads;
 mod repairs;
 mod retention;
 pub(super) mod state;
-mod strays;
+pub(super) mod status;
+mod sweeps;
 pub(super) mod tasks;
 pub(super) mod time_search;
-mod upkeep;
 mod upload_plan;
 mod uploads;

@@ -10,6 +10,8 @@ use crate::cluster::remote::remote_log::RemoteLog;
 use crate::ids::LogId;
 use crate::storage::remote::segment::SegmentName;
 use crate::storage::remote::store::RemoteError;
+use crate::sweep::order::Findings;
+use crate::text::counted;
 use crate::time::Instant;
 
 /// The most partitions and objects of each kind that are reported.
@@ -22,9 +24,11 @@ const REPORTED_MS: i64 = 60_000;
 pub(super) enum Work {
     Uploads,
     Downloads,
+    Checks,
+    Looks,
     Manifests,
-    Listing,
-    Deletions,
+    TakeOver,
+    Sweeps,
 }
 
 /// A place in an object: its partition, its name, and the position of a block or of the index.
@@ -37,7 +41,11 @@ pub(crate) struct Problems {
     lost: BTreeMap<ObjectPart, String>,
     unreadable: BTreeMap<LogId, String>,
     behind: BTreeMap<LogId, String>,
-    strays: Vec<String>,
+    lacking: BTreeMap<LogId, String>,
+    /// The damaged objects that the last sweep has found.
+    damaged_sources: Vec<String>,
+    /// What take-overs had left out then.
+    pub(super) left_out: Option<String>,
     /// Set while this broker leads a partition that needs a store, and has none.
     pub(super) lacks_store: bool,
 }
@@ -45,11 +53,15 @@ pub(crate) struct Problems {
 impl Problems {
     /// Returns all problems.
     pub(crate) fn all(&self) -> Vec<String> {
-        let no_store = "it leads tiered partitions without a store: set quipu.remote.storage.url \
-                        as on the other brokers";
+        let no_store = "it leads tiered or copied partitions without a store: set \
+                        quipu.remote.storage.url as on the other brokers";
         let of_logs =
-            self.lost.values().chain(self.unreadable.values()).chain(self.behind.values());
-        let all = self.failing.values().map(|(_, text)| text).chain(of_logs).chain(&self.strays);
+            [&self.unreadable, &self.behind, &self.lacking].into_iter().flat_map(BTreeMap::values);
+        let is_repeated = |log| self.lacking.contains_key(log);
+        let lost =
+            self.lost.iter().filter(|((log, ..), _)| !is_repeated(log)).map(|(_, text)| text);
+        let all = self.failing.values().map(|(_, text)| text).chain(lost).chain(of_logs);
+        let all = all.chain(&self.damaged_sources);
 
         let lines = all.map(|text| text.replace('\n', " "));
         lines.chain(self.lacks_store.then(|| no_store.to_owned())).collect()
@@ -59,9 +71,11 @@ impl Problems {
         let meaning = match work {
             Work::Uploads => "records cannot be uploaded, so they stay on the disk",
             Work::Downloads => "old records cannot be downloaded, so their consumers wait",
-            Work::Manifests => "the manifest cannot be stored, so a restore would lack new records",
-            Work::Listing => "the remote storage cannot be listed",
-            Work::Deletions => "expired objects cannot be deleted",
+            Work::Checks => "objects cannot be checked, so their records stay on the disk",
+            Work::Looks => "the remote storage cannot be used, so records stay on the disk",
+            Work::Manifests => "the manifest cannot be stored, so a restore would lack new changes",
+            Work::TakeOver => "the remote storage cannot be taken over",
+            Work::Sweeps => "expired objects cannot be deleted, or the store cannot be listed",
         };
         let text = format!("{meaning}: {error}");
 
@@ -92,10 +106,14 @@ impl Problems {
         step: &mut StepContext,
         metadata: &Metadata,
         log: LogId,
-        why: Option<&str>,
+        why: Option<&RemoteError>,
     ) {
         let topic = metadata.image().topic_by_id(log.topic);
         let text = topic.zip(why).map(|(topic, why)| {
+            let why = match why {
+                RemoteError::Local(why) => why.clone(),
+                other => other.to_string(),
+            };
             format!("{}-{} cannot be read for an upload: {why}", topic.name, log.partition)
         });
 
@@ -116,18 +134,60 @@ impl Problems {
         set(&mut self.behind, step, log, log, text);
     }
 
-    /// Notes what a sweep has found of lost metadata.
-    pub(super) fn set_strays(&mut self, step: &mut StepContext, texts: Vec<String>) {
-        for text in texts.iter().filter(|text| !self.strays.contains(text)) {
-            step.warn(text.clone());
+    /// Notes what the store lacks of a partition, or that it lacks nothing.
+    pub(super) fn set_lacking(
+        &mut self,
+        step: &mut StepContext,
+        replica: &Replica,
+        why: Option<String>,
+    ) {
+        let log = replica.log.id();
+        let text = why.map(|why| format!("{}-{} {why}", replica.topic, log.partition));
+
+        if self.lacking.get(&log) != text.as_ref() {
+            self.lacking.remove(&log);
+            set(&mut self.lacking, step, log, log, text);
         }
-        self.strays = texts;
     }
 
-    /// Forgets the problems of the work for the whole cluster.
+    /// Notes what a sweep has found.
+    pub(super) fn set_findings(
+        &mut self,
+        step: &mut StepContext,
+        metadata: &Metadata,
+        found: &Findings,
+    ) {
+        let describe = |(log, error): &(LogId, RemoteError)| {
+            Some(format!(
+                "{}-{} lacks records that only a damaged object has: {error}. Put it back, or delete it",
+                metadata.image().topic_by_id(log.topic)?.name,
+                log.partition
+            ))
+        };
+        let damaged =
+            found.damaged_sources.iter().filter_map(describe).take(MOST_REPORTED).collect();
+        let before = std::mem::replace(&mut self.damaged_sources, damaged);
+        self.damaged_sources.iter().filter(|it| !before.contains(it)).for_each(|it| step.warn(it));
+
+        let restore = found.left_out_manifest.map_or(String::new(), |id| {
+            format!(" `quipu restore --manifest {}-{}` gives that state.", id.generation, id.number)
+        });
+        let left_out = (found.left_out > 0).then(|| {
+            format!(
+                "the remote storage has {} that a take-over has left out, or that the metadata has \
+                 lost.{restore} They stay until `quipu bucket give-up`",
+                counted(found.left_out, "object")
+            )
+        });
+        left_out.iter().filter(|_| self.left_out.is_none()).for_each(|text| step.warn(text));
+        self.left_out = left_out;
+    }
+
+    /// Forgets the problems of the keeper's work.
     pub(super) fn forget_upkeep(&mut self) {
-        self.failing.retain(|work, _| matches!(work, Work::Uploads | Work::Downloads));
-        self.strays.clear();
+        self.failing.remove(&Work::Sweeps);
+        self.damaged_sources.clear();
+        self.left_out = None;
     }
 
     /// Forgets the problems of objects that are not in use any more, of partitions that are not led
@@ -147,10 +207,14 @@ impl Problems {
         self.lost.retain(|(log, name, _), _| has(*log, *name));
         self.unreadable.retain(|log, _| is_led(*log));
         self.behind.retain(|log, _| is_led(*log));
+        self.lacking
+            .retain(|log, _| is_led(*log) && metadata.image().remote().tier(*log).is_some());
         self.failing.retain(|work, (at, _)| match work {
             Work::Uploads => is_uploading,
-            Work::Downloads | Work::Deletions => now < at.after_ms(REPORTED_MS),
-            Work::Manifests | Work::Listing => true,
+            Work::Sweeps => true,
+            Work::Downloads | Work::Checks | Work::Looks | Work::Manifests | Work::TakeOver => {
+                now < at.after_ms(REPORTED_MS)
+            }
         });
     }
 }

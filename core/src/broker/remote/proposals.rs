@@ -1,4 +1,7 @@
-//! Proposals for remote logs. They are sent until the committed metadata shows their fate.
+//! Proposals for remote logs and for the state of the store. They are sent until the committed
+//! metadata shows their fate.
+
+use std::mem::discriminant;
 
 use crate::broker::controller::remote_logs;
 use crate::broker::metadata::state::Metadata;
@@ -8,6 +11,7 @@ use crate::broker::remote::state::Proposals;
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
 use crate::cluster::remote::remote_log::RemoteChange;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::LogId;
 use crate::peer::message::ToController;
 
@@ -27,6 +31,19 @@ impl Proposals {
         self.unsent.push(proposal);
     }
 
+    /// Does the same for the store. It replaces an earlier proposal of its kind.
+    pub(super) fn add_for_store(&mut self, metadata: &Metadata, change: StoreChange) {
+        if self.of_store.contains(&change) {
+            return;
+        }
+
+        self.of_store.retain(|earlier| discriminant(earlier) != discriminant(&change));
+        if is_open(metadata, &change) {
+            self.of_store.push(change.clone());
+            self.unsent_of_store.push(change);
+        }
+    }
+
     /// Forgets the proposals of a partition that are committed or outdated.
     pub(super) fn settle(&mut self, metadata: &Metadata, log: LogId) {
         for pending in [&mut self.starts, &mut self.others] {
@@ -36,10 +53,54 @@ impl Proposals {
         }
     }
 
-    /// Queues all pending proposals again, and returns their partitions.
+    /// Does the same for the store and for a sweep, whose next proposals then follow.
+    pub(super) fn settle_upkeep(&mut self, metadata: &Metadata) {
+        self.of_store.retain(|change| is_open(metadata, change));
+
+        // They are decided in order, so only the last one is looked at until all are.
+        while self.replacing.pop_if(|last| !metadata.image().accepts(last)).is_some() {}
+
+        while self.replacing.is_empty() && !self.replacements.is_empty() {
+            let count = self.replacements.len().min(metadata.bounds().reports_at_once);
+            let next: Vec<RemoteProposal> = self.replacements.drain(..count).collect();
+
+            if next.iter().any(|proposal| metadata.image().accepts(proposal)) {
+                self.unsent.extend(&next);
+                self.replacing = next;
+            }
+        }
+    }
+
+    pub(super) fn has_replacements(&self) -> bool {
+        !self.replacing.is_empty() || !self.replacements.is_empty()
+    }
+
+    /// Returns whether a manifest or a take-over waits for a decision.
+    pub(super) fn has_step_of_manifest(&self) -> bool {
+        self.of_store.iter().any(|change| {
+            matches!(
+                change,
+                StoreChange::Announce { .. }
+                    | StoreChange::Stored(_)
+                    | StoreChange::TookOver { .. }
+            )
+        })
+    }
+
+    /// Queues all pending proposals again, and returns the partitions of those of leaders.
     pub(super) fn repeat(&mut self) -> impl Iterator<Item = LogId> + '_ {
-        self.unsent = self.starts.values().chain(self.others.values()).copied().collect();
-        self.unsent.iter().map(|proposal| proposal.log)
+        let of_leaders = || self.starts.values().chain(self.others.values());
+
+        self.unsent = of_leaders().chain(&self.replacing).copied().collect();
+        self.unsent_of_store.clone_from(&self.of_store);
+        self.starts.keys().chain(self.others.keys()).copied()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.starts.is_empty()
+            && self.others.is_empty()
+            && self.replacing.is_empty()
+            && self.of_store.is_empty()
     }
 }
 
@@ -48,23 +109,11 @@ pub(super) fn send(parts: &mut Parts, step: &mut StepContext, lacks_owner: bool)
     let Parts { metadata, metadata_log, controller, logs, remote, .. } = parts;
 
     let proposals = &mut remote.proposals;
-    let mut unsent = std::mem::take(&mut proposals.unsent);
-    unsent.retain(|proposal| metadata.image().accepts(proposal));
-
-    if lacks_owner || !proposals.starts.is_empty() || !proposals.others.is_empty() {
+    if lacks_owner || !proposals.is_empty() {
         proposals.retry_at.get_or_insert(step.now.mono.after_ms(RETRY_MS));
     }
 
-    match proposals.manifest_ahead.take() {
-        Some(number) if controller.decides_here(metadata) => {
-            remote_logs::overtake_manifest(metadata, logs, step, number)
-        }
-        Some(number) => {
-            to_controller::send(metadata_log, step, ToController::ManifestAhead(number))
-        }
-        None => {}
-    }
-
+    let unsent = std::mem::take(&mut proposals.unsent);
     let none = (lacks_owner && unsent.is_empty()).then_some(&[][..]);
     for some in unsent.chunks(metadata.bounds().reports_at_once).chain(none) {
         if controller.decides_here(metadata) {
@@ -73,4 +122,16 @@ pub(super) fn send(parts: &mut Parts, step: &mut StepContext, lacks_owner: bool)
             to_controller::send(metadata_log, step, ToController::Remote(some.to_vec()));
         }
     }
+
+    for change in std::mem::take(&mut proposals.unsent_of_store) {
+        if controller.decides_here(metadata) {
+            remote_logs::decide_for_store(metadata, logs, step, change);
+        } else {
+            to_controller::send(metadata_log, step, ToController::Store(change.into()));
+        }
+    }
+}
+
+fn is_open(metadata: &Metadata, change: &StoreChange) -> bool {
+    metadata.image().accepts_for_store(metadata.position().0, change)
 }

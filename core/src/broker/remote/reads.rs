@@ -3,13 +3,16 @@
 //! A shell asks when it is about to read. It asks again if the disk no longer has the records, since
 //! the local log may have been trimmed in between.
 
+use std::ops::Range;
+
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
+use crate::cluster::remote::catalog::RemoteCatalog;
 use crate::ids::{LogId, Offset};
 use crate::storage::remote::object::RemoteObject;
 
 /// The error for records between the objects and the local log. A follower's metadata may lag, and a
-/// leader looks for them ([`super::repairs`]).
+/// sweep looks for them.
 pub(super) const NOT_FOUND_YET: &str = "this broker has not learned of the object yet";
 
 /// The place of the records at an offset.
@@ -23,6 +26,11 @@ pub enum Location {
         object: RemoteObject,
         /// The one that a consumer needs next, unless the local log follows.
         next: Option<RemoteObject>,
+    },
+    /// No records are left before a later offset.
+    Gap {
+        /// That offset.
+        to: Offset,
     },
     /// They cannot be read now, for this reason.
     Unavailable(&'static str),
@@ -42,10 +50,24 @@ pub(crate) fn locate(metadata: &Metadata, logs: &Logs, log: LogId, from: Offset)
         return Location::Local;
     }
 
+    if from >= tier.end || is_searching(catalog, log, from..from + 1) {
+        return Location::Unavailable(NOT_FOUND_YET);
+    }
+
     let segments = tier.segments.after(from).take_while(|it| it.id.base < local_start);
     let mut objects = segments.filter_map(|segment| catalog.object(log, segment));
     match objects.next() {
-        Some(object) => Location::Remote { object, next: objects.next() },
-        None => Location::Unavailable(NOT_FOUND_YET),
+        Some(object) if object.segment.id.base <= from => {
+            Location::Remote { object, next: objects.next() }
+        }
+        Some(object) => Location::Gap { to: object.segment.id.base },
+        None => Location::Gap { to: tier.end.min(local_start) },
     }
+}
+
+/// Returns whether a sweep may yet find some of these offsets, which no segment has.
+pub(super) fn is_searching(catalog: &RemoteCatalog, log: LogId, offsets: Range<Offset>) -> bool {
+    let mut gaps = catalog.lacks(log).filter(|lack| lack.segment.is_none() && !lack.is_searched);
+
+    gaps.any(|gap| gap.offsets.start < offsets.end && gap.offsets.end > offsets.start)
 }

@@ -1,111 +1,79 @@
-//! The repair of a remote log after the metadata has gone back in time.
+//! What a leader does about records that the store lacks: sweeps and checks find those.
 //!
-//! No broker can tell that this has happened. So each new leader surveys the objects of its partition
-//! before it uploads or trims anything. It uploads again what they lack, from its disk or from objects
-//! that the metadata has forgotten, and surveys again until nothing is left.
+//! It uploads them again if its disk has them, and keeps them on the disk until then. A sweep looks for
+//! the others in objects that the metadata has forgotten.
 
-use crate::broker::log_line::Subject;
-use crate::broker::metadata::state::Metadata;
+use std::ops::Range;
+
 use crate::broker::remote::state::LedLog;
-use crate::broker::remote::upload_plan::{MERGED_AT_ONCE, Source};
-use crate::broker::step_context::StepContext;
-use crate::cluster::remote::remote_log::{Purpose, RemoteCatalog};
-use crate::ids::{LeaderEpoch, LogId};
-use crate::storage::remote::survey::{Finding, Survey};
+use crate::broker::remote::upload_plan::Source;
+use crate::cluster::remote::lacks::Lack;
+use crate::ids::Offset;
 
-/// The last segments that a survey checks. A merge replaces only the last ones, and a rewrite of a
-/// compacted log all.
-const SURVEYED: usize = 2 * MERGED_AT_ONCE;
-const SURVEYED_IF_COMPACTED: usize = 1_000;
+/// Returns what the store lacks of a partition, except for records that are damaged on the disk too.
+pub(super) fn lacks<'a>(source: &'a Source<'_>, led: &LedLog) -> impl Iterator<Item = Lack> + 'a {
+    let checked = led.checked.failed.as_ref().and_then(|lack| lack.remaining(source.remote));
+    let all = source.catalog.lacks(source.local.id());
 
-const SOUND: Finding = Finding::Nothing { has_later_objects: false };
-
-/// Returns the survey of a partition.
-pub(super) fn survey(catalog: &RemoteCatalog, source: &Source<'_>) -> Survey {
-    let Source { remote, local, config, .. } = *source;
-    let count = if config.compacts { SURVEYED_IF_COMPACTED } else { SURVEYED };
-
-    let mut named: Vec<_> = remote.segments.backwards().take(count).map(|it| it.name()).collect();
-    named.reverse();
-
-    Survey {
-        log: local.id(),
-        named,
-        start: match remote.purpose {
-            Purpose::Tier => remote.start,
-            Purpose::Copy => remote.start.max(local.start()),
-        },
-        end: remote.end,
-        local_start: local.start(),
-        given_up: catalog.given_up(local.id().topic),
-    }
+    all.filter(|lack| lack.segment.is_some() || !source.is_beyond_repair).chain(checked)
 }
 
-/// Settles a finding that needs no upload, or that is outdated.
-pub(super) fn review(led: &mut LedLog, epoch: LeaderEpoch, source: &Source<'_>) {
-    let Source { remote, local, .. } = *source;
-    let has_gap = remote.leaves_gap_to(local);
-    let has_begun_anew = remote.rewritten_to == Some(remote.start) || remote.segments.is_empty();
-    let sound = Some((epoch, SOUND));
+/// Returns the first offsets to upload again.
+pub(super) fn next_range(source: &Source<'_>, led: &LedLog) -> Option<Range<Offset>> {
+    let on_disk = lacks(source, led)
+        .map(|lack| lack.offsets)
+        .filter(|offsets| offsets.start >= source.local.start() && offsets.end <= source.stable());
 
-    match led.finding(epoch) {
-        None if remote.segments.is_empty() && !has_gap => led.surveyed = sound,
-        None => {}
-        Some(_) if needs_rewrite(led, epoch, source) && has_begun_anew => led.surveyed = sound,
-        Some(_) if needs_rewrite(led, epoch, source) => {}
-        Some(Finding::Nothing { has_later_objects }) => {
-            // The object of an interrupted upload is kept until others have its records, and its
-            // segment may stay open for days.
-            if *has_later_objects {
-                led.copy_to = led.copy_to.max(local.end());
-            }
-            led.surveyed = sound.filter(|_| !has_gap);
-        }
-        Some(Finding::OnDisk(from)) if *from < local.start().max(remote.start) => {
-            led.surveyed = None;
-        }
-        Some(Finding::OnDisk(_)) => {}
-        Some(Finding::Gap { from, below, sources }) => {
-            if *from < remote.start || remote.purpose == Purpose::Copy {
-                led.surveyed = None;
-            } else if sources.is_empty() && *from == remote.start {
-                // The records were deleted, before the partition was tiered or by lost metadata.
-                led.delete_to = led.delete_to.max(*below);
-            }
-        }
-    }
+    on_disk.min_by_key(|offsets| offsets.start).filter(|_| !source.is_compacted_copy())
+}
+
+/// Returns the offset from which the disk must keep its records, since the catalog lacks them. Damaged
+/// ones stay too: their bytes are all that is left, and health reports them.
+pub(super) fn kept_from(source: &Source<'_>) -> Offset {
+    let all = source.catalog.lacks(source.local.id());
+    let on_disk = all.filter(|lack| lack.offsets.end > source.local.start());
+
+    on_disk.map(|lack| lack.offsets.start).fold(source.remote.end, Offset::min)
 }
 
 /// Returns whether the copy of a compacted log must be uploaded anew. The log may have lost tombstones
 /// that only missing or forgotten objects have, and older objects would bring their keys back.
-pub(super) fn needs_rewrite(led: &LedLog, epoch: LeaderEpoch, source: &Source<'_>) -> bool {
-    let has_compacted = source.local.compacted_below() > source.remote.end;
+pub(super) fn needs_rewrite(source: &Source<'_>, led: &LedLog) -> bool {
+    let is_passed =
+        |lack: Lack| source.remote.rewritten_to.is_none_or(|to| lack.offsets.start < to);
 
-    source.config.compacts
-        && match led.finding(epoch) {
-            Some(Finding::Nothing { has_later_objects }) => *has_later_objects && has_compacted,
-            Some(Finding::OnDisk(_)) => true,
-            Some(Finding::Gap { .. }) | None => false,
-        }
+    source.is_compacted_copy() && (led.is_compacted_ahead || lacks(source, led).any(is_passed))
 }
 
-/// Logs what a survey has found wrong.
-pub(super) fn warn(metadata: &Metadata, step: &mut StepContext, log: LogId, finding: &Finding) {
-    let Some(topic) = metadata.image().topic_by_id(log.topic) else { return };
+/// Returns the end of the first offsets of a tier, if neither the disk nor any object has them. They
+/// were deleted, before the partition was tiered or by lost metadata.
+pub(super) fn deleted_to(source: &Source<'_>) -> Option<Offset> {
+    let mut gaps = source.catalog.lacks(source.local.id()).filter(|it| it.segment.is_none());
+    let first = gaps.find(|gap| gap.is_searched && gap.offsets.start == source.remote.start)?;
 
-    let text = match finding {
-        Finding::Nothing { .. } => return,
-        Finding::OnDisk(from) => {
-            format!("the object of offset {from} is missing, and is uploaded again from the disk")
-        }
-        Finding::Gap { from, below, sources } if sources.is_empty() => format!(
-            "neither the disk nor an object has the offsets from {from} to {below}, so consumers \
-             skip them"
+    Some(first.offsets.end.min(source.local.start()))
+}
+
+/// Describes the first lack that the disk cannot make up for, and that keeps consumers waiting.
+pub(super) fn describe(source: &Source<'_>, led: &LedLog) -> Option<String> {
+    let Source { catalog, local, remote, .. } = *source;
+    let blocks = |lack: &Lack| lack.segment.is_some() || !lack.is_searched;
+    let mut all = lacks(source, led).filter(|_| catalog.tier(local.id()).is_some());
+
+    let lack = all.find(|lack| lack.offsets.start < local.start() && blocks(lack))?;
+    let Range { start, end } = lack.offsets;
+    let segment = lack.segment.and_then(|_| remote.segments.after(start).next());
+
+    Some(match segment.and_then(|segment| catalog.object(local.id(), segment)) {
+        Some(object) => format!(
+            "cannot be read between the offsets {start} and {end}: the object {} is missing or \
+             damaged. Put it back, move the consumers past it, or give it up with `quipu topic \
+             delete-records`",
+            object.key()
         ),
-        Finding::Gap { from, .. } => format!(
-            "the metadata has gone back in time, and lacks the object of offset {from}. Its records \
-             are taken from the remote storage, and their consumers wait for that"
+        None => format!(
+            "has no object for the offsets from {start} to {end}, since the metadata has gone back in \
+             time. Their consumers wait until a sweep has searched the remote storage for them"
         ),
-    };
-    step.warn(Subject::log(log).line(format!("{}-{}: {text}", topic.name, log.partition)));
+    })
 }

@@ -42,18 +42,19 @@ pub(super) fn total_start(
 }
 
 /// Returns the offset at which the local log may start. It never passes a record that is neither
-/// in a committed object nor deleted.
+/// deleted nor below `stored_to`.
 pub(super) fn local_start(
     remote: &RemoteLog,
     local: &Log,
     keep: Retention,
     now: Timestamp,
+    stored_to: Offset,
 ) -> Offset {
-    let expired = local.segments().expired(keep, now, local.end()).unwrap_or_default();
+    let expired = local.segments().expired_locally(keep, now, local.end()).unwrap_or_default();
 
     // Only whole segments free any space.
     let closed = local.segments().closed().map(|(_, end)| end);
-    let uploaded = closed.chain([local.end()]).take_while(|end| *end <= remote.end).last();
+    let uploaded = closed.chain([local.end()]).take_while(|end| *end <= stored_to).last();
 
     expired.min(uploaded.unwrap_or_default()).max(remote.start).min(local.high_watermark())
 }

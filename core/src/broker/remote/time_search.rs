@@ -3,11 +3,12 @@
 use crate::broker::interface::Effect;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
-use crate::broker::remote::reads::NOT_FOUND_YET;
+use crate::broker::remote::reads::{NOT_FOUND_YET, is_searching};
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::offset_lookups::{OffsetLookups, TimeSearch};
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::ids::{LogId, LookupId, Offset};
+use crate::log::Log;
 use crate::storage::error::ReadError;
 use crate::storage::ops::{Found, Lookup};
 use crate::storage::remote::read::RemoteLookup;
@@ -56,8 +57,12 @@ pub(crate) fn advance(
     let Ok(found) = result else { return Some(result) };
 
     let local = logs.partitions.get(&search.log).map(|replica| &replica.log);
-    let tier = metadata.image().remote().tier(search.log);
-    if search.is_local && tier.zip(local).is_some_and(|(tier, local)| tier.leaves_gap_to(local)) {
+    let catalog = metadata.image().remote();
+    let has_gap = |(tier, local): (&RemoteLog, &Log)| {
+        search.is_local && tier.leaves_gap_to(local)
+            || is_searching(catalog, search.log, tier.start..search.from.min(local.start()))
+    };
+    if catalog.tier(search.log).zip(local).is_some_and(has_gap) {
         return Some(Err(ReadError::Remote(NOT_FOUND_YET.to_owned())));
     }
 

@@ -159,7 +159,7 @@ fn broken_link_between_running_brokers_is_reported_while_it_lasts() {
     let follower = trio.others()[1];
     let brokers = [leader, follower].map(|at| at as i32 + 1);
     let reports = |trio: &Trio| {
-        let status = own_status::status(&trio.rigs[follower].broker.parts, trio.now);
+        let status = own_status::status(&trio.rigs[follower].broker.parts, trio.rigs[follower].now);
         status.problems.contains(&Problem::LinkDown { brokers })
     };
 

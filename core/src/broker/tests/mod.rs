@@ -251,7 +251,9 @@ impl Rig {
             Effect::Read { load, range } => self.read(load, range),
             Effect::BuildDeadLetters { load, order } => self.build_dead_letters(load, &order),
             Effect::Look { lookup, what, .. } => self.looks.push((lookup, what)),
-            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
+            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+                panic!("it has no remote storage")
+            }
             Effect::Clean(order) => self.cleans.push(order),
             Effect::Send { to, message } => self.sent.push((to, message)),
             Effect::Cluster(id) => self.cluster = Some(id),
@@ -259,6 +261,7 @@ impl Rig {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::AccessKeys(_)
             | Effect::LogLevels(_)
             | Effect::Identity { .. }
             | Effect::Voters(_)

@@ -1,5 +1,5 @@
-//! The numbers of manifests. A restore takes the highest, so they must grow even if the metadata goes
-//! back in time.
+//! The numbers of manifests. Before feature level 14, metadata that went back in time made them skip
+//! those of the manifests that it had lost. Since then, such a cluster begins a new generation.
 
 use std::ops::RangeInclusive;
 
@@ -23,6 +23,15 @@ impl ManifestNumbers {
     /// Returns the number for the metadata with this end.
     pub fn at(&self, position: Offset) -> Offset {
         Offset(position.0.saturating_add(self.lead))
+    }
+
+    /// Returns the end of the metadata that a manifest with this number has at least.
+    pub fn position_of(&self, number: Offset) -> Offset {
+        Offset(number.0.saturating_sub(self.lead))
+    }
+
+    pub(super) fn forget_abandoned(&mut self) {
+        self.skipped.clear();
     }
 
     /// Returns whether a manifest has metadata that was lost.

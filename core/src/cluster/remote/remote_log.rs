@@ -1,47 +1,16 @@
-//! The part of a partition that is in the remote storage, and the records that change it.
+//! The part of a partition that is in the remote storage, and its changes.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::remote::manifest_numbers::ManifestNumbers;
 use crate::cluster::remote::segment_list::SegmentList;
-use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use crate::ids::{LeaderEpoch, Offset};
 use crate::log::Log;
-use crate::storage::remote::keys::Owner;
-use crate::storage::remote::object::RemoteObject;
-use crate::storage::remote::owner::Claim;
-use crate::storage::remote::segment::RemoteSegment;
+use crate::mix::mix;
+use crate::storage::remote::segment::{Part, RemoteSegment};
+use crate::storage::remote::upload::Uploaded;
 use crate::time::Timestamp;
-
-/// The most topics of which the catalog remembers that their objects were given up.
-const MOST_GIVEN_UP: usize = 10_000;
-
-/// The remote logs of all partitions.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RemoteCatalog {
-    /// This cluster as the owner of its prefix, once a broker has had a store.
-    pub owner: Option<Owner>,
-    /// The numbers of its manifests.
-    pub manifests: ManifestNumbers,
-    logs: BTreeMap<LogId, RemoteLog>,
-    /// The number of logs that have segments.
-    logs_with_objects: u64,
-    /// The topics that were deleted, or of which a remote log has ended. An unknown topic alone is no
-    /// reason to delete objects: the metadata may have gone back in time.
-    given_up: BTreeMap<TopicId, GivenUp>,
-    /// How often that has happened.
-    times_given_up: u64,
-}
-
-/// When objects of a topic were last given up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct GivenUp {
-    /// The place in the metadata log. That of a deleted topic is beyond all.
-    at: Offset,
-    /// Its number among all topics.
-    turn: u64,
-}
 
 /// Why a partition has a remote log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,126 +65,56 @@ pub enum RemoteChange {
     Rewrite(Timestamp),
     /// It ends, and its objects are given up.
     End,
-}
-
-/// A record of the metadata log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RemoteRecord {
-    /// The cluster has drawn the id with which it claims its prefix.
-    Identified(Owner),
-    /// A remote log has changed.
-    Changed {
-        /// The partition.
-        log: LogId,
-        /// The offset in the metadata log where the records of this decision begin.
-        at: Offset,
-        /// The change.
-        change: RemoteChange,
+    /// [`RemoteChange::Add`] for a segment in a shared object. This and the following ones need feature
+    /// level 14.
+    AddShared(RemoteSegment, Option<LeaderEpoch>, Part),
+    /// A sweep has copied records into a new segment.
+    Replace {
+        /// That segment.
+        segment: RemoteSegment,
+        /// Its place, if it is in a shared object.
+        part: Option<Part>,
+        /// The [`RemoteLog::fingerprint`] of its offsets, when the sweep planned it.
+        of: u64,
     },
-    /// The remote storage has a manifest from lost metadata. New ones get higher numbers.
-    ManifestOvertaken {
-        /// The offset of this record in the metadata log.
-        at: Offset,
-        /// The number of that manifest.
-        number: Offset,
+    /// Uploads go on at a later offset, and leave a gap.
+    Skip {
+        /// That offset.
+        to: Offset,
+        /// True if the disk has given the records up, so the metadata has forgotten their objects.
+        /// Otherwise they are damaged.
+        is_forgotten: bool,
     },
 }
 
-impl RemoteCatalog {
-    /// Returns the remote log of a partition.
-    #[inline]
-    pub fn log(&self, log: LogId) -> Option<&RemoteLog> {
-        self.logs.get(&log)
+impl RemoteChange {
+    /// Returns the change that adds the segment of an upload.
+    pub fn adding(uploaded: Uploaded) -> RemoteChange {
+        match uploaded.part {
+            Some(part) => RemoteChange::AddShared(uploaded.segment, uploaded.last_epoch, part),
+            None => RemoteChange::Add(uploaded.segment, uploaded.last_epoch),
+        }
     }
 
-    /// Returns the remote log of a partition that is tiered.
-    #[inline]
-    pub fn tier(&self, log: LogId) -> Option<&RemoteLog> {
-        self.log(log).filter(|remote| remote.purpose == Purpose::Tier)
-    }
-
-    /// Returns all remote logs.
-    pub fn logs(&self) -> &BTreeMap<LogId, RemoteLog> {
-        &self.logs
-    }
-
-    /// Returns the first offset of a partition in either tier, given its local log.
-    #[inline]
-    pub fn log_start(&self, local: &Log) -> Offset {
-        self.tier(local.id()).map_or(local.start(), |tier| tier.start)
-    }
-
-    /// Returns the cluster's claim to its prefix.
-    pub fn claim(&self) -> Option<Claim> {
-        Some(Claim { owner: self.owner?, has_objects: self.logs_with_objects > 0 })
-    }
-
-    /// Returns the place in the metadata log up to which a topic's objects were given up, unless a
-    /// remote log still names them.
-    pub fn given_up(&self, topic: TopicId) -> Option<Offset> {
-        self.given_up.get(&topic).map(|given_up| given_up.at)
-    }
-
-    /// Returns the object of a segment.
-    pub fn object(&self, log: LogId, segment: RemoteSegment) -> Option<RemoteObject> {
-        Some(RemoteObject { owner: self.owner?, log, segment })
-    }
-
-    pub(in crate::cluster) fn apply(&mut self, record: &RemoteRecord) {
-        let (log, at, change) = match *record {
-            RemoteRecord::Identified(owner) => return self.owner = Some(owner),
-            RemoteRecord::ManifestOvertaken { at, number } => {
-                return self.manifests.overtake(at, number);
-            }
-            RemoteRecord::Changed { log, at, change } => (log, at, change),
+    /// Returns the segment that it adds, with its place if that is in a shared object.
+    pub fn segment(&self) -> Option<(RemoteSegment, Option<Part>)> {
+        let (segment, part) = match *self {
+            RemoteChange::Add(segment, _) => (segment, None),
+            RemoteChange::AddShared(segment, _, part) => (segment, Some(part)),
+            RemoteChange::Replace { segment, part, .. } => (segment, part),
+            RemoteChange::Begin { .. }
+            | RemoteChange::RaiseStart(..)
+            | RemoteChange::Rewrite(_)
+            | RemoteChange::End
+            | RemoteChange::Skip { .. } => return None,
         };
 
-        let remote = match (self.remove(log), change) {
-            (_, RemoteChange::End) => return self.give_up(log.topic, at),
-            (None, RemoteChange::Begin { purpose, start, deleted_until }) => {
-                Some(RemoteLog::new(purpose, start, deleted_until))
-            }
-            (remote, _) => remote,
-        };
-        if let Some(mut remote) = remote {
-            remote.apply(at, change);
-            self.insert(log, remote);
-        }
-    }
-
-    pub(in crate::cluster) fn topic_deleted(&mut self, topic: TopicId) {
-        let logs: Vec<LogId> = self.logs.range(LogId::all_of(topic)).map(|(log, _)| *log).collect();
-        if !logs.is_empty() {
-            self.give_up(topic, Offset(i64::MAX));
-        }
-
-        logs.into_iter().for_each(|log| drop(self.remove(log)));
-    }
-
-    pub(in crate::cluster) fn insert(&mut self, log: LogId, remote: RemoteLog) {
-        self.logs_with_objects += u64::from(!remote.segments.is_empty());
-        self.logs.insert(log, remote);
-    }
-
-    fn give_up(&mut self, topic: TopicId, at: Offset) {
-        self.times_given_up += 1;
-        self.given_up.insert(topic, GivenUp { at, turn: self.times_given_up });
-
-        if self.given_up.len() > MOST_GIVEN_UP {
-            let oldest_kept = self.times_given_up - MOST_GIVEN_UP as u64 / 2;
-            self.given_up.retain(|_, given_up| given_up.turn >= oldest_kept);
-        }
-    }
-
-    fn remove(&mut self, log: LogId) -> Option<RemoteLog> {
-        let remote = self.logs.remove(&log)?;
-        self.logs_with_objects -= u64::from(!remote.segments.is_empty());
-        Some(remote)
+        Some((RemoteSegment { position: part.map(|part| part.position), ..segment }, part))
     }
 }
 
 impl RemoteLog {
-    fn new(purpose: Purpose, start: Offset, deleted_until: Timestamp) -> RemoteLog {
+    pub(super) fn new(purpose: Purpose, start: Offset, deleted_until: Timestamp) -> RemoteLog {
         RemoteLog {
             purpose,
             began: start,
@@ -238,10 +137,49 @@ impl RemoteLog {
         local.end() < self.end || has_diverged
     }
 
-    /// Returns whether a local log starts beyond the objects of a tier. Until the leader has looked
-    /// for the records in between, nobody knows where they are.
+    /// Returns whether a local log starts beyond the objects of a tier. Only a sweep can find the
+    /// records in between.
     pub fn leaves_gap_to(&self, local: &Log) -> bool {
         self.purpose == Purpose::Tier && self.end < local.start()
+    }
+
+    /// Returns the offsets that are read from one of its segments: those that no earlier one has.
+    pub fn offsets_of(&self, segment: &RemoteSegment) -> Range<Offset> {
+        self.covered_to(segment.end + -1).max(segment.id.base)..segment.end
+    }
+
+    /// Returns the first offsets of a range that no segment has.
+    pub fn first_gap(&self, within: Range<Offset>) -> Option<Range<Offset>> {
+        let below = within.end.min(self.end);
+        let mut next = within.start.max(self.start);
+
+        for segment in self.segments.after(next) {
+            if segment.id.base > next || next >= below {
+                return (next < below).then(|| next..segment.id.base.min(below));
+            }
+            next = segment.end;
+        }
+        (next < below).then_some(next..below)
+    }
+
+    /// Returns a number that changes with the segments that end within some offsets.
+    pub fn fingerprint(&self, offsets: Range<Offset>) -> u64 {
+        let within = self.segments.after(offsets.start).take_while(|it| it.end <= offsets.end);
+        let numbers = within.flat_map(|it| [it.end.0, it.id.seen.0, it.id.attempt.into()]);
+
+        numbers.fold(0, |sum, number| mix(sum ^ number as u64))
+    }
+
+    /// Returns whether a new segment would replace one that alone has earlier records.
+    pub fn would_uncover(&self, new: &RemoteSegment) -> bool {
+        let first = self.segments.after(new.id.base).next().filter(|first| first.end <= new.end);
+
+        first.is_some_and(|first| self.offsets_of(&first).start < new.id.base)
+    }
+
+    /// Returns the end of the segments that end at an offset or before it.
+    fn covered_to(&self, offset: Offset) -> Offset {
+        self.segments.before(offset).map_or(self.start, |last| last.end.max(self.start))
     }
 
     /// Returns the offset below which compaction may remove tombstones and markers. Above it, the
@@ -268,36 +206,48 @@ impl RemoteLog {
         }
     }
 
-    fn apply(&mut self, at: Offset, change: RemoteChange) {
+    /// Applies a change, and returns the segments that it removes.
+    pub(super) fn apply(&mut self, at: Offset, change: RemoteChange) -> Vec<RemoteSegment> {
         let end = self.end;
+        let added = change.segment().map(|(segment, _)| segment);
+        let mut removed = added.map(|segment| self.segments.insert(segment)).unwrap_or_default();
 
         match change {
             RemoteChange::Begin { purpose, start, deleted_until } => {
                 self.purpose = purpose;
                 self.rewritten_to = None;
-                self.raise_start(start, deleted_until);
+                removed = self.raise_start(start, deleted_until);
             }
-            RemoteChange::RaiseStart(start, now) => self.raise_start(start, now),
-            RemoteChange::Add(segment, last_epoch) => self.add(segment, last_epoch),
+            RemoteChange::RaiseStart(start, now) => removed = self.raise_start(start, now),
+            RemoteChange::Add(segment, last_epoch)
+            | RemoteChange::AddShared(segment, last_epoch, _) => self.added(segment, last_epoch),
             RemoteChange::Rewrite(deleted_until) => {
                 self.rewritten_to = Some(self.start);
                 self.deleted_until = self.deleted_until.max(deleted_until);
             }
-            RemoteChange::End => {}
+            RemoteChange::Skip { to, .. } => {
+                self.end = self.end.max(to);
+                self.last_epoch = None;
+            }
+            RemoteChange::End | RemoteChange::Replace { .. } => {}
         }
 
-        // Retention moves the start all the time, and must not keep a slow upload from counting.
-        if self.end != end || !matches!(change, RemoteChange::RaiseStart(..)) {
+        // Retention and sweeps go on all the time, and must not keep a slow upload from counting.
+        let is_routine =
+            matches!(change, RemoteChange::RaiseStart(..) | RemoteChange::Replace { .. });
+        if self.end != end || !is_routine {
             self.changed_at = at;
         }
         self.rewritten_to =
             self.rewritten_to.map(|to| to.max(self.start)).filter(|to| *to < self.end);
+        removed
     }
 
-    fn raise_start(&mut self, start: Offset, now: Timestamp) {
+    fn raise_start(&mut self, start: Offset, now: Timestamp) -> Vec<RemoteSegment> {
         self.start = self.start.max(start);
+        let removed = self.segments.remove_below(self.start);
 
-        if let Some(last) = self.segments.remove_below(self.start) {
+        if let Some(last) = removed.last() {
             self.deleted_until = self.deleted_until.max(last.uploaded_at);
         }
         if self.start > self.end {
@@ -305,9 +255,10 @@ impl RemoteLog {
             self.last_epoch = None;
             self.deleted_until = self.deleted_until.max(now);
         }
+        removed
     }
 
-    fn add(&mut self, segment: RemoteSegment, last_epoch: Option<LeaderEpoch>) {
+    fn added(&mut self, segment: RemoteSegment, last_epoch: Option<LeaderEpoch>) {
         if segment.id.base < self.end {
             self.rewritten_to = self.rewritten_to.map(|to| to.max(segment.end));
         }
@@ -315,7 +266,20 @@ impl RemoteLog {
             self.end = segment.end;
             self.last_epoch = last_epoch;
         }
-
-        self.segments.insert(segment);
     }
+}
+
+#[allow(deprecated, reason = "they are the aliases")]
+pub use moved::{RemoteCatalog, RemoteRecord};
+
+mod moved {
+    use crate::cluster::remote::catalog;
+
+    /// The former place of the catalog.
+    #[deprecated(note = "moved to `catalog`")]
+    pub type RemoteCatalog = catalog::RemoteCatalog;
+
+    /// The former place of its records.
+    #[deprecated(note = "moved to `catalog`")]
+    pub type RemoteRecord = catalog::RemoteRecord;
 }

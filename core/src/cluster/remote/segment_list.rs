@@ -67,6 +67,13 @@ impl SegmentList {
         self.pages.iter().rev().flat_map(|page| page.unpack().into_iter().rev())
     }
 
+    /// Returns the last segment that ends at an offset or before it.
+    pub fn before(&self, offset: Offset) -> Option<RemoteSegment> {
+        let pages = &self.pages[..self.pages.len().min(self.page_after(offset) + 1)];
+
+        pages.iter().rev().find_map(|page| page.segments().filter(|it| it.end <= offset).last())
+    }
+
     /// Returns whether a segment is in the list.
     pub fn contains(&self, name: SegmentName) -> bool {
         let before = Offset(name.end.0.saturating_sub(1));
@@ -89,27 +96,30 @@ impl SegmentList {
         some.chain(rest.iter().map(|page| page.max_timestamp)).max()
     }
 
-    /// Adds a segment in the place of those that end within it.
-    pub(super) fn insert(&mut self, new: RemoteSegment) {
+    /// Adds a segment in the place of those that end within it, and returns these.
+    pub(super) fn insert(&mut self, new: RemoteSegment) -> Vec<RemoteSegment> {
         let first = self.page_after(new.id.base).min(self.pages.len().saturating_sub(1));
         let below = (self.page_after(new.end) + 1).min(self.pages.len());
+        let mut replaced = Vec::new();
 
         self.edit(first..below, |segments| {
-            segments.retain(|old| old.end <= new.id.base || old.end > new.end);
-            segments.insert(segments.partition_point(|old| old.end < new.end), new);
+            let from = segments.partition_point(|old| old.end <= new.id.base);
+            let to = segments.partition_point(|old| old.end <= new.end);
+            replaced.extend(segments.splice(from.min(to)..to, [new]));
         });
+        replaced
     }
 
-    /// Removes the segments that end at an offset or before it. Returns the last of them.
-    pub(super) fn remove_below(&mut self, offset: Offset) -> Option<RemoteSegment> {
+    /// Removes the segments that end at an offset or before it, and returns them.
+    pub(super) fn remove_below(&mut self, offset: Offset) -> Vec<RemoteSegment> {
         let whole = self.page_after(offset);
-        let mut last = self.pages.drain(..whole).next_back().and_then(|it| it.segments().last());
+        let mut removed: Vec<_> = self.pages.drain(..whole).flat_map(|it| it.unpack()).collect();
 
         self.edit(0..self.pages.len().min(1), |segments| {
             let count = segments.partition_point(|segment| segment.end <= offset);
-            last = segments.drain(..count).next_back().or(last);
+            removed.extend(segments.drain(..count));
         });
-        last
+        removed
     }
 
     /// Removes the segments that end beyond an offset.
@@ -179,7 +189,8 @@ fn fields_of(segment: &RemoteSegment) -> Fields {
         generation.into(),
         seen.0,
         epoch.0.into(),
-        attempt.into(),
+        // The upper half is 0 in the formats without shared objects.
+        i64::from(attempt) | segment.position.map_or(0, |at| (i64::from(at) + 1) << 32),
         segment.bytes.into(),
         segment.index_bytes.into(),
         segment.uploaded_at.0,
@@ -205,5 +216,6 @@ fn segment_of(fields: Fields) -> RemoteSegment {
         index_bytes: index_bytes as u32,
         max_timestamp: Timestamp(uploaded_at.wrapping_add(ahead)),
         uploaded_at: Timestamp(uploaded_at),
+        position: ((attempt >> 32) as u32).checked_sub(1),
     }
 }

@@ -4,11 +4,15 @@ use proptest::prelude::*;
 
 use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
+use crate::cluster::remote::catalog::RemoteRecord;
 use crate::cluster::remote::changes::Fate;
-use crate::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteRecord};
+use crate::cluster::remote::remote_log::{Purpose, RemoteChange};
 use crate::cluster::remote::segment_list::SegmentList;
+use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
+use crate::storage::remote::keys::ManifestId;
 use crate::storage::remote::keys::Owner;
+use crate::storage::remote::owner::TakeOver;
 use crate::storage::remote::segment::{RemoteSegment, SegmentId, SegmentName};
 use crate::time::Timestamp;
 
@@ -23,6 +27,17 @@ fn segment(base: i64, end: i64) -> RemoteSegment {
 
 fn changed(at: i64, change: RemoteChange) -> MetadataRecord {
     MetadataRecord::Remote(RemoteRecord::Changed { log: LOG, at: Offset(at), change })
+}
+
+fn of_store(at: i64, change: StoreChange) -> MetadataRecord {
+    MetadataRecord::RemoteStore { at: Offset(at), change: change.into() }
+}
+
+fn announcement(at: i64) -> MetadataRecord {
+    of_store(
+        at,
+        StoreChange::Announce { by: BrokerId(1), generation: 0, after: None, fences: true },
+    )
 }
 
 fn tiered() -> MetadataImage {
@@ -57,7 +72,7 @@ proptest! {
     ) {
         let mut plain: Vec<_> = (0..count).map(|at| segment(10 * at, 10 * at + 10)).collect();
         let mut list = SegmentList::default();
-        plain.iter().for_each(|segment| list.insert(*segment));
+        plain.iter().for_each(|segment| drop(list.insert(*segment)));
 
         let new = segment(10 * merged.0, 10 * (merged.0 + merged.1));
         list.insert(new);
@@ -95,7 +110,7 @@ fn retention_does_not_outdate_an_upload_unless_it_overtakes_it() {
 #[test]
 fn segment_that_spans_smaller_ones_is_found() {
     let mut list = SegmentList::default();
-    [(0, 100), (0, 10), (10, 20)].iter().for_each(|it| list.insert(segment(it.0, it.1)));
+    [(0, 100), (0, 10), (10, 20)].iter().for_each(|it| drop(list.insert(segment(it.0, it.1))));
 
     assert!(list.contains(segment(0, 100).name()));
     assert!(!list.contains(segment(5, 100).name()));
@@ -103,7 +118,14 @@ fn segment_that_spans_smaller_ones_is_found() {
 
 #[test]
 fn object_is_garbage_only_once_others_have_its_records() {
-    let image = tiered();
+    let mut image = tiered();
+    assert_eq!(
+        image.fate_of(Offset(9), LOG, segment(0, 9).name()),
+        Fate::Kept,
+        "a sweep may add it"
+    );
+
+    image.apply(&announcement(8));
     let fate = |base, end| image.fate_of(Offset(9), LOG, segment(base, end).name());
 
     assert_eq!([fate(0, 10), fate(0, 11), fate(10, 20)], [Fate::Kept; 3]);
@@ -132,12 +154,42 @@ fn objects_from_before_a_log_began_again_stay_unless_it_had_ended() {
     let mut image = tiered();
     image.apply(&changed(6, RemoteChange::End));
     image.apply(&changed(8, begin));
+    image.apply(&announcement(8));
 
     let name = segment(0, 10).name();
     let of_lost_log = SegmentName { id: SegmentId { seen: Offset(7), ..name.id }, ..name };
 
     assert_eq!(image.fate_of(Offset(9), LOG, name), Fate::Garbage);
     assert_eq!(image.fate_of(Offset(9), LOG, of_lost_log), Fate::Stray);
+}
+
+#[test]
+fn only_a_manifest_that_was_never_announced_is_ahead() {
+    let mut image = tiered();
+    image.apply(&announcement(8));
+
+    let is_ahead = |number| {
+        let id = ManifestId { generation: 0, number: Offset(number), stamp: None };
+        image.accepts_for_store(Offset(100), &StoreChange::Ahead(id))
+    };
+    assert_eq!([9, 10].map(is_ahead), [false, true]);
+}
+
+#[test]
+fn take_over_keeps_later_objects_until_they_are_given_up() {
+    let mut image = tiered();
+    image.apply(&of_store(6, StoreChange::Copied));
+    image.apply(&of_store(7, StoreChange::TakeOver(TakeOver { token: 1, is_forced: true })));
+    image.apply(&of_store(8, StoreChange::TookOver { token: 1, generation: 1 }));
+
+    let fates = |image: &MetadataImage| {
+        [9, 20].map(|end| image.fate_of(Offset(10), LOG, segment(0, end).name()))
+    };
+    assert_eq!(fates(&image), [Fate::Garbage, Fate::Stray]);
+
+    image.apply(&of_store(9, StoreChange::GiveUp));
+    assert_eq!(fates(&image), [Fate::Garbage; 2]);
+    assert_eq!(MetadataImage::decode(&image.encode()), Ok(image));
 }
 
 #[test]

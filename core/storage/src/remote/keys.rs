@@ -2,14 +2,16 @@
 //!
 //! ```text
 //! owners/<generation>
-//! <store id>/manifests/<generation>-<number>
+//! <store id>/manifests/<generation>-<number>-<time>-<deletions>
 //! <store id>/segments/<topic id>/<partition>/<base>-<end>-<generation>-<seen>-<epoch>-<attempt>
+//! <store id>/segments/shared/<generation>/<seen>-<attempt>
 //! ```
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::remote::segment::{SegmentId, SegmentName};
+use crate::remote::segment::{SegmentId, SegmentName, SharedId};
 
 /// The directory of the objects that say who owns the prefix.
 pub const OWNERS: &str = "owners";
@@ -20,18 +22,28 @@ pub struct Owner {
     /// A random id from the metadata. The cluster id would not do: a cluster that has lost all disks
     /// may be started with the same one, and would delete every object as unknown.
     pub id: TopicId,
-    /// How often a restore has taken the prefix over.
+    /// How often the prefix was taken over.
     pub generation: u32,
 }
 
 /// The id of a manifest. The greatest is the newest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ManifestId {
     /// The generation of the owner.
     pub generation: u32,
-    /// The end of the committed metadata that it holds. Metadata that has gone back in time adds as
-    /// much as it has lost.
+    /// The end of the committed metadata that it holds at least.
     pub number: Offset,
+    /// The rest of its key. Manifests from before feature level 14 have none.
+    pub stamp: Option<Stamp>,
+}
+
+/// What the key of a manifest says, so that a listing shows which ones to keep and to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Stamp {
+    /// When it was made.
+    pub at: Timestamp,
+    /// How often the objects of a topic had been given up until then.
+    pub deletions: u64,
 }
 
 /// What a key names.
@@ -39,6 +51,8 @@ pub struct ManifestId {
 pub enum Named {
     /// Records of a partition.
     Segment(LogId, SegmentName),
+    /// Records of several partitions.
+    Shared(SharedId),
     /// The metadata of the cluster.
     Manifest(ManifestId),
 }
@@ -66,7 +80,12 @@ impl Owner {
 
     /// Returns the key of a manifest.
     pub fn manifest_key(&self, id: ManifestId) -> String {
-        format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.number.0)
+        let start = format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.number.0);
+
+        match id.stamp {
+            Some(Stamp { at, deletions }) => format!("{start}-{}-{deletions}", at.0),
+            None => start,
+        }
     }
 
     /// Returns the directory of a topic's segments.
@@ -79,12 +98,7 @@ impl Owner {
         format!("{}/{}", self.segments_of_topic(log.topic), log.partition)
     }
 
-    /// Returns what the keys of a partition's segments with this base offset begin with.
-    pub fn segments_at(&self, log: LogId, base: Offset) -> String {
-        format!("{}/{:020}", self.segments(log), base.0)
-    }
-
-    /// Returns the key of a segment.
+    /// Returns the key of a segment that has an object of its own.
     pub fn segment_key(&self, log: LogId, name: SegmentName) -> String {
         let SegmentId { base, generation, seen, epoch, attempt } = name.id;
         let start = self.segments_at(log, base);
@@ -92,38 +106,73 @@ impl Owner {
         format!("{start}-{}-{generation}-{seen}-{epoch}-{attempt}", name.end)
     }
 
+    /// Returns what the keys of a partition's segments with this base offset begin with.
+    pub fn segments_at(&self, log: LogId, base: Offset) -> String {
+        format!("{}/{:020}", self.segments(log), base.0)
+    }
+
+    /// Returns the key of a shared object.
+    pub fn shared_key(&self, id: SharedId) -> String {
+        format!("{}/segments/shared/{}/{:020}-{}", self.id, id.generation, id.seen.0, id.attempt)
+    }
+
+    /// Returns the key of what a key names.
+    pub fn key_of(&self, named: Named) -> String {
+        match named {
+            Named::Segment(log, name) => self.segment_key(log, name),
+            Named::Shared(id) => self.shared_key(id),
+            Named::Manifest(id) => self.manifest_key(id),
+        }
+    }
+
     /// Parses a key. Returns `None` for any that this owner would not write.
     pub fn parse(&self, key: &str) -> Option<Named> {
         let path: Vec<&str> = key.split('/').collect();
         let numbers: Vec<&str> = path.last()?.split('-').collect();
 
-        match (&path[..], &numbers[..]) {
-            ([_, "manifests", _], [generation, number]) => {
-                let generation = generation.parse().ok()?;
-                let id = ManifestId { generation, number: Offset(number.parse().ok()?) };
-
-                (self.manifest_key(id) == key).then_some(Named::Manifest(id))
-            }
-            (
-                [_, "segments", topic, partition, _],
-                [base, end, generation, seen, epoch, attempt],
-            ) => {
-                let topic = TopicId::parse(topic)?;
-                let log = LogId { topic, partition: partition.parse().ok()? };
-                let id = SegmentId {
-                    base: Offset(base.parse().ok()?),
+        let named = match (&path[..], &numbers[..]) {
+            ([_, "manifests", _], [generation, number, rest @ ..]) => Named::Manifest(ManifestId {
+                generation: generation.parse().ok()?,
+                number: Offset(number.parse().ok()?),
+                stamp: parse_stamp(rest),
+            }),
+            ([_, "segments", "shared", generation, _], [seen, attempt]) => {
+                Named::Shared(SharedId {
                     generation: generation.parse().ok()?,
                     seen: Offset(seen.parse().ok()?),
-                    epoch: LeaderEpoch(epoch.parse().ok()?),
                     attempt: attempt.parse().ok()?,
-                };
-                let name = SegmentName { id, end: Offset(end.parse().ok()?) };
-
-                (self.segment_key(log, name) == key).then_some(Named::Segment(log, name))
+                })
             }
-            _ => None,
-        }
+            ([_, "segments", topic, partition, _], _) => {
+                let topic = TopicId::parse(topic)?;
+                let log = LogId { topic, partition: partition.parse().ok()? };
+
+                Named::Segment(log, parse_segment(&numbers)?)
+            }
+            _ => return None,
+        };
+
+        (self.key_of(named) == key).then_some(named)
     }
+}
+
+fn parse_stamp(numbers: &[&str]) -> Option<Stamp> {
+    let [at, deletions] = numbers else { return None };
+
+    Some(Stamp { at: Timestamp(at.parse().ok()?), deletions: deletions.parse().ok()? })
+}
+
+fn parse_segment(numbers: &[&str]) -> Option<SegmentName> {
+    let [base, end, generation, seen, epoch, attempt] = numbers else { return None };
+    let id = SegmentId {
+        base: Offset(base.parse().ok()?),
+        generation: generation.parse().ok()?,
+        seen: Offset(seen.parse().ok()?),
+        epoch: LeaderEpoch(epoch.parse().ok()?),
+        attempt: attempt.parse().ok()?,
+    };
+
+    Some(SegmentName { id, end: Offset(end.parse().ok()?) })
 }
 
 #[test]
@@ -146,8 +195,16 @@ fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
     assert_eq!(owner.parse(&format!("{key}.bak")), None);
     assert_eq!(Owner { id: TopicId::ZERO, ..owner }.parse(key), None);
 
-    let manifest = ManifestId { generation: 2, number: Offset(9) };
+    let manifest = ManifestId { generation: 2, number: Offset(9), stamp: None };
     let key = "AAAAAAAAAAAAAAAAAAAAAQ/manifests/0000000002-00000000000000000009";
     assert_eq!(owner.parse(key), Some(Named::Manifest(manifest)));
     assert_eq!(owner.key(), "owners/0000000002");
+
+    let stamp = Some(Stamp { at: Timestamp(1_000), deletions: 3 });
+    let stamped = Named::Manifest(ManifestId { stamp, ..manifest });
+    assert_eq!(owner.parse(&format!("{key}-1000-3")), Some(stamped));
+    assert_eq!(owner.parse(&format!("{key}-1000")), None);
+
+    let key = "AAAAAAAAAAAAAAAAAAAAAQ/segments/shared/1/00000000000000000077-5";
+    assert_eq!(owner.parse(key), Some(Named::Shared(id.shared())));
 }

@@ -14,7 +14,7 @@ const VERSION: u32 = 1;
 pub struct ManifestHead {
     /// When the snapshot was made.
     pub written_at: Timestamp,
-    /// `quipu.remote.upload.interval.ms`.
+    /// `quipu.remote.upload.interval.ms`, or 0 without it.
     pub interval_ms: i64,
 }
 

@@ -14,12 +14,18 @@ use quipu_protocol::record::control::AbortedTransaction;
 use quipu_protocol::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::files::checksummed_file::{seal, unseal};
+use crate::files::checksummed_file::{length, seal, unseal};
 use crate::remote::keys::Owner;
-use crate::remote::segment::{RemoteSegment, SegmentId};
-use crate::remote::store::{ObjectStore, RemoteError, RemoteResult};
+use crate::remote::segment::{RemoteSegment, SegmentId, SegmentName};
+use crate::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
 
+/// The version of an index, and that of one with [`ObjectIndex::early_uploads`] after its other fields.
 const VERSION: u32 = 1;
+const WITH_EARLY_UPLOADS: u32 = 2;
+/// The most requests that are sent together.
+const REQUESTS_AT_ONCE: usize = 32;
+/// Segments of a shared object are read with one request if no more bytes than these lie between.
+const MOST_SKIPPED_BYTES: u64 = 64 << 10;
 
 /// A segment, and where it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +51,21 @@ pub struct ObjectIndex {
     pub commits: Vec<Commit>,
     /// Whether any batch is transactional.
     pub has_transactions: bool,
+    /// The offsets that have timestamps from after their first upload, with the time of that upload.
+    /// Only a segment that has replaced others has them.
+    #[serde(skip)]
+    pub early_uploads: Vec<(Range<Offset>, Timestamp)>,
+}
+
+/// A whole segment that was checked.
+#[derive(Clone, Debug)]
+pub struct Contents {
+    /// What the metadata knows of it.
+    pub segment: RemoteSegment,
+    /// Its index.
+    pub index: ObjectIndex,
+    /// Its batches.
+    pub batches: Vec<Batch>,
 }
 
 /// A block in the index.
@@ -98,15 +119,98 @@ impl ObjectIndex {
             .filter(|number| *number < self.blocks.len())
     }
 
+    /// Returns the largest timestamp of all batches, or -1.
+    pub fn max_timestamp(&self) -> Timestamp {
+        self.blocks.iter().map(|block| block.max_timestamp).max().unwrap_or(Timestamp(-1))
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
-        seal(VERSION, &postcard::to_stdvec(self).expect("plain values always encode"))
+        let (version, contents) = match self.early_uploads.is_empty() {
+            true => (VERSION, postcard::to_stdvec(self)),
+            false => (WITH_EARLY_UPLOADS, postcard::to_stdvec(&(self, &self.early_uploads))),
+        };
+
+        seal(version, &contents.expect("plain values always encode"))
+    }
+
+    pub(super) fn decode(bytes: &Bytes) -> Result<ObjectIndex, String> {
+        let decoded = match unseal(VERSION, bytes) {
+            Ok(contents) => postcard::from_bytes(&contents),
+            Err(why) => {
+                let contents = unseal(WITH_EARLY_UPLOADS, bytes).map_err(|_| why.to_string())?;
+                postcard::from_bytes(&contents)
+                    .map(|(index, early_uploads)| ObjectIndex { early_uploads, ..index })
+            }
+        };
+
+        decoded.map_err(|why| why.to_string())
     }
 }
 
 impl RemoteObject {
     /// Returns its key.
     pub fn key(&self) -> String {
-        self.owner.segment_key(self.log, self.segment.name())
+        match self.segment.shared() {
+            Some(id) => self.owner.shared_key(id),
+            None => self.owner.segment_key(self.log, self.segment.name()),
+        }
+    }
+
+    /// Returns the request for some bytes of the segment.
+    pub fn request(&self, range: Range<u64>) -> ObjectRange {
+        (self.key(), Some(self.first_byte() + range.start..self.first_byte() + range.end))
+    }
+
+    fn first_byte(&self) -> u64 {
+        self.segment.position.map_or(0, u64::from)
+    }
+
+    fn get(&self, store: &dyn ObjectStore, range: Range<u64>) -> RemoteResult<Bytes> {
+        let (key, range) = self.request(range);
+        store.get(&key, range)
+    }
+
+    /// Downloads and checks an object that the metadata does not name, and returns its description.
+    /// The time of its upload is unknown, so `now` stands for it.
+    ///
+    /// # Errors
+    /// The object is missing or damaged, or the store has failed.
+    pub fn examine(
+        store: &dyn ObjectStore,
+        owner: Owner,
+        log: LogId,
+        name: SegmentName,
+        now: Timestamp,
+    ) -> RemoteResult<RemoteSegment> {
+        let bytes = store.get(&owner.segment_key(log, name), None)?;
+        let mut index = bytes.clone();
+        while length(&index).is_none() && Batch::take(&mut index).is_ok() {}
+
+        let segment = RemoteSegment {
+            id: name.id,
+            end: name.end,
+            bytes: (bytes.len() - index.len()) as u32,
+            index_bytes: index.len() as u32,
+            uploaded_at: now,
+            ..RemoteSegment::default()
+        };
+        let contents = RemoteObject { owner, log, segment }.check_whole(&bytes)?;
+
+        Ok(RemoteSegment { max_timestamp: contents.index.max_timestamp(), ..segment })
+    }
+
+    /// Checks and decodes all bytes of the segment.
+    ///
+    /// # Errors
+    /// They are damaged.
+    pub fn check_whole(&self, bytes: &Bytes) -> RemoteResult<Contents> {
+        let index = self.check_index(&slice(bytes, self.segment.index_range()))?;
+        let mut batches = Vec::new();
+
+        for entry in &index.blocks {
+            batches.extend(self.check_block(entry, slice(bytes, entry.range()))?.batches);
+        }
+        Ok(Contents { segment: self.segment, index, batches })
     }
 
     /// Downloads and checks the index.
@@ -114,7 +218,7 @@ impl RemoteObject {
     /// # Errors
     /// The object is missing or damaged, or the store has failed.
     pub fn read_index(&self, store: &dyn ObjectStore) -> RemoteResult<ObjectIndex> {
-        self.check_index(&store.get(&self.key(), Some(self.segment.index_range()))?)
+        self.check_index(&self.get(store, self.segment.index_range())?)
     }
 
     /// Downloads and checks a block.
@@ -122,7 +226,7 @@ impl RemoteObject {
     /// # Errors
     /// The object is missing or damaged, or the store has failed.
     pub fn read_block(&self, store: &dyn ObjectStore, entry: &BlockEntry) -> RemoteResult<Block> {
-        self.check_block(entry, store.get(&self.key(), Some(entry.range()))?)
+        self.check_block(entry, self.get(store, entry.range())?)
     }
 
     /// Downloads consecutive blocks with one request, and checks each.
@@ -131,7 +235,7 @@ impl RemoteObject {
         store: &dyn ObjectStore,
         entries: &[BlockEntry],
     ) -> Vec<RemoteResult<Block>> {
-        let position = entries.first().map_or(0, |first| first.position.into());
+        let position = self.first_byte() + entries.first().map_or(0, |first| first.range().start);
         let sizes: Vec<usize> = entries.iter().map(|entry| entry.bytes as usize).collect();
         let check = |(entry, bytes)| self.check_block(entry, bytes);
 
@@ -146,14 +250,19 @@ impl RemoteObject {
     /// # Errors
     /// They are damaged, or belong to another object.
     pub fn check_index(&self, bytes: &Bytes) -> RemoteResult<ObjectIndex> {
-        let damaged = |why: &dyn ToString| {
-            RemoteError::damaged(&self.key(), format!("its index: {}", why.to_string()))
-        };
-        let contents = unseal(VERSION, bytes).map_err(|why| damaged(&why))?;
-        let index: ObjectIndex = postcard::from_bytes(&contents).map_err(|why| damaged(&why))?;
+        let damaged = |why: &str| RemoteError::damaged(&self.key(), format!("its index: {why}"));
+        let index = ObjectIndex::decode(bytes).map_err(|why| damaged(&why))?;
 
         if index.of != (self.log, self.segment.id) {
-            return Err(damaged(&"it belongs to another object"));
+            return Err(damaged("it belongs to another object"));
+        }
+
+        let mut position = 0;
+        for block in &index.blocks {
+            if block.range().start != position || block.range().end > self.segment.bytes.into() {
+                return Err(damaged("its blocks do not fit the object"));
+            }
+            position = block.range().end;
         }
         Ok(index)
     }
@@ -176,4 +285,48 @@ impl RemoteObject {
         }
         Ok(Block { bytes, batches })
     }
+}
+
+/// Downloads whole segments, without checking them. Neighbours in a shared object take one request.
+pub fn download(store: &dyn ObjectStore, objects: &[RemoteObject]) -> Vec<RemoteResult<Bytes>> {
+    let end_of = |object: &RemoteObject| object.first_byte() + object.segment.size();
+    let are_neighbours = |one: &usize, next: &usize| {
+        let shared = objects[*one].segment.shared();
+
+        shared.is_some()
+            && shared == objects[*next].segment.shared()
+            && objects[*next].first_byte() <= end_of(&objects[*one]) + MOST_SKIPPED_BYTES
+    };
+
+    let mut order: Vec<usize> = (0..objects.len()).collect();
+    order.sort_by_key(|index| (objects[*index].segment.shared(), objects[*index].first_byte()));
+    let runs: Vec<&[usize]> = order.chunk_by(are_neighbours).collect();
+    let mut results = vec![Ok(Bytes::new()); objects.len()];
+
+    for runs in runs.chunks(REQUESTS_AT_ONCE) {
+        let request = |run: &&[usize]| {
+            let first = &objects[run[0]];
+            let end = run.iter().map(|index| end_of(&objects[*index])).max().unwrap_or(0);
+
+            first.request(0..end - first.first_byte())
+        };
+        let wanted: Vec<ObjectRange> = runs.iter().map(request).collect();
+
+        for (run, found) in runs.iter().zip(store.get_all(&wanted)) {
+            let start = objects[run[0]].first_byte();
+
+            for index in *run {
+                let range = objects[*index].first_byte() - start..end_of(&objects[*index]) - start;
+                results[*index] = found.clone().map(|bytes| slice(&bytes, range));
+            }
+        }
+    }
+    results
+}
+
+/// Returns as much of a range as the bytes have.
+pub(crate) fn slice(bytes: &Bytes, range: Range<u64>) -> Bytes {
+    let within = |position: u64| position.min(bytes.len() as u64) as usize;
+
+    bytes.slice(within(range.start)..within(range.end))
 }

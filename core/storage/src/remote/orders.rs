@@ -1,16 +1,19 @@
 //! The work that the machine orders in the remote storage, and its results.
 
+use std::ops::Range;
+
 use bytes::Bytes;
+use quipu_protocol::ids::{LogId, Offset};
 
-use crate::remote::keys::ManifestId;
-use crate::remote::owner::Claim;
-use crate::remote::salvage;
-use crate::remote::segment::SegmentName;
+use crate::remote::check::{self, Check};
+use crate::remote::draft::{BLOCK_BYTES, put_verified};
+use crate::remote::keys::{ManifestId, Owner};
+use crate::remote::owner::{Claim, TakeOver};
+use crate::remote::shared;
 use crate::remote::store::{ObjectStore, RemoteResult};
-use crate::remote::survey::{Finding, Survey};
-use crate::remote::upload::{BLOCK_BYTES, LocalLogs, Upload, Uploaded, put_verified};
+use crate::remote::upload::{LocalLogs, Upload, Uploaded, first_intact};
 
-/// A piece of work. Each begins with a check that the prefix belongs to this cluster.
+/// A piece of work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteOrder {
     /// The cluster.
@@ -22,35 +25,41 @@ pub struct RemoteOrder {
 /// The kinds of work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteWork {
-    /// Stores records.
+    /// Stores records as an object of their own.
     Upload(Upload),
-    /// Compares the newest segments of a partition in the metadata with the objects.
-    Survey(Survey),
-    /// Stores records that come from one of these objects, or a gap if there are none.
-    Salvage(Upload, Vec<SegmentName>),
-    /// Stores the metadata.
-    PutManifest(ManifestId, Bytes),
-    /// Lists the cluster's objects.
-    List {
-        /// The last key of the page before.
-        after: Option<String>,
-        /// The most keys.
-        most: usize,
+    /// Stores records of several partitions as one object. They have one attempt.
+    UploadShared {
+        /// The records, ordered by partition.
+        uploads: Vec<Upload>,
+        /// The size at which the object ends, and the other uploads are left out.
+        max_bytes: usize,
     },
-    /// Deletes the objects with these keys.
-    Delete(Vec<String>),
+    /// Reads objects, and checks their bytes.
+    Check(Vec<Check>),
+    /// Looks for the end of the damage at the start of these offsets of a local log.
+    FindIntact(LogId, Range<Offset>),
+    /// Checks the claim, and looks for the newest manifest.
+    Look,
+    /// Stores the metadata. A look has checked the claim.
+    PutManifest(ManifestId, Bytes),
+    /// Begins the next generation of the prefix.
+    TakeOver(TakeOver),
 }
 
 /// What a piece of work has achieved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteOutcome {
-    /// The records are stored and verified.
-    Uploaded(Uploaded),
-    /// What a survey has found.
-    Surveyed(Finding),
-    /// The keys, in order.
-    Listed(Vec<String>),
-    /// The manifest is stored and verified, or the objects are deleted.
+    /// The results of the first uploads, or of all. An error is one of the local log.
+    Uploaded(Vec<RemoteResult<Uploaded>>),
+    /// The result of each check.
+    Checked(Vec<RemoteResult<()>>),
+    /// The first offset that is not damaged.
+    Intact(Offset),
+    /// The newest manifest of the cluster's generation.
+    Looked(Option<ManifestId>),
+    /// The generation that belongs to the cluster now.
+    TookOver(u32),
+    /// The manifest is stored and verified.
     Done,
 }
 
@@ -65,27 +74,64 @@ impl RemoteOrder {
         local: &dyn LocalLogs,
     ) -> RemoteResult<RemoteOutcome> {
         let owner = self.claim.owner;
-        self.claim.check(store)?;
 
-        match &self.work {
+        Ok(match &self.work {
             RemoteWork::Upload(upload) => {
-                upload.run(owner, store, local).map(RemoteOutcome::Uploaded)
-            }
-            RemoteWork::Survey(survey) => survey.run(owner, store).map(RemoteOutcome::Surveyed),
-            RemoteWork::Salvage(upload, sources) => {
-                salvage::run(upload, sources, owner, store).map(RemoteOutcome::Uploaded)
-            }
-            RemoteWork::PutManifest(id, object) => {
-                let parts: Vec<_> =
-                    object.chunks(BLOCK_BYTES).map(|part| object.slice_ref(part)).collect();
+                self.claim.check(store)?;
 
-                put_verified(store, &owner.manifest_key(*id), &parts)?;
-                Ok(RemoteOutcome::Done)
+                RemoteOutcome::Uploaded(vec![match upload.draft(local) {
+                    Ok(draft) => Ok(draft.put(store, owner)?),
+                    Err(unreadable) => Err(unreadable),
+                }])
             }
-            RemoteWork::List { after, most } => {
-                store.list(&owner.directory(), after.as_deref(), *most).map(RemoteOutcome::Listed)
+            RemoteWork::UploadShared { uploads, max_bytes } => {
+                self.claim.check(store)?;
+                RemoteOutcome::Uploaded(upload_shared(store, local, owner, uploads, *max_bytes)?)
             }
-            RemoteWork::Delete(keys) => store.delete(keys).map(|()| RemoteOutcome::Done),
+            RemoteWork::Check(checks) => {
+                self.claim.check(store)?;
+                RemoteOutcome::Checked(check::run(store, checks))
+            }
+            RemoteWork::FindIntact(log, offsets) => {
+                RemoteOutcome::Intact(first_intact(local, *log, offsets)?)
+            }
+            RemoteWork::Look => RemoteOutcome::Looked(self.claim.check(store)?),
+            RemoteWork::PutManifest(id, object) => {
+                let pieces = object.chunks(BLOCK_BYTES).map(|piece| object.slice_ref(piece));
+
+                put_verified(store, &owner.manifest_key(*id), &pieces.collect::<Vec<_>>())?;
+                RemoteOutcome::Done
+            }
+            RemoteWork::TakeOver(request) => {
+                RemoteOutcome::TookOver(self.claim.take_over(store, *request)?.generation)
+            }
+        })
+    }
+}
+
+fn upload_shared(
+    store: &dyn ObjectStore,
+    local: &dyn LocalLogs,
+    owner: Owner,
+    uploads: &[Upload],
+    max_bytes: usize,
+) -> RemoteResult<Vec<RemoteResult<Uploaded>>> {
+    let mut drafts = Vec::new();
+    let mut results = Vec::new();
+    let mut bytes = 0;
+
+    for upload in uploads {
+        results.push(upload.draft(local).map(|draft| {
+            bytes += draft.bytes();
+            drafts.push(draft);
+        }));
+
+        if bytes >= max_bytes {
+            break;
         }
     }
+
+    let mut stored = shared::put(store, owner, 0, drafts)?.into_iter();
+    let mut next = |()| stored.next().expect("a segment for each draft");
+    Ok(results.into_iter().map(|result| result.map(&mut next)).collect())
 }

@@ -1,31 +1,74 @@
-//! Who owns a prefix. The first cluster claims it, and a restore may take it over.
+//! Who owns a prefix. The first cluster claims it, and each take-over begins a new generation.
 
 use bytes::Bytes;
-use quipu_protocol::ids::TopicId;
+use quipu_protocol::ids::{Offset, TopicId};
+use serde::{Deserialize, Serialize};
 
-use crate::remote::keys::{OWNERS, Owner};
+use crate::remote::keys::{ManifestId, Named, OWNERS, Owner};
 use crate::remote::store::{ObjectStore, RemoteError, RemoteResult};
 
-/// The first line of an owner's object. The second has the store id.
-const FORMAT: &str = "quipu remote storage 1";
-/// The most take-overs of one prefix.
-const MOST_GENERATIONS: usize = 1000;
+/// The first line of an owner's object, without its version. The second line has the store id, and
+/// in version 2 a third one has the token of the take-over.
+const FORMAT: &str = "quipu remote storage";
+/// The object with which conditional puts are tried.
+const PROBE: &str = "owners/probe";
+/// The most keys that one listing asks for. It is also the most take-overs of one prefix.
+const PAGE_KEYS: usize = 1000;
 
 /// A cluster's claim to a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The cluster.
     pub owner: Owner,
-    /// Whether the metadata names any object. An empty prefix is then the wrong one.
+    /// Whether the cluster's objects are in some store. An empty prefix is then the wrong one.
     pub has_objects: bool,
+    /// The newest manifest that the cluster knows to be stored.
+    pub manifest: Option<ManifestId>,
+    /// Whether a prefix without that manifest or a later one is an outdated copy of the store.
+    pub needs_manifest: bool,
+}
+
+/// The wish to own a prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakeOver {
+    /// A random number, by which a repeated attempt recognizes its own object.
+    pub token: u64,
+    /// Whether it also fences a cluster that has taken the prefix over meanwhile.
+    pub is_forced: bool,
 }
 
 impl Claim {
-    /// Checks that the prefix belongs to this cluster, and claims one that belongs to none.
+    /// Checks that the prefix belongs to this cluster, and claims one that belongs to none. Returns
+    /// the newest manifest of its generation.
     ///
     /// # Errors
     /// [`RemoteError::NotOwner`] if it does not, or the store has failed.
-    pub fn check(&self, store: &dyn ObjectStore) -> RemoteResult<()> {
+    pub fn check(&self, store: &dyn ObjectStore) -> RemoteResult<Option<ManifestId>> {
+        self.check_owner(store)?;
+
+        let newest = self.newest_manifest(store)?;
+        if self.needs_manifest && newest < self.manifest {
+            return refuse(
+                "this broker's store is an outdated copy of the cluster's; give it the \
+                 quipu.remote.storage.url and the endpoint of the other brokers",
+            );
+        }
+        Ok(newest)
+    }
+
+    /// Fences the owner of the prefix, as [`take_over`] does. A cluster without objects may have none yet.
+    pub(super) fn take_over(
+        &self,
+        store: &dyn ObjectStore,
+        request: TakeOver,
+    ) -> RemoteResult<Owner> {
+        if !self.has_objects && current(store)?.is_none() {
+            self.check_owner(store)?;
+        }
+        take_over(store, self.owner, request)
+    }
+
+    fn check_owner(&self, store: &dyn ObjectStore) -> RemoteResult<()> {
         let wanted = [(self.owner.key(), None), (self.owner.successor().key(), None)];
         let mut found = store.get_all(&wanted).into_iter().map(if_there);
         let own = found.next().expect("a result for each key")?;
@@ -33,69 +76,110 @@ impl Claim {
 
         let own = match own {
             Some(own) => own,
-            None if self.has_objects || successor.is_some() => {
-                return refuse(
-                    "the prefix lacks the objects of this cluster; check quipu.remote.storage.url \
-                     and its mount, or copy all objects from the former place",
-                );
-            }
-            None => {
-                store.put_if_absent(&self.owner.key(), contents(self.owner))?;
-                store.get(&self.owner.key(), None)?
-            }
+            None if self.has_objects || successor.is_some() => return refuse(LACKS_OBJECTS),
+            None => put_once(store, self.owner, format!("{FORMAT} 1\n{}\n", self.owner.id).into())?,
         };
 
-        if own != contents(self.owner) {
-            refuse(
-                "the prefix belongs to another cluster; give this one its own \
-                 quipu.remote.storage.url, or get the other's records with `quipu restore`",
-            )
+        if read(&own).is_none_or(|(id, _)| id != self.owner.id) {
+            refuse(OF_ANOTHER_CLUSTER)
         } else if successor.is_some() {
-            refuse(
-                "a restored cluster has taken the prefix over, and deletes what it does not need; \
-                 move the clients there, and stop this cluster",
-            )
+            refuse(TAKEN_OVER)
         } else {
             Ok(())
         }
     }
+
+    fn newest_manifest(&self, store: &dyn ObjectStore) -> RemoteResult<Option<ManifestId>> {
+        let generation = self.owner.generation;
+        let number = Offset(self.manifest.map_or(0, |known| known.number.0 - 1).max(0));
+        let after = self.owner.manifest_key(ManifestId { generation, number, stamp: None });
+
+        let keys = store.list(&self.owner.manifests(), Some(&after), PAGE_KEYS)?;
+        let ids = keys.iter().filter_map(|key| match self.owner.parse(key)? {
+            Named::Manifest(id) => Some(id).filter(|id| id.generation == generation),
+            Named::Segment(..) | Named::Shared(_) => None,
+        });
+        Ok(ids.max())
+    }
 }
+
+const LACKS_OBJECTS: &str = "the prefix lacks the objects of this cluster; check \
+    quipu.remote.storage.url and its mount, or copy all objects from the former place";
+const OF_ANOTHER_CLUSTER: &str = "the prefix belongs to another cluster; give this one its own \
+    quipu.remote.storage.url, or get the other's records with `quipu restore`";
+const TAKEN_OVER: &str = "a restored or copied cluster has taken the prefix over; move the clients \
+    there and stop this cluster, or take it back with `quipu bucket take-over`";
 
 /// Returns the current owner of a prefix, if it has one.
 ///
 /// # Errors
 /// Its object is damaged or has a newer format, or the store has failed.
 pub fn current(store: &dyn ObjectStore) -> RemoteResult<Option<Owner>> {
-    let keys = store.list(OWNERS, None, MOST_GENERATIONS)?;
+    Ok(current_with_token(store)?.map(|(owner, _)| owner))
+}
+
+/// Fences the owner of a prefix, and returns the new one. `known` is the newest owner that the
+/// caller knows of. An attempt with the same token may be repeated.
+///
+/// # Errors
+/// The prefix has another store, another take-over was faster, or the store has failed.
+pub fn take_over(store: &dyn ObjectStore, known: Owner, request: TakeOver) -> RemoteResult<Owner> {
+    let Some((owner, token)) = current_with_token(store)? else { return refuse(LACKS_OBJECTS) };
+
+    if owner.id != known.id {
+        return refuse(OF_ANOTHER_CLUSTER);
+    } else if owner.generation < known.generation {
+        return refuse(LACKS_OBJECTS);
+    } else if token == Some(request.token) {
+        return Ok(owner);
+    } else if owner != known && !request.is_forced {
+        return refuse(TAKEN_OVER);
+    }
+
+    let contents = Bytes::from(format!("{FORMAT} 2\n{}\n{}\n", owner.id, request.token));
+    match put_once(store, owner.successor(), contents.clone())? == contents {
+        true => Ok(owner.successor()),
+        false => refuse("another cluster has just taken the prefix over; use it, or try again"),
+    }
+}
+
+fn current_with_token(store: &dyn ObjectStore) -> RemoteResult<Option<(Owner, Option<u64>)>> {
+    let keys = store.list(OWNERS, None, PAGE_KEYS)?;
     let generations = keys.iter().filter_map(|key| key.rsplit_once('/')?.1.parse().ok());
     let Some(generation) = generations.max() else { return Ok(None) };
 
     let key = Owner { id: TopicId::ZERO, generation }.key();
-    let bytes = store.get(&key, None)?;
-    let text = std::str::from_utf8(&bytes).ok().and_then(|text| text.strip_prefix(FORMAT));
-
-    match text.and_then(|text| TopicId::parse(text.trim())) {
-        Some(id) => Ok(Some(Owner { id, generation })),
-        None => Err(RemoteError::damaged(&key, format!("it does not begin with \"{FORMAT}\""))),
+    match read(&store.get(&key, None)?) {
+        Some((id, token)) => Ok(Some((Owner { id, generation }, token))),
+        None => Err(RemoteError::damaged(&key, format!("it is no \"{FORMAT}\" of version 1 or 2"))),
     }
 }
 
-/// Fences the owner of a prefix, and returns the new one.
-///
-/// # Errors
-/// Another restore was faster, or the store has failed.
-pub fn take_over(store: &dyn ObjectStore, owner: Owner) -> RemoteResult<Owner> {
-    let successor = owner.successor();
+/// Returns the store id and the token in an owner's object.
+fn read(object: &[u8]) -> Option<(TopicId, Option<u64>)> {
+    let text = std::str::from_utf8(object).ok()?.strip_prefix(FORMAT)?;
 
-    if store.put_if_absent(&successor.key(), contents(successor))? {
-        Ok(successor)
-    } else {
-        refuse("another restore has just taken the prefix over; use its cluster, or try again")
+    match text.split_whitespace().collect::<Vec<_>>()[..] {
+        ["1", id] => Some((TopicId::parse(id)?, None)),
+        ["2", id, token] => Some((TopicId::parse(id)?, Some(token.parse().ok()?))),
+        _ => None,
     }
 }
 
-fn contents(owner: Owner) -> Bytes {
-    format!("{FORMAT}\n{}\n", owner.id).into()
+/// Stores an owner's object unless there is one, and returns what the store then has. The answer to
+/// the put does not count: a repeated request may have met its own first attempt.
+fn put_once(store: &dyn ObjectStore, owner: Owner, contents: Bytes) -> RemoteResult<Bytes> {
+    let probe = || store.put_if_absent(PROBE, Bytes::from_static(b"conditional puts work\n"));
+
+    if probe()? && probe()? {
+        return refuse(
+            "the store ignores If-None-Match, so two clusters could own one prefix and delete each \
+             other's records; use a server that has conditional puts",
+        );
+    }
+
+    store.put_if_absent(&owner.key(), contents)?;
+    store.get(&owner.key(), None)
 }
 
 fn if_there(result: RemoteResult<Bytes>) -> RemoteResult<Option<Bytes>> {

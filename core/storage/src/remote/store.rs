@@ -7,9 +7,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 /// The reason why work in the remote storage has failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RemoteError {
     /// The store is slow or down, or denies access.
     #[error("{0}")]
@@ -34,8 +35,14 @@ pub enum RemoteError {
 }
 
 impl RemoteError {
-    pub(crate) fn damaged(key: &str, why: impl ToString) -> RemoteError {
+    /// Returns the error for a damaged object.
+    pub fn damaged(key: &str, why: impl ToString) -> RemoteError {
         RemoteError::Damaged { key: key.to_owned(), why: why.to_string() }
+    }
+
+    /// Returns whether the store works, and one object is missing or damaged.
+    pub fn is_of_object(&self) -> bool {
+        matches!(self, RemoteError::Missing(_) | RemoteError::Damaged { .. })
     }
 }
 

@@ -1,28 +1,23 @@
-//! An upload: reads batches from the local log, stores them as one object, and reads that back.
+//! An upload: reads batches from the local log, and makes a segment of them.
 
-use bytes::Bytes;
-use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset};
+use std::ops::Range;
+
+use quipu_protocol::ids::{LogId, LogRange, Offset};
 use quipu_protocol::record::Batch;
-use quipu_protocol::record::batch::crc32c;
-use quipu_protocol::record::commit_link::CommitLink;
-use quipu_protocol::record::control::{AbortedTransaction, Marker, Outcome};
+use quipu_protocol::record::control::AbortedTransaction;
 use quipu_protocol::time::Timestamp;
 
 use crate::disk::Disk;
 use crate::error::ReadError;
 use crate::log_dirs::Readers;
-use crate::remote::keys::Owner;
-use crate::remote::object::{BlockEntry, Commit, ObjectIndex};
-use crate::remote::segment::{RemoteSegment, SegmentId};
-use crate::remote::store::{ObjectRange, ObjectStore, RemoteError, RemoteResult};
+use crate::remote::draft::{BLOCK_BYTES, Draft};
+use crate::remote::segment::SegmentId;
+use crate::remote::store::{RemoteError, RemoteResult};
 
-/// The size of a block: what a consumer fetches of a partition by default.
-pub(crate) const BLOCK_BYTES: usize = 1 << 20;
-/// The most markers after which an object takes another block. They bound the size of its index.
+pub use crate::remote::draft::Uploaded;
+
+/// The most markers after which a segment takes another block. They bound the size of its index.
 const MOST_MARKERS: usize = 16 << 10;
-/// The blocks that one request reads back, and the requests that are sent together.
-const VERIFIED_BLOCKS: usize = 4;
-const VERIFIED_AT_ONCE: usize = 4;
 
 /// The local logs, as an upload reads them.
 pub trait LocalLogs {
@@ -59,54 +54,13 @@ pub struct Upload {
     pub now: Timestamp,
 }
 
-/// An object that was stored and verified.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Uploaded {
-    /// Its description.
-    pub segment: RemoteSegment,
-    /// The leader epoch of its last batch, if it has any.
-    pub last_epoch: Option<LeaderEpoch>,
-}
-
-/// An object that is being put together.
-struct Draft {
-    index: ObjectIndex,
-    blocks: Vec<Bytes>,
-    bytes: usize,
-    end: Offset,
-    markers: usize,
-    last_epoch: Option<LeaderEpoch>,
-}
-
 impl Upload {
-    pub(crate) fn run(
-        &self,
-        owner: Owner,
-        store: &dyn ObjectStore,
-        local: &dyn LocalLogs,
-    ) -> RemoteResult<Uploaded> {
-        let draft = self.read(local).map_err(|why| RemoteError::Local(why.to_string()))?;
-        let index = draft.index.encode();
-        let timestamps = draft.index.blocks.iter().map(|block| block.max_timestamp);
-        let segment = RemoteSegment {
-            id: self.id,
-            end: draft.end,
-            bytes: draft.bytes as u32,
-            index_bytes: index.len() as u32,
-            max_timestamp: timestamps.max().unwrap_or(Timestamp(-1)),
-            uploaded_at: self.now,
-        };
-
-        let key = owner.segment_key(self.log, segment.name());
-        let mut parts = draft.blocks;
-        parts.push(index);
-        put_verified(store, &key, &parts)?;
-
-        Ok(Uploaded { segment, last_epoch: draft.last_epoch })
+    pub(super) fn draft(&self, local: &dyn LocalLogs) -> RemoteResult<Draft> {
+        self.read(local).map_err(|why| RemoteError::Local(why.to_string()))
     }
 
     fn read(&self, local: &dyn LocalLogs) -> Result<Draft, ReadError> {
-        let mut draft = Draft::new(self.log, self.id);
+        let mut draft = Draft::new(self.log, self.id, self.now);
         let range = LogRange {
             log: self.log,
             from: self.id.base,
@@ -117,13 +71,13 @@ impl Upload {
 
         while draft.end < self.below && draft.bytes < self.max_bytes && draft.markers < MOST_MARKERS
         {
-            match &local.stored_batches(LogRange { from: draft.end, ..range })?[..] {
-                [] if self.may_end_in_gap => draft.end = self.below,
-                [] if draft.blocks.is_empty() => {
-                    return Err(ReadError::Gone(format!("it has no batch at {}", draft.end)));
-                }
-                [] => break,
-                batches => draft.add_block(batches),
+            match local.stored_batches(LogRange { from: draft.end, ..range }).as_deref() {
+                Ok([]) if self.may_end_in_gap => draft.end = self.below,
+                // The next upload begins at the cause.
+                Ok([]) | Err(_) if draft.bytes > 0 => break,
+                Ok([]) => return Err(ReadError::Gone(format!("it has no batch at {}", draft.end))),
+                Ok(batches) => draft.add_block(batches),
+                Err(why) => return Err(why.clone()),
             }
         }
 
@@ -132,85 +86,37 @@ impl Upload {
     }
 }
 
-impl Draft {
-    fn new(log: LogId, id: SegmentId) -> Draft {
-        let index = ObjectIndex {
-            of: (log, id),
-            blocks: Vec::new(),
-            aborted: Vec::new(),
-            commits: Vec::new(),
-            has_transactions: false,
-        };
+/// Returns the first offset of a range that is not damaged, or the end of the range.
+pub(super) fn first_intact(
+    local: &dyn LocalLogs,
+    log: LogId,
+    offsets: &Range<Offset>,
+) -> RemoteResult<Offset> {
+    let is_damaged = |from: Offset| {
+        let range = LogRange { log, from, below: offsets.end, max_bytes: 1, at_least_one: true };
 
-        Draft { index, blocks: Vec::new(), bytes: 0, end: id.base, markers: 0, last_epoch: None }
-    }
-
-    fn add_block(&mut self, batches: &[Batch]) {
-        let mut block = Vec::with_capacity(batches.iter().map(Batch::size).sum());
-        let mut max_timestamp = Timestamp(-1);
-
-        for batch in batches {
-            let header = batch.header();
-            batch.write_to(&mut block);
-            max_timestamp = max_timestamp.max(header.max_timestamp);
-
-            self.end = header.next_offset();
-            self.last_epoch = Some(header.leader_epoch);
-            self.markers += usize::from(header.is_control());
-            self.index.has_transactions |= header.is_transactional();
-            self.index.commits.extend(commit_in(batch));
+        match local.stored_batches(range) {
+            Ok(_) => Ok(false),
+            Err(ReadError::Damaged(_)) => Ok(true),
+            Err(why) => Err(RemoteError::Local(why.to_string())),
         }
+    };
 
-        self.index.blocks.push(BlockEntry {
-            end: self.end,
-            position: self.bytes as u32,
-            bytes: block.len() as u32,
-            max_timestamp,
-            crc: crc32c(&block),
-        });
-        self.bytes += block.len();
-        self.blocks.push(block.into());
+    // Steps that double find an intact offset, and halving them finds the first one.
+    let mut low = offsets.start;
+    let mut high = low;
+    while high < offsets.end && is_damaged(high)? {
+        low = high + 1;
+        high = (low + (low - offsets.start)).min(offsets.end);
     }
-}
 
-fn commit_in(batch: &Batch) -> Option<Commit> {
-    let marker = Marker::read(batch).filter(|marker| marker.outcome == Outcome::Commit)?;
-
-    Some(Commit {
-        offset: batch.header().base_offset,
-        producer: (marker.producer_id, marker.producer_epoch),
-        at: batch.header().max_timestamp,
-        link: CommitLink::read(batch),
-    })
-}
-
-/// Stores an object, and compares all of it with what the store then returns.
-pub(crate) fn put_verified(
-    store: &dyn ObjectStore,
-    key: &str,
-    parts: &[Bytes],
-) -> RemoteResult<()> {
-    store.put(key, parts)?;
-
-    let mut position = 0;
-    for together in parts.chunks(VERIFIED_BLOCKS * VERIFIED_AT_ONCE) {
-        let request = |parts: &[Bytes]| -> ObjectRange {
-            let from = position;
-            position += parts.iter().map(|part| part.len() as u64).sum::<u64>();
-            (key.to_owned(), Some(from..position))
-        };
-        let wanted: Vec<ObjectRange> = together.chunks(VERIFIED_BLOCKS).map(request).collect();
-
-        for (found, parts) in
-            store.get_all(&wanted).into_iter().zip(together.chunks(VERIFIED_BLOCKS))
-        {
-            let found = found?;
-            let rest = parts.iter().try_fold(&found[..], |rest, part| rest.strip_prefix(&part[..]));
-
-            if rest.is_none_or(|rest| !rest.is_empty()) {
-                return Err(RemoteError::damaged(key, "the store returns other bytes than it got"));
-            }
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if is_damaged(middle)? {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
-    Ok(())
+    Ok(high)
 }

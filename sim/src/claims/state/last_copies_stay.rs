@@ -20,7 +20,7 @@ use super::retention_and_delete_records::{Keep, note_request};
 use crate::batch::{self, Written};
 use crate::claims::Verdict;
 use crate::claims::load::Named;
-use crate::claims::tiering::is_tiered;
+use crate::claims::tiering::may_be_tiered;
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
@@ -231,7 +231,7 @@ impl LastCopiesStay {
 /// Returns whether a topic's configs let a disk give up a batch at the start of its log. The share
 /// coordinator prunes its own log.
 fn has_expired(topic: &Topic, now_ms: i64, batch: &Written) -> bool {
-    topic.name == SHARE_STATE || is_tiered(topic) || Keep::of(topic).may_remove(now_ms, batch)
+    topic.name == SHARE_STATE || may_be_tiered(topic) || Keep::of(topic).may_remove(now_ms, batch)
 }
 
 #[test]

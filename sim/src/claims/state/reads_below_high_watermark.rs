@@ -5,7 +5,7 @@ use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::{ErrorCode, Records, Response};
 
 use crate::batch::{self, Written};
-use crate::claims::tiering::is_tiered;
+use crate::claims::tiering::may_be_tiered;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::{BrokerModel, LogModel};
 use crate::scene::Scene;
@@ -34,7 +34,8 @@ impl Claim for ReadsBelowHighWatermark {
             for part in topic.partitions.iter().filter(|p| p.error_code == ErrorCode::NONE) {
                 let id =
                     quipu_core::ids::LogId { topic: named.id, partition: part.partition_index };
-                let is_remote = |log: &LogModel| is_tiered(named) && ends_below(part, log.start);
+                let is_remote =
+                    |log: &LogModel| may_be_tiered(named) && ends_below(part, log.start);
 
                 if let Some(log) = model.logs.get(&id).filter(|log| !is_remote(log)) {
                     committed(log, part, scene.is_damaged(model, id))

@@ -13,7 +13,7 @@ use quipu_core::wire;
 use quipu_core::wire::messages::delete_records::DeleteRecordsRequest;
 
 use crate::batch::Written;
-use crate::claims::tiering::is_tiered;
+use crate::claims::tiering::may_be_tiered;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
@@ -114,7 +114,7 @@ impl Claim for RetentionAndDeleteRecords {
             // Retention does not apply to the committed offsets of groups and to the metadata. A
             // tiered topic deletes by the metadata, which T2 judges.
             let topic = scene.broker.image().topic_by_id(log.topic);
-            let topic = topic.filter(|it| it.name != GROUP_OFFSETS && !is_tiered(it));
+            let topic = topic.filter(|it| it.name != GROUP_OFFSETS && !may_be_tiered(it));
             let (Some(topic), Some(known)) = (topic, model.logs.get(&log)) else { continue };
             if self.asked.len() > 1
                 && (!scene.broker.leads(log) || self.cut.contains(&(scene.server, log)))

@@ -6,17 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_client::TopicPartition;
 use quipu_core::broker::interface::{Effect, Input, Note, Request};
 use quipu_core::cluster::image::Topic;
-use quipu_core::cluster::remote::remote_log::{Purpose, RemoteCatalog, RemoteLog};
+use quipu_core::cluster::remote::catalog::RemoteCatalog;
+use quipu_core::cluster::remote::remote_log::{Purpose, RemoteLog};
 use quipu_core::ids::{LeaderEpoch, LogId, Offset};
 use quipu_core::storage::ops::StoreOp;
-use quipu_core::storage::remote::keys::Named as Key;
 use quipu_core::storage::remote::orders::RemoteWork;
 use quipu_core::storage::remote::segment::SegmentId;
+use quipu_core::time::Timestamp;
 use quipu_core::wire;
 
 use super::committed::CommittedBatches;
+use super::delete_delay::DeleteDelay;
 use super::last_copies::LastCopies;
-use super::{DELETED_WHEN_DUE, IN_SOME_TIER, KEEPS_LAST_COPIES, is_tiered};
+use super::{DELAYS_DELETIONS, DELETED_WHEN_DUE, IN_SOME_TIER, KEEPS_LAST_COPIES, is_tiered};
 use crate::batch::{self, Written};
 use crate::bucket::SimBucket;
 use crate::claims::Verdict;
@@ -41,6 +43,15 @@ pub(crate) struct Catalog {
     /// Set if brokers may then disagree for ever, so that no metadata is the newest.
     pub(crate) is_torn: bool,
     last_copies: LastCopies,
+    /// Set if the clocks are good enough for claim T9.
+    pub(crate) delay: Option<DeleteDelay>,
+    /// The objects that a fault has removed.
+    pub(crate) lost: BTreeSet<String>,
+    /// The objects that brokers have checked, or are checking.
+    verified: BTreeSet<String>,
+    /// The highest local start of each partition, and the highest while it was not tiered.
+    local_starts: BTreeMap<LogId, Offset>,
+    untiered_starts: BTreeMap<LogId, Offset>,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
     /// The claims that have applied, until the caller takes them.
@@ -72,6 +83,11 @@ impl Catalog {
             has_lost_metadata: false,
             is_torn: false,
             last_copies: LastCopies::default(),
+            delay: None,
+            lost: BTreeSet::new(),
+            verified: BTreeSet::new(),
+            local_starts: BTreeMap::new(),
+            untiered_starts: BTreeMap::new(),
             removed: Vec::new(),
             verdicts: Vec::new(),
             most_objects: 0,
@@ -103,12 +119,17 @@ impl Catalog {
         is_intact: impl Fn(LogId) -> bool,
         is_claimed: impl Fn(LogId) -> bool,
     ) {
-        let (log, high) = match effect {
-            Effect::Note(Note::Committed { log, high }) => (*log, high.0),
-            Effect::Store { op: StoreOp::Append { log, .. }, .. } => (*log, 0),
+        let (logs, high) = match effect {
+            Effect::Note(Note::Committed { log, high }) => (vec![*log], high.0),
+            Effect::Store { op: StoreOp::Append { log, .. }, .. } => (vec![*log], 0),
             Effect::Remote { order, .. } => match &order.work {
-                RemoteWork::Upload(upload) => (upload.log, 0),
-                RemoteWork::Delete(keys) => return self.check_order_to_delete(scene, keys),
+                RemoteWork::Upload(upload) => (vec![upload.log], 0),
+                RemoteWork::UploadShared { uploads, .. } => {
+                    (uploads.iter().map(|it| it.log).collect(), 0)
+                }
+                RemoteWork::Check(checks) => {
+                    return self.verified.extend(checks.iter().map(|it| it.object.key()));
+                }
                 _ => return,
             },
             Effect::Store { op: StoreOp::Replace { log, with }, .. } => {
@@ -121,19 +142,62 @@ impl Catalog {
             _ => return,
         };
 
-        if self.newest.log(log).is_some() && !is_claimed(log) {
-            self.impaired.insert(log);
+        for log in logs {
+            if self.newest.log(log).is_some() && !is_claimed(log) {
+                self.impaired.insert(log);
+            }
+            if let Some(known) = model.logs.get(&log)
+                && log != LogId::METADATA
+            {
+                self.note_committed(scene, log, known, high.max(known.committed), is_intact(log));
+            }
         }
-        if let Some(known) = model.logs.get(&log)
-            && log != LogId::METADATA
-        {
-            self.note_committed(scene, log, known, high.max(known.committed), is_intact(log));
+    }
+
+    /// Returns the objects in use whose records all disks still have, and that no broker takes for
+    /// intact without reading them: they were neither checked, nor uploaded after this time.
+    pub(crate) fn spare_objects(&self, uploaded_before: Timestamp) -> Vec<String> {
+        let mut spare: BTreeMap<String, bool> = BTreeMap::new();
+
+        for (log, remote) in self.newest.logs() {
+            let local_start = self.local_starts.get(log).copied().unwrap_or_default();
+
+            for segment in remote.segments.after(remote.start) {
+                let Some(key) = self.newest.object(*log, segment).map(|it| it.key()) else {
+                    continue;
+                };
+                let is_spare = segment.id.base >= local_start
+                    && segment.uploaded_at < uploaded_before
+                    && !self.verified.contains(&key);
+
+                *spare.entry(key).or_insert(true) &= is_spare;
+            }
+        }
+        spare.into_iter().filter_map(|(key, is_spare)| is_spare.then_some(key)).collect()
+    }
+
+    /// Checks the deletions that the sweep of a broker has asked for. No loss excuses that of an
+    /// object which the broker's own metadata names.
+    pub(crate) fn check_deletions(&mut self, own: &RemoteCatalog) {
+        let keys = self.bucket.take_doomed();
+        let verdict = self.last_copies.check_deletion(&self.bucket, own, &keys);
+        self.verdicts.extend(verdict.map(|it| (KEEPS_LAST_COPIES, it)));
+
+        for key in keys {
+            self.verdicts.extend(is_unused(&self.bucket, own, &key).map(|it| (IN_SOME_TIER, it)));
+
+            let delay = self.delay.as_ref().filter(|_| !self.has_lost_metadata);
+            self.verdicts.extend(
+                delay.and_then(|it| it.check(&self.bucket, &key)).map(|it| (DELAYS_DELETIONS, it)),
+            );
+            self.doomed.insert(key);
         }
     }
 
     /// Checks the deletions in the bucket, and the metadata of a broker if it is the newest so far.
     pub(crate) fn stepped(&mut self, scene: &Scene<'_>, is_claimed: impl Fn(LogId) -> bool) {
         self.latest_ms = self.latest_ms.max(scene.now.wall.0);
+        self.delay.iter_mut().for_each(|delay| delay.now = Timestamp(self.latest_ms));
         let deleted = self.bucket.take_deleted();
 
         // A single broker may start with older metadata, while deletions are still on their way.
@@ -152,7 +216,8 @@ impl Catalog {
 
         let others = self.verdicts.len();
         for key in deleted.iter().filter(|key| self.doomed.contains(*key)) {
-            self.verdicts.extend(is_unused(&self.newest, key).map(|it| (IN_SOME_TIER, it)));
+            self.verdicts
+                .extend(is_unused(&self.bucket, &self.newest, key).map(|it| (IN_SOME_TIER, it)));
         }
         if is_newer {
             self.position = scene.broker.metadata_position();
@@ -196,8 +261,28 @@ impl Catalog {
             return;
         }
         let before = std::mem::replace(&mut self.newest, image.remote().clone());
+        if before.logs() == self.newest.logs() {
+            return;
+        }
+
         self.changed_at = self.position;
         self.last_copies.note(&self.newest);
+        self.delay.iter_mut().for_each(|delay| delay.note(&before, &self.newest, scene.now.wall));
+
+        // Without the tier, a partition starts where its local log does.
+        for log in before
+            .logs()
+            .keys()
+            .filter(|log| before.tier(**log).is_some() && self.newest.tier(**log).is_none())
+        {
+            let topic = image.topic_by_id(log.topic).zip(self.local_starts.get(log));
+            let removed = topic.map(|(topic, start)| {
+                (TopicPartition::new(topic.name.as_str(), log.partition), start.0)
+            });
+
+            self.removed.extend(removed);
+            self.untiered_starts.extend(self.local_starts.get(log).map(|start| (*log, *start)));
+        }
 
         for (log, remote) in image.remote().logs() {
             let earlier = before.log(*log);
@@ -218,6 +303,9 @@ impl Catalog {
 
                 // The objects of a tier that the metadata has forgotten are kept, but not served.
                 let from = if self.has_lost_metadata { from.max(remote.began) } else { from };
+                let from = from
+                    .max(self.untiered_starts.get(log).copied().unwrap_or_default())
+                    .min(remote.start);
                 let verdict = self.check_start(topic, *log, from.0, remote.start.0);
                 self.verdicts.push((DELETED_WHEN_DUE, verdict.map_err(named)));
             }
@@ -229,10 +317,11 @@ impl Catalog {
         let committed = self.committed.entry(log).or_default();
         let mut next = remote.start;
 
+        // Uploads go past the damage of the last replica.
+        let may_have_gaps = self.has_lost_metadata || self.impaired.contains(&log);
+
         for segment in remote.segments.after(remote.start) {
-            // The copy of a log may have a gap for a moment, where retention has overtaken it.
-            if segment.id.base > next && remote.purpose == Purpose::Tier && !self.has_lost_metadata
-            {
+            if segment.id.base > next && !may_have_gaps {
                 return Err(format!(
                     "no object has the offsets from {next} to {}",
                     segment.id.base
@@ -243,7 +332,10 @@ impl Catalog {
             if self.checked.insert((log, segment.id)) {
                 let key = self.newest.object(log, segment).expect("it has an owner").key();
                 let object = self.bucket.object(&key).ok_or(format!("{key} is missing"))?;
-                let bytes = object.get(..segment.bytes as usize).filter(|it| batch::are_sound(it));
+                let position = segment.position.unwrap_or(0) as usize;
+                let bytes = object
+                    .get(position..position + segment.bytes as usize)
+                    .filter(|it| batch::are_sound(it));
 
                 let found = batch::read_all(bytes.ok_or(format!("{key} is damaged"))?);
 
@@ -255,7 +347,7 @@ impl Catalog {
             }
         }
 
-        match next < remote.end {
+        match next < remote.end && !may_have_gaps {
             true => Err(format!("the objects end at {next}, and not at {}", remote.end)),
             false => Ok(()),
         }
@@ -279,12 +371,22 @@ impl Catalog {
 
     fn check_trim(&mut self, scene: &Scene<'_>, log: LogId, start: Offset) {
         let image = scene.broker.image();
+        let raise = |starts: &mut BTreeMap<LogId, Offset>| {
+            starts.entry(log).and_modify(|highest| *highest = start.max(*highest)).or_insert(start);
+        };
+
+        raise(&mut self.local_starts);
         let Some(topic) = image.topic_by_id(log.topic).filter(|topic| is_tiered(topic)) else {
-            return;
+            return raise(&mut self.untiered_starts);
         };
 
         let ends = [image.remote(), &self.newest].map(|it| it.tier(log).map(|tier| tier.end));
-        let end = ends.into_iter().flatten().max().unwrap_or_default();
+        let end = ends
+            .into_iter()
+            .flatten()
+            .chain(self.untiered_starts.get(&log).copied())
+            .max()
+            .unwrap_or_default();
         if start > end {
             let story = format!(
                 "broker {} deletes {}-{} up to {start}, but the objects end at {end}",
@@ -295,24 +397,15 @@ impl Catalog {
             self.verdicts.push((IN_SOME_TIER, Err(story)));
         }
     }
-
-    /// No loss excuses the deletion of an object that the broker's own metadata names.
-    fn check_order_to_delete(&mut self, scene: &Scene<'_>, keys: &[String]) {
-        let catalog = scene.broker.image().remote();
-        let verdict = self.last_copies.check_deletion(&self.bucket, catalog, keys);
-        self.verdicts.extend(verdict.map(|it| (KEEPS_LAST_COPIES, it)));
-
-        let verdicts = keys.iter().filter_map(|key| is_unused(catalog, key));
-        self.verdicts.extend(verdicts.map(|it| (IN_SOME_TIER, it)));
-        self.doomed.extend(keys.iter().cloned());
-    }
 }
 
 /// Checks that the metadata does not name a deleted object. Returns `None` if it has no records.
-fn is_unused(catalog: &RemoteCatalog, key: &str) -> Option<Verdict> {
-    let Key::Segment(log, name) = catalog.owner?.parse(key)? else { return None };
+fn is_unused(bucket: &SimBucket, catalog: &RemoteCatalog, key: &str) -> Option<Verdict> {
+    let segments = Some(bucket.segments_in(key)).filter(|all| !all.is_empty())?;
+    let is_named =
+        |(log, name): &(LogId, _)| catalog.log(*log).is_some_and(|it| it.segments.contains(*name));
 
-    Some(match catalog.log(log).is_some_and(|remote| remote.segments.contains(name)) {
+    Some(match segments.iter().any(is_named) {
         true => Err(format!("{key} is in use, and is deleted")),
         false => Ok(()),
     })

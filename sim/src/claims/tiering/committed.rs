@@ -15,6 +15,8 @@ pub(crate) struct CommittedBatches {
     pub(crate) most_uncommitted_bytes: u64,
     /// The offset below which some broker has compacted the log.
     pub(crate) compacted: i64,
+    /// The batches that were committed, and that a leader has lost.
+    lost: Vec<Written>,
 }
 
 impl CommittedBatches {
@@ -37,8 +39,17 @@ impl CommittedBatches {
         let found = &log.batches[log.batches.partition_point(|it| it.base < from)..];
         let same = self.batches[claimed..].iter().zip(found).take_while(|(old, new)| old == new);
 
-        let lost = self.batches.drain(claimed + same.count()..);
-        self.most_uncommitted_bytes += lost.map(|it| it.size).sum::<u64>();
+        let lost = self.batches.split_off(claimed + same.count());
+        self.most_uncommitted_bytes += lost.iter().map(|it| it.size).sum::<u64>();
+        self.lost.extend(lost);
+    }
+
+    /// Returns the offset from which `found` are only batches that were lost, as an upload that was
+    /// never recorded still has them.
+    pub(crate) fn lost_from(&self, found: &[Written]) -> Option<i64> {
+        let data = found.iter().rev().filter(|it| !it.is_marker);
+
+        data.take_while(|it| self.lost.contains(it)).last().map(|first| first.base)
     }
 
     pub(crate) fn end(&self) -> i64 {

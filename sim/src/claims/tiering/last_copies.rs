@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
-use quipu_core::cluster::remote::remote_log::{Purpose, RemoteCatalog};
+use quipu_core::cluster::remote::catalog::RemoteCatalog;
+use quipu_core::cluster::remote::remote_log::Purpose;
 use quipu_core::ids::{LogId, Offset};
-use quipu_core::storage::remote::keys::{Named as Key, Owner};
+use quipu_core::storage::remote::keys::Named as Key;
 use quipu_core::storage::remote::segment::SegmentName;
 
 use crate::bucket::SimBucket;
@@ -35,20 +36,29 @@ impl LastCopies {
         let owner = catalog.owner?;
         let deleted: BTreeSet<&String> = keys.iter().collect();
         let mut verdict = None;
+        let segments = keys
+            .iter()
+            .flat_map(|key| bucket.segments_in(key).into_iter().map(move |it| (key, it)));
 
-        for key in keys.iter().filter(|key| bucket.object(key).is_some()) {
-            let Some(Key::Segment(log, name)) = owner.parse(key) else { continue };
+        for (key, (log, name)) in segments {
             let Some(began) = self.0.get(&log).filter(|_| catalog.given_up(log.topic).is_none())
             else {
                 continue;
             };
 
+            // An operator has given up what a take-over has left out.
+            let is_beyond = catalog.log(log).is_none_or(|remote| name.end > remote.end);
+            if is_beyond && name.id.generation < owner.generation && catalog.store.given_up_at.0 > 0
+            {
+                continue;
+            }
+
             // A log that has begun again has not deleted what came before.
             let tier = catalog.log(log).filter(|remote| remote.began <= name.id.base);
             let mut covered = tier.map_or(*began, |tier| tier.start).max(name.id.base);
 
-            for other in names(bucket, owner, log) {
-                if other.id.base <= covered && !deleted.contains(&owner.segment_key(log, other)) {
+            for (other, its_key) in bucket.segments_of(owner, log) {
+                if other.id.base <= covered && !deleted.contains(&its_key) {
                     covered = covered.max(other.end);
                 }
             }
@@ -68,7 +78,8 @@ pub(crate) fn forgotten_object(bucket: &SimBucket, broker: &Broker) -> Option<St
 
     broker.logs().filter(|(log, ..)| broker.leads(log.id())).find_map(|(log, name, _)| {
         let tier = catalog.tier(log.id()).filter(|tier| !tier.is_lacking_in(log))?;
-        let present: BTreeSet<SegmentName> = names(bucket, owner, log.id()).collect();
+        let present: BTreeSet<SegmentName> =
+            bucket.segments_of(owner, log.id()).into_iter().map(|(name, _)| name).collect();
         let mut covered = tier.start;
 
         for segment in tier.segments.after(tier.start) {
@@ -90,30 +101,7 @@ pub(crate) fn manifest_ahead(bucket: &SimBucket, broker: &Broker) -> Option<Stri
     let own = catalog.manifests.at(broker.metadata_position());
     let newest = bucket.keys_in(&owner.manifests()).pop()?;
 
-    let is_lost = |number| number > own || catalog.manifests.is_abandoned(number);
-    matches!(owner.parse(&newest)?, Key::Manifest(id) if is_lost(id.number))
+    let is_lost = |id| catalog.is_left_out(id) || catalog.store.stored.is_some() && id.number > own;
+    matches!(owner.parse(&newest)?, Key::Manifest(id) if is_lost(id))
         .then(|| format!("a restore would take {newest}, and the broker is at {own}"))
-}
-
-/// Deletes the manifests that a broker reports as those of lost metadata, as an operator does.
-pub(crate) fn delete_abandoned_manifests(bucket: &SimBucket, broker: &Broker) {
-    let catalog = broker.image().remote();
-    let Some(owner) = catalog.owner else { return };
-
-    for key in bucket.keys_in(&owner.manifests()) {
-        if matches!(owner.parse(&key), Some(Key::Manifest(id)) if catalog.manifests.is_abandoned(id.number))
-        {
-            bucket.remove(&key);
-        }
-    }
-}
-
-/// Returns the objects of a partition, by their first offsets.
-fn names(bucket: &SimBucket, owner: Owner, log: LogId) -> impl Iterator<Item = SegmentName> {
-    bucket.keys_in(&owner.segments(log)).into_iter().filter_map(move |key| {
-        match owner.parse(&key)? {
-            Key::Segment(_, name) => Some(name),
-            Key::Manifest(_) => None,
-        }
-    })
 }

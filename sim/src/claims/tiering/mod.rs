@@ -2,9 +2,12 @@
 
 pub(crate) mod catalog;
 pub(crate) mod committed;
+pub(crate) mod damage;
+pub(crate) mod delete_delay;
 pub(crate) mod last_copies;
 pub(crate) mod outcome;
 pub(crate) mod restore;
+pub(crate) mod until;
 pub(crate) mod whole_transactions;
 
 use quipu_core::cluster::image::Topic;
@@ -28,11 +31,26 @@ pub(crate) const KEEPS_LAST_COPIES: Named = (
     "T8",
     "the objects of tiered records stay and are found, even if the metadata goes back in time",
 );
+pub(crate) const DELAYS_DELETIONS: Named =
+    ("T9", "an object stays for the delete delay after its last use");
+pub(crate) const COPY_ONLY_READS: Named =
+    ("T10", "a copied cluster only reads, until it takes the bucket over");
+pub(crate) const RESTORED_GOES_ON: Named =
+    ("T11", "a restored cluster serves its records, takes the load, and can be restored in turn");
+pub(crate) const DAMAGE_IS_LOCAL: Named =
+    ("T12", "a damaged object costs a restore only its own records, and commits nothing");
+pub(crate) const RESTORES_UNTIL: Named = ("T13", "a restore until a time ends at that time");
 
 /// The ids of these claims.
-pub(crate) const IDS: [&str; 8] = ["T1", "T2", "T3", "T4", "T5", "T6", "T7", "T8"];
+pub(crate) const IDS: [&str; 13] =
+    ["T1", "T2", "T3", "T4", "T5", "T6", "T7", "T8", "T9", "T10", "T11", "T12", "T13"];
 
 /// Returns whether a topic keeps its old records only in the remote storage.
 pub(crate) fn is_tiered(topic: &Topic) -> bool {
     topic.configs.get("remote.storage.enable").is_some_and(|value| value == "true")
+}
+
+/// Returns whether a topic is tiered, or has been.
+pub(crate) fn may_be_tiered(topic: &Topic) -> bool {
+    topic.configs.contains_key("remote.storage.enable")
 }

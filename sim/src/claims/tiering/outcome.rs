@@ -4,6 +4,7 @@ use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::{CLUSTER_METADATA, TRANSACTION_STATE};
 use quipu_core::ids::LogId;
 use quipu_core::storage::remote::keys::{Named as Key, OWNERS};
+use quipu_core::storage::remote::segment::SegmentName;
 
 use super::catalog::Catalog;
 use super::is_tiered;
@@ -17,10 +18,9 @@ const MANIFESTS: usize = 2;
 pub(crate) fn missing_upload(
     catalog: &Catalog,
     broker: &Broker,
+    copies: bool,
     is_damaged: impl Fn(LogId) -> bool,
 ) -> Option<String> {
-    let copies = broker.remote_config().upload_interval_ms.is_some();
-
     broker.logs().filter(|(log, ..)| broker.leads(log.id())).find_map(|(log, name, _)| {
         let topic = broker.image().topic_by_id(log.id().topic)?;
         let has_lag = topic.configs.keys().any(|config| config.starts_with("remote.copy.lag"));
@@ -42,6 +42,19 @@ pub(crate) fn missing_upload(
     })
 }
 
+/// Describes an object in use that a fault has removed, and that was not uploaded again.
+pub(crate) fn lost_object(catalog: &Catalog) -> Option<String> {
+    let is_named = |(log, name): (LogId, _)| {
+        catalog.newest.log(log).is_some_and(|it| it.segments.contains(name))
+    };
+    let key = catalog
+        .lost
+        .iter()
+        .find(|key| catalog.bucket.segments_in(key).into_iter().any(is_named))?;
+
+    Some(format!("{key} is lost, and still in use"))
+}
+
 /// Returns whether health says that a partition is not uploaded, as after damage on its disk.
 fn is_reported(broker: &Broker, partition: &str) -> bool {
     let problems = broker.summary().remote_problems;
@@ -50,37 +63,44 @@ fn is_reported(broker: &Broker, partition: &str) -> bool {
 
 /// Describes the newest manifest if it lacks a change of the remote logs.
 pub(crate) fn old_manifest(catalog: &Catalog) -> Option<String> {
-    let seen = |key: String| match catalog.newest.owner?.parse(&key)? {
-        Key::Manifest(id) => Some(id.number),
-        Key::Segment(..) => None,
+    let owner = catalog.newest.owner?;
+    let seen = |key: String| match owner.parse(&key)? {
+        Key::Manifest(id) if id.generation == owner.generation => Some(id.number),
+        _ => None,
     };
-    let newest = catalog.bucket.keys().into_iter().filter_map(seen).max();
+    let newest = catalog.bucket.keys_in(&owner.manifests()).into_iter().filter_map(seen).max();
 
     (newest < Some(catalog.changed_at)).then(|| {
         format!("the newest manifest ends at {newest:?}, and not at {}", catalog.changed_at)
     })
 }
 
-/// Describes an object that nobody needs. `is_paused` tells whether the cleanup of a partition waits
-/// for an operator.
-pub(crate) fn leak(catalog: &Catalog, is_paused: impl Fn(LogId) -> bool) -> Option<String> {
+/// Describes an object that nobody needs, or that has deleted records.
+pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
+    let owner = catalog.newest.owner?;
     let mut manifests = 0;
     let mut keys = catalog.bucket.keys().into_iter().rev().filter(|key| !key.starts_with(OWNERS));
 
-    let leaked = keys.find(|key| match catalog.newest.owner.and_then(|owner| owner.parse(key)) {
-        Some(Key::Manifest(_)) => {
-            manifests += 1;
-            manifests > MANIFESTS
-        }
-        Some(Key::Segment(log, name)) => catalog.newest.log(log).is_none_or(|remote| {
-            // It stays until other objects have its offsets. T3 judges whether those are due.
-            let is_beyond = name.end > remote.end;
-            let is_held = name.end > remote.start && is_paused(log);
-            let mut segments = remote.segments.after(remote.start.max(name.id.base));
+    // It stays until other objects have its offsets. T3 judges whether those are due.
+    let is_beyond = |(log, name): &(LogId, SegmentName)| {
+        catalog.newest.log(*log).is_some_and(|remote| name.end > remote.end)
+    };
+    let is_needed = |(log, name): &(LogId, SegmentName)| {
+        let remote = catalog.newest.log(*log);
+        remote.is_some_and(|it| it.segments.contains(*name) && name.id.base >= it.start)
+    };
 
-            !is_beyond && !is_held && !segments.any(|segment| segment.name() == name)
-        }),
+    let leaked = keys.find(|key| match owner.parse(key) {
+        Some(Key::Manifest(id)) => {
+            manifests += 1;
+            manifests > MANIFESTS && id.number < catalog.changed_at
+        }
+        Some(Key::Segment(..) | Key::Shared(_)) => {
+            let segments = catalog.bucket.segments_in(key);
+            segments.is_empty()
+                || !segments.iter().all(is_needed) && !segments.iter().any(is_beyond)
+        }
         None => true,
     });
-    leaked.map(|key| format!("{key} is still there"))
+    leaked.map(|key| format!("{key} is still there, with {:?}", catalog.bucket.segments_in(&key)))
 }

@@ -4,44 +4,51 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use quipu_client::TopicPartition;
-use quipu_core::ids::{BrokerId, LogId};
+use quipu_core::ids::LogId;
 use quipu_core::record::{Batch, Records};
 use quipu_core::restore::error::RestoreError;
-use quipu_core::restore::report::RestoreReport;
+use quipu_core::restore::journal::Journal;
+use quipu_core::restore::report::{LostRange, RestoreReport};
 use quipu_core::restore::target::{NewDirectory, Target};
 use quipu_core::restore::{Restore, RestoreOptions};
 use quipu_core::storage::ops::{Recovered, StoreOp};
+use quipu_core::storage::remote::store::RemoteError;
 use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
 use quipu_core::time::Timestamp;
 
 use super::catalog::Catalog;
 use crate::batch::Written;
+use crate::bucket::SimBucket;
 use crate::claims::Verdict;
+use crate::coverage::sometimes;
 use crate::disk::SimDisk;
 use crate::history::{COMPACTED, History, change};
 use crate::log_model;
 
 /// The result of a restore.
 pub(crate) struct Restored {
-    pub(super) logs: BTreeMap<TopicPartition, RestoredLog>,
-    report: RestoreReport,
+    pub(crate) logs: BTreeMap<TopicPartition, RestoredLog>,
+    pub(crate) report: RestoreReport,
+    pub(crate) disk: SimDisk,
     /// What a start finds on the disk.
     found: Recovered,
 }
 
 /// A partition after a restore.
-pub(super) struct RestoredLog {
-    pub(super) id: LogId,
+pub(crate) struct RestoredLog {
+    pub(crate) id: LogId,
     /// The offsets that come from the old cluster.
-    pub(super) offsets: Range<i64>,
+    pub(crate) offsets: Range<i64>,
     /// The batches on the disk.
-    written: Vec<Written>,
+    pub(super) written: Vec<Written>,
     batches: Vec<Batch>,
 }
 
 /// A data directory that remembers what it is given.
+#[derive(Default)]
 struct Recorder {
-    directory: NewDirectory<SimDisk>,
+    directory: Option<NewDirectory<SimDisk>>,
+    journal: Vec<u8>,
     ids: BTreeMap<TopicPartition, LogId>,
     batches: BTreeMap<LogId, Vec<Batch>>,
 }
@@ -59,36 +66,53 @@ impl Target for Recorder {
                 _ => {}
             }
         }
-        self.directory.run(ops)
+        self.directory.as_mut().expect("it is open").run(ops)
+    }
+
+    fn note(&mut self, entry: &[u8]) -> Result<(), RestoreError> {
+        self.journal.extend(entry);
+        Ok(())
     }
 }
 
 impl Restored {
-    /// Restores a cluster, and cuts the power of the new machine. Returns `None` if the bucket has no
-    /// manifest yet.
-    pub(crate) fn from(catalog: &Catalog, now: Timestamp) -> Result<Option<Restored>, String> {
-        let bucket = catalog.bucket.copy();
-        let options = RestoreOptions {
-            broker: BrokerId(1),
-            until: None,
-            manifest: None,
-            takes_over: false,
-            now,
-        };
-        let restore = match Restore::plan(&bucket, options) {
+    /// Restores a cluster, and cuts the power of the new machine: at the end, and perhaps after so many
+    /// changes of its disk. Returns `None` if the bucket has no manifest yet.
+    pub(crate) fn from(
+        bucket: &SimBucket,
+        options: RestoreOptions,
+        crash_after: Option<u64>,
+    ) -> Result<Option<Restored>, String> {
+        let now = options.now;
+        let restore = match Restore::plan(bucket, options) {
             Err(RestoreError::NoCluster | RestoreError::NoManifest) => return Ok(None),
             planned => planned.map_err(|why| why.to_string())?,
         };
 
-        let disk = SimDisk::new(0);
-        let directory = NewDirectory::new(open(&disk, now)?.0);
-        let mut target = Recorder { directory, ids: BTreeMap::new(), batches: BTreeMap::new() };
-        let report = restore.write(&mut target, &mut |_| {}).map_err(|why| why.to_string())?;
+        let disk = SimDisk::new(crash_after.unwrap_or(0));
+        let directory = Some(NewDirectory::new(open(&disk, now)?.0));
+        let mut target = Recorder { directory, ..Recorder::default() };
+        crash_after.into_iter().for_each(|changes| disk.crash_after(changes));
 
-        let Recorder { directory, ids, mut batches } = target;
+        let mut written = restore.write(&mut target, &mut |_| {});
+        if disk.is_down() {
+            sometimes("restore: continued after a crash");
+            target.directory = None;
+            disk.lose_power();
+
+            let (store, found) = open(&disk, now)?;
+            let journal = Journal::read(&target.journal).ok_or("its journal has no plan")?;
+            target.directory = Some(NewDirectory::new(store));
+            written = Restore::resume(bucket, journal, found.logs)
+                .and_then(|it| it.write(&mut target, &mut |_| {}));
+        }
+
+        let report = written.map_err(|why| why.to_string())?;
+        let Recorder { directory, ids, mut batches, .. } = target;
         drop(directory);
+        disk.calm();
         disk.lose_power();
-        let (_, found) = open(&disk, now)?;
+        let (_, found) = open(&disk.fork(), now)?;
 
         let files = disk.paths();
         let mut logs = BTreeMap::new();
@@ -106,17 +130,55 @@ impl Restored {
             };
             logs.insert(of, log);
         }
-        Ok(Some(Restored { logs, report, found }))
+        Ok(Some(Restored { logs, report, disk, found }))
+    }
+
+    /// Returns whether the restore lacks records of an object that a fault has removed.
+    pub(crate) fn lacks_lost_object(&self, catalog: &Catalog) -> bool {
+        let segments: Vec<_> =
+            catalog.lost.iter().flat_map(|key| catalog.bucket.segments_in(key)).collect();
+
+        self.report.partitions.iter().any(|it| {
+            let log = self.logs.get(&TopicPartition::new(it.topic.as_str(), it.partition));
+            let mut own = segments.iter().filter(|(of, _)| log.is_some_and(|log| log.id == *of));
+
+            own.any(|(_, name)| {
+                it.lost.iter().any(|lost| (name.id.base..name.end).contains(&lost.offsets.start))
+            })
+        })
+    }
+
+    /// Returns whether lost records were deleted before their upload, and the manifest does not know that.
+    /// Below feature level 14, the next upload does not wait for one that does.
+    pub(super) fn is_deleted_unnoticed(
+        &self,
+        catalog: &Catalog,
+        log: &RestoredLog,
+        lost: &LostRange,
+    ) -> bool {
+        let start = catalog.newest.log(log.id).map(|remote| remote.start);
+
+        self.report.defaults.is_none() && Some(lost.offsets.end) <= start
     }
 
     /// Checks T5.
     pub(crate) fn has_prefixes(&self, catalog: &Catalog) -> Verdict {
-        if let Some(it) = self.report.partitions.iter().find(|it| !it.lost.is_empty()) {
-            return Err(format!("{}-{} lacks {:?}", it.topic, it.partition, it.lost));
-        }
+        for it in &self.report.partitions {
+            let of = TopicPartition::new(it.topic.as_str(), it.partition);
+            let Some(log) = self.logs.get(&of) else { continue };
 
-        for (of, log) in &self.logs {
-            self.is_prefix(catalog, log).map_err(|why| format!("{of} after a restore: {why}"))?;
+            // Only the damage of the last replica may leave a gap.
+            let is_skipped = |lost: &LostRange| matches!(lost.why, RemoteError::Unavailable(_));
+            let may_lack = |lost| {
+                catalog.impaired.contains(&log.id) || self.is_deleted_unnoticed(catalog, log, lost)
+            };
+
+            if !it.lost.iter().all(|lost| is_skipped(lost) && may_lack(lost)) {
+                return Err(format!("{of} lacks {:?}", it.lost));
+            }
+
+            self.is_prefix(catalog, log, &it.lost)
+                .map_err(|why| format!("{of} after a restore: {why}"))?;
         }
         Ok(())
     }
@@ -151,7 +213,12 @@ impl Restored {
         verdict
     }
 
-    fn is_prefix(&self, catalog: &Catalog, log: &RestoredLog) -> Verdict {
+    pub(super) fn is_prefix(
+        &self,
+        catalog: &Catalog,
+        log: &RestoredLog,
+        lost: &[LostRange],
+    ) -> Verdict {
         let Range { start, end } = log.offsets;
         let found = self.found.logs.iter().find(|found| found.log == log.id);
 
@@ -169,7 +236,13 @@ impl Restored {
             return Err(format!("it has a commit marker of its own: {marker:?}"));
         }
 
-        catalog.committed.get(&log.id).map_or(Ok(()), |it| it.are(&log.written, start, end))
+        let Some(committed) = catalog.committed.get(&log.id) else { return Ok(()) };
+        let mut from = start;
+        for LostRange { offsets, .. } in lost {
+            committed.are(&log.written, from, offsets.start.0)?;
+            from = offsets.end.0;
+        }
+        committed.are(&log.written, from, committed.lost_from(&log.written).unwrap_or(end))
     }
 }
 

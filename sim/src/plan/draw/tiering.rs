@@ -3,16 +3,21 @@
 //! metadata, and that clocks mostly agree where there are transactions.
 
 use quipu_core::cluster::features::FeatureLevel;
+use quipu_core::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL};
 
 use super::fault_bursts::draw_faults_on;
 use super::{CLOCKS_AGREE_MS, pair};
 use crate::bucket::BucketFaults;
+use crate::plan::bucket::{BucketDeed, Sequel};
 use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
+use crate::plan::mistake::CopyKind;
 use crate::plan::trigger::Trigger;
 use crate::plan::{BucketPlan, Deeds, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::topic_plan::TopicPlan;
+
+const ENABLE: &str = "remote.storage.enable";
 
 type Configs = Vec<(String, String)>;
 
@@ -42,7 +47,6 @@ impl Plan {
         let faults = draw_faults(&mut rng, self.load_ms);
         let goes_back = self.servers.len() == 1 && rng.percent(40);
         let keeps_partitions = goes_back && rng.percent(70);
-        self.bucket = Some(BucketPlan { faults, restores_at_ms, keeps_partitions });
 
         if goes_back {
             let at_ms = rng.below(self.load_ms / 2);
@@ -56,7 +60,85 @@ impl Plan {
         }
 
         draw_faults_on(&mut rng, &mut self, Trigger::Upload);
+
+        let mut deeds = self.draw_deeds(&mut rng, tiers);
+        let sequel = self.draw_sequel(&mut rng, &mut deeds);
+        self.draw_cluster_settings(&mut rng);
+        self.bucket = Some(BucketPlan { faults, restores_at_ms, keeps_partitions, deeds, sequel });
         self
+    }
+
+    fn draw_deeds(&mut self, rng: &mut Rng, tiers: bool) -> Vec<(u64, BucketDeed)> {
+        let load_ms = self.load_ms;
+        let mut deeds = Vec::new();
+
+        let creators = self.users.iter_mut().filter(|user| matches!(user.does, Deeds::Operate(_)));
+        for topic in creators.flat_map(UserPlan::topics_mut).filter(|it| tiers && may_expire(it)) {
+            if value_of(topic, ENABLE).is_none() || !rng.percent(25) {
+                continue;
+            }
+
+            // Half of them begin without the tier.
+            topic.configs.push(pair("remote.log.delete.on.disable", true));
+            let mut is_enabled = rng.percent(50);
+            topic.configs.retain(|(name, _)| name != ENABLE);
+            topic.configs.push(pair(ENABLE, is_enabled));
+
+            let mut at_ms = 0;
+            for _ in 0..=rng.below(3) {
+                at_ms += rng.below(load_ms / 3);
+                is_enabled = !is_enabled;
+                deeds.push((
+                    at_ms,
+                    BucketDeed::Switch(topic.name.clone(), vec![pair(ENABLE, is_enabled)]),
+                ));
+            }
+        }
+
+        let losses = if rng.percent(40) { 1 + rng.below(4) } else { 0 };
+        deeds.extend((0..losses).map(|_| (rng.below(load_ms), BucketDeed::LoseObject)));
+        deeds.extend(rng.percent(15).then(|| (rng.below(load_ms), BucketDeed::TakeOver)));
+        deeds
+    }
+
+    fn draw_sequel(&self, rng: &mut Rng, deeds: &mut Vec<(u64, BucketDeed)>) -> Option<Sequel> {
+        match rng.below(100) {
+            0..12 => {
+                let at_ms = between(rng, self.load_ms / 2, self.load_ms);
+                deeds.extend(rng.percent(60).then_some((at_ms, BucketDeed::BackUp)));
+
+                Some(Sequel::Drill(rng.pick(&[
+                    CopyKind::Snapshot,
+                    CopyKind::DeclaredSnapshot,
+                    CopyKind::Files,
+                ])))
+            }
+            12..36 => {
+                Some(Sequel::Restore { takes_over: rng.percent(60), goes_back: rng.percent(40) })
+            }
+            _ => None,
+        }
+    }
+
+    /// Draws the delete delay and the cache of downloads, and lets one broker lack the interval.
+    fn draw_cluster_settings(&mut self, rng: &mut Rng) {
+        let delay_ms = if rng.percent(50) { 0 } else { between(rng, 1_000, 20_000) };
+        let mut configs = vec![pair("remote.log.reader.threads", between(rng, 1, 10))];
+        configs.extend(rng.percent(50).then(|| pair("quipu.remote.read.memory.bytes", 1 << 20)));
+        configs.extend(rng.percent(90).then(|| pair(DELETE_DELAY, delay_ms)));
+        self.servers.iter_mut().for_each(|server| server.configs.extend(configs.clone()));
+
+        // The only broker that is left would decide alone.
+        let may_shrink =
+            self.has_user(|it| matches!(it, Deeds::Replace(_) | Deeds::Decommission(_)));
+        if self.servers.len() >= 3
+            && !may_shrink
+            && self.first_level() == FeatureLevel::NEWEST
+            && rng.percent(30)
+        {
+            let odd = rng.below(self.servers.len() as u64) as usize;
+            self.servers[odd].configs.retain(|(name, _)| name != UPLOAD_INTERVAL);
+        }
     }
 
     /// A restore promises whole transactions only then.
@@ -93,10 +175,13 @@ fn value_of<'a>(topic: &'a TopicPlan, config: &str) -> Option<&'a str> {
     topic.configs.iter().find(|(name, _)| name == config).map(|(_, value)| value.as_str())
 }
 
+/// Other clients count on all records of their topics.
+fn may_expire(topic: &TopicPlan) -> bool {
+    topic.name.strip_prefix('t').is_some_and(|rest| rest.parse::<u8>().is_ok())
+}
+
 fn tier(rng: &mut Rng, topic: &mut TopicPlan, load_ms: u64) {
-    // Other clients count on all records of their topics.
-    let may_expire = topic.name.strip_prefix('t').is_some_and(|rest| rest.parse::<u8>().is_ok());
-    if may_expire && value_of(topic, "retention.bytes").is_none() && rng.percent(30) {
+    if may_expire(topic) && value_of(topic, "retention.bytes").is_none() && rng.percent(30) {
         topic.configs.push(pair("retention.bytes", between(rng, 5_000, 300_000)));
     }
 
@@ -108,7 +193,7 @@ fn tier(rng: &mut Rng, topic: &mut TopicPlan, load_ms: u64) {
     let bytes = between(rng, 1, 30_000).min(total("retention.bytes"));
     let age_ms = between(rng, 1, load_ms / 4).min(total("retention.ms"));
 
-    let mut configs = vec![pair("remote.storage.enable", true)];
+    let mut configs = vec![pair(ENABLE, true)];
     configs.extend(rng.percent(80).then(|| pair("local.retention.bytes", bytes)));
     configs.extend(rng.percent(40).then(|| pair("local.retention.ms", age_ms)));
     configs.extend(rng.percent(10).then(|| pair("remote.copy.lag.ms", -1)));

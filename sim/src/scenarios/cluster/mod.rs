@@ -235,7 +235,9 @@ impl Cluster {
             Effect::Look { lookup, log, what, below } => {
                 return Some(Input::Looked { lookup, result: reader.look(log, what, below) });
             }
-            Effect::Remote { .. } | Effect::RemoteLook { .. } => panic!("it has no remote storage"),
+            Effect::Remote { .. } | Effect::Sweep(_) | Effect::RemoteLook { .. } => {
+                panic!("it has no remote storage")
+            }
             Effect::Clean(order) => {
                 return Some(Input::Cleaned { result: process.cleaner.run(order) });
             }
@@ -256,6 +258,7 @@ impl Cluster {
             Effect::Rules(_)
             | Effect::Quotas(..)
             | Effect::ListenerStores(_)
+            | Effect::AccessKeys(_)
             | Effect::LogLevels(_)
             | Effect::OldestProtocol(_)
             | Effect::Note(_) => {}

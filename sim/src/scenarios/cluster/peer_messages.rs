@@ -48,6 +48,7 @@ pub(super) fn kind(message: &PeerMessage) -> &'static str {
             ToController::Trouble(_) => "trouble",
             ToController::Usage(..) => "usage",
             ToController::Remote(_) => "remote",
+            ToController::Store(_) => "store",
             ToController::ManifestAhead(_) => "manifest-ahead",
         },
         PeerMessage::FromController(message) => kind_of_answer(message),

@@ -100,7 +100,7 @@ impl Server {
 
         let tiers = EitherTier::new(self, around.queue.now());
         let mut met = response_records::fill(&mut answer, |range| tiers.read(range));
-        met.extend(tiers.into_reports());
+        met.extend(tiers.end(around.queue));
 
         self.send(around, conn, ask, answer);
         self.flush(around, conn);

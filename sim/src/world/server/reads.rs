@@ -36,7 +36,7 @@ impl Server {
             Read::Answer(conn) => return self.answer_read(around, conn),
         };
 
-        let reports = tiers.into_reports();
+        let reports = tiers.end(around.queue);
         self.step(around, reports.into_iter().chain([input]));
     }
 }

@@ -1,71 +1,105 @@
 //! The work of a broker in the bucket: its orders, and the reads that its disk cannot serve.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
 use quipu_core::broker::Location;
-use quipu_core::broker::interface::Input;
+use quipu_core::broker::interface::{Input, Request};
+use quipu_core::caller::Caller;
+use quipu_core::exchange::downloads::{Download, RemoteRange};
 use quipu_core::exchange::records;
-use quipu_core::ids::{LoadId, LogRange, LookupId};
+use quipu_core::ids::{ConnId, LogRange};
 use quipu_core::storage::error::ReadError;
 use quipu_core::storage::reader::Chunks;
-use quipu_core::storage::remote::orders::RemoteOrder;
-use quipu_core::storage::remote::read::RemoteLookup;
+use quipu_core::wire::version_flags::VersionFlags;
+use quipu_core::{sweep, wire};
 
 use super::{Around, Server};
 use crate::world::event::{Event, Read, RemoteEvent, ServerEvent};
 use crate::world::event_queue::{EventQueue, Moment};
+
+/// How often a read asks the cache: for the index, for the block, and for the result.
+const DOWNLOADS_A_READ: usize = 3;
+/// The connection of the requests that the world makes itself. Their responses are dropped.
+const NO_CONNECTION: ConnId = ConnId(u64::MAX);
 
 /// Reads from the tier that has the records.
 pub(super) struct EitherTier<'a> {
     server: &'a Server,
     now: Moment,
     /// The reports of downloads for the broker.
-    downloads: RefCell<Vec<Input>>,
+    reports: RefCell<Vec<Input>>,
+    /// The downloads in advance.
+    ahead: RefCell<Vec<Download>>,
 }
 
 impl EitherTier<'_> {
     pub(super) fn new(server: &Server, now: Moment) -> EitherTier<'_> {
-        EitherTier { server, now, downloads: RefCell::default() }
+        EitherTier { server, now, reports: RefCell::default(), ahead: RefCell::default() }
     }
 
+    /// Reads a range. The read has waited for the downloads that it needs itself.
     pub(super) fn read(&self, range: LogRange) -> Result<Chunks, ReadError> {
         let process = self.server.process.as_ref().expect("only a process reads");
+        let location = process.broker.locate(range.log, range.from);
+        if location == Location::Local {
+            return process.reader.of(range.log, |reader| reader.read(range));
+        }
 
-        let object = match process.broker.locate(range.log, range.from) {
-            Location::Local => return process.reader.of(range.log, |reader| reader.read(range)),
-            Location::Unavailable(why) => return Err(ReadError::Remote(why.to_owned())),
-            Location::Remote { object, .. } => Box::new(object),
-        };
-        let chunks = object.read(self.server.bucket.at(self.now), &range);
+        let most_downloads = process.broker.remote_config().downloads_at_once;
+        let asked = [RemoteRange { range, location, most_downloads }];
+        let now = self.server.clock.at(self.now).mono;
+        let mut cache = process.downloads.borrow_mut();
 
-        let result = chunks.clone().map(|chunks| chunks.bytes.iter().map(|it| it.len()).sum());
-        self.downloads.borrow_mut().push(Input::Downloaded { object, position: 0, result });
-        chunks.map_err(|why| ReadError::Remote(why.to_string()))
+        for _ in 0..DOWNLOADS_A_READ {
+            let (mut arrived, due) = cache.ask(now, &asked, &());
+            let mut due = due.into_iter();
+            let arrived = arrived.pop().flatten();
+            let needed = arrived.is_none().then(|| due.next()).flatten();
+            self.ahead.borrow_mut().extend(due);
+
+            if let Some(arrived) = arrived {
+                let (result, finished) = arrived.take(&range);
+                finished.into_iter().for_each(|block| cache.finished(now, block));
+                return result;
+            }
+
+            let Some(needed) = needed else { break };
+            let downloaded = needed.run(self.server.bucket.at(self.now));
+            self.reports.borrow_mut().extend(cache.arrived(now, downloaded).1);
+        }
+        Err(ReadError::Remote("the download takes longer".into()))
     }
 
-    pub(super) fn into_reports(self) -> Vec<Input> {
-        self.downloads.into_inner()
+    /// Starts the downloads in advance, and returns the reports for the broker.
+    pub(super) fn end(self, queue: &mut EventQueue<Event>) -> Vec<Input> {
+        for download in self.ahead.into_inner() {
+            self.server.plan_remote(queue, RemoteEvent::Downloads(download.into()));
+        }
+        self.reports.into_inner()
     }
 }
 
 impl Server {
-    pub(super) fn plan_order(
-        &self,
-        queue: &mut EventQueue<Event>,
-        job: LoadId,
-        order: Box<RemoteOrder>,
-    ) {
-        self.plan(queue, self.bucket.delay(), ServerEvent::Remote(RemoteEvent::Runs(job, order)));
+    /// Plans the next stage of work in the bucket.
+    pub(super) fn plan_remote(&self, queue: &mut EventQueue<Event>, event: RemoteEvent) {
+        self.plan(queue, self.bucket.delay(), ServerEvent::Remote(event));
     }
 
-    pub(super) fn plan_search(
-        &self,
-        queue: &mut EventQueue<Event>,
-        lookup: LookupId,
-        search: Box<RemoteLookup>,
-    ) {
-        let event = ServerEvent::Remote(RemoteEvent::Searches(lookup, search));
-        self.plan(queue, self.bucket.delay(), event);
+    /// Passes the request of an operator to the broker.
+    pub(in crate::world) fn submit(&mut self, around: &mut Around<'_>, request: wire::Request) {
+        let to = Caller { conn: NO_CONNECTION, seq: self.turn };
+        let version_flags = VersionFlags::default();
+
+        self.step(
+            around,
+            [Input::Request {
+                to,
+                from: Arc::default(),
+                version_flags,
+                request: Request::Api(request),
+            }],
+        );
     }
 
     /// Returns how much longer a read takes because it needs the bucket, in microseconds.
@@ -92,8 +126,20 @@ impl Server {
         match event {
             RemoteEvent::Runs(job, order) => {
                 let result = Box::new(order.run(bucket, &process.reader));
-                let ends = ServerEvent::Remote(RemoteEvent::Ends(job, result));
-                self.plan(around.queue, bucket.delay(), ends);
+                self.plan_remote(around.queue, RemoteEvent::Ends(job, result));
+            }
+            RemoteEvent::Sweeps(order) => {
+                let swept = sweep::run(bucket, &order);
+
+                around.watch.swept(&process.broker);
+                self.plan_remote(around.queue, RemoteEvent::Swept(swept.into()));
+            }
+            RemoteEvent::Swept(swept) => self.step(around, [Input::Swept(swept)]),
+            RemoteEvent::Downloads(download) => {
+                let now = self.clock.at(around.queue.now()).mono;
+                let (_, reports) =
+                    process.downloads.borrow_mut().arrived(now, download.run(bucket));
+                self.step(around, reports);
             }
             RemoteEvent::Ends(job, result) => {
                 self.step(around, [Input::RemoteDone { job, result: *result }])

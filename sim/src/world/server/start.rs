@@ -80,7 +80,10 @@ impl Server {
         let process = Process::new(config, supports, self.rng.bits(), dirs, found);
         let start = StartOptions { recover_quorum: self.flags.recover_quorum, new_cluster: false };
         let broker = process.broker.within(self.limits.bounds).started_with(start);
-        let claims = connections::all(quota_window_ms(&configs));
+        let claims = match around.watch.is_off() {
+            true => Vec::new(),
+            false => connections::all(quota_window_ms(&configs)),
+        };
         self.process =
             Some(Process { broker, claims, runs_apart: leaves_out.is_some(), ..process });
         self.step(around, [Input::Wake]);

@@ -15,12 +15,13 @@ pub(super) const STORE: &[ConfigDef] = &[
     unset("quipu.remote.s3.region", String)
         .at_start()
         .doc("The bucket's region; else AWS_REGION, else us-east-1."),
-    unset("quipu.remote.s3.access.key.id", String)
-        .at_start()
-        .doc("The access key; else AWS_ACCESS_KEY_ID."),
+    unset("quipu.remote.s3.access.key.id", String).doc("The access key; else AWS_ACCESS_KEY_ID."),
     unset("quipu.remote.s3.secret.access.key", Password)
-        .at_start()
         .doc("Its secret; else AWS_SECRET_ACCESS_KEY."),
+    unset("quipu.remote.s3.credentials.file", String)
+        .valid(Valid::NonEmpty)
+        .at_start()
+        .doc("A file with the keys, in the format of ~/.aws/credentials. Changes take effect."),
     def("quipu.remote.s3.instance.credentials", Boolean, "false").at_start().doc(
         "Whether a broker without keys asks the metadata service of its instance or container.",
     ),
@@ -39,6 +40,9 @@ pub(super) const TIERING: &[ConfigDef] = &[
         .at_least(1000)
         .at_start()
         .doc("If set, the store has all that is older than this, of every topic, for a restore."),
+    unset("quipu.remote.delete.delay.ms", Long).at_least(0).at_start().doc(
+        "How long deleted records stay in the store: a day, or 0 in a store of an earlier release.",
+    ),
     def("quipu.remote.object.bytes", Int, "67108864")
         .valid(Valid::Between(1024, 1 << 30))
         .doc("The size of a full object. Uploads take the memory of two."),

@@ -8,7 +8,7 @@ use crate::broker::controller::state::ActiveController;
 use crate::broker::metadata::state::Metadata;
 use crate::caller::Client;
 use crate::cluster::api_error::ApiError;
-use crate::cluster::balancer::command::{BalancerCommand, COMMAND};
+use crate::cluster::balancer::command::BalancerCommand;
 use crate::cluster::balancer::state::{BalancerRecord, Exclusion};
 use crate::cluster::features::FeatureLevel;
 use crate::cluster::image::MetadataImage;
@@ -19,17 +19,6 @@ use crate::quoted::quoted;
 use crate::security::acl::{CLUSTER, Operation, ResourceType};
 use crate::time::Instant;
 use crate::wire::ErrorCode;
-use crate::wire::messages::incremental_alter_configs::IncrementalAlterConfigsRequest;
-use crate::wire::resource_type::BROKER;
-
-/// Returns the text of the command in a request that has nothing else.
-pub(crate) fn command_in(request: &IncrementalAlterConfigsRequest) -> Option<&str> {
-    let [resource] = &request.resources[..] else { return None };
-    let [config] = &resource.configs[..] else { return None };
-    let is_for_all = resource.resource_type == BROKER && resource.resource_name.is_empty();
-
-    config.value.as_deref().filter(|_| is_for_all && config.name == COMMAND)
-}
 
 /// Returns the records for a command.
 pub(crate) fn decide(

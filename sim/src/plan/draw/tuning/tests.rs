@@ -44,6 +44,7 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "quipu.remote.request.timeout.ms",
             "quipu.remote.s3.access.key.id",
             "quipu.remote.s3.ca.file",
+            "quipu.remote.s3.credentials.file",
             "quipu.remote.s3.endpoint",
             "quipu.remote.s3.instance.credentials",
             "quipu.remote.s3.region",

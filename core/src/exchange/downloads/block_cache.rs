@@ -9,12 +9,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_core::ids::LogId;
-use quipu_core::storage::remote::object::{Block, ObjectIndex};
-use quipu_core::storage::remote::segment::SegmentId;
-use quipu_core::time::Instant;
-
-use crate::rt::Notify;
+use crate::ids::LogId;
+use crate::storage::remote::object::{Block, ObjectIndex};
+use crate::storage::remote::segment::SegmentId;
+use crate::time::Instant;
 
 /// The least memory that an entry counts. It bounds their number.
 const LEAST_BYTES: usize = 16 << 10;
@@ -39,9 +37,8 @@ pub(super) enum Part {
 }
 
 /// Whether a consumer waits for a part, or may need it later.
-#[derive(Clone, Copy)]
-pub(super) enum Need<'a> {
-    Now(&'a Arc<Notify>),
+pub(super) enum Need<'a, W> {
+    Now(&'a W),
     Later,
 }
 
@@ -55,26 +52,26 @@ pub(super) enum Lookup {
     Download,
 }
 
-pub(super) struct BlockCache {
-    entries: BTreeMap<PartId, Entry>,
+pub(super) struct BlockCache<W> {
+    entries: BTreeMap<PartId, Entry<W>>,
     bytes: usize,
     limit_bytes: usize,
     downloads: usize,
 }
 
-struct Entry {
+struct Entry<W> {
     bytes: usize,
     used_at: Instant,
-    state: State,
+    state: State<W>,
 }
 
-enum State {
-    Downloading(Vec<Arc<Notify>>),
+enum State<W> {
+    Downloading(Vec<W>),
     Done(Result<Part, String>),
 }
 
-impl BlockCache {
-    pub(super) fn new(limit_bytes: usize) -> BlockCache {
+impl<W: Clone + PartialEq> BlockCache<W> {
+    pub(super) fn new(limit_bytes: usize) -> BlockCache<W> {
         BlockCache { entries: BTreeMap::new(), bytes: 0, limit_bytes, downloads: 0 }
     }
 
@@ -84,7 +81,7 @@ impl BlockCache {
         now: Instant,
         id: PartId,
         bytes: usize,
-        need: Need<'_>,
+        need: &Need<'_, W>,
         most_downloads: usize,
     ) -> Lookup {
         if self.entries.get(&id).is_some_and(|entry| entry.is_old_failure(now)) {
@@ -117,7 +114,7 @@ impl BlockCache {
         let run = first..first + parts[first..].iter().take_while(|part| is_absent(part)).count();
 
         let bytes = parts[run.clone()].iter().map(|(_, bytes)| *bytes.max(&LEAST_BYTES)).sum();
-        if self.downloads >= most_downloads || !self.make_room(now, bytes, Need::Later) {
+        if self.downloads >= most_downloads || !self.make_room(now, bytes, &Need::Later) {
             return None;
         }
 
@@ -128,12 +125,13 @@ impl BlockCache {
         Some(run)
     }
 
-    /// Stores the results of a download, and wakes those who wait for them.
+    /// Stores the results of a download, and returns those who wait for them.
     pub(super) fn arrived(
         &mut self,
         now: Instant,
         parts: impl IntoIterator<Item = (PartId, Result<Part, String>)>,
-    ) {
+    ) -> Vec<W> {
+        let mut all = Vec::new();
         self.downloads -= 1;
 
         for (id, result) in parts {
@@ -143,9 +141,10 @@ impl BlockCache {
             if let State::Downloading(waiters) =
                 std::mem::replace(&mut entry.state, State::Done(result))
             {
-                waiters.iter().for_each(|waiter| waiter.notify_one());
+                all.extend(waiters);
             }
         }
+        all
     }
 
     /// Drops a part that a consumer has finished.
@@ -160,14 +159,14 @@ impl BlockCache {
         self.drop_older(now, KEPT);
     }
 
-    fn reserve(&mut self, now: Instant, id: PartId, bytes: usize) -> &mut Entry {
+    fn reserve(&mut self, now: Instant, id: PartId, bytes: usize) -> &mut Entry<W> {
         self.bytes += bytes;
 
         let entry = Entry { bytes, used_at: now, state: State::Downloading(Vec::new()) };
         self.entries.entry(id).insert_entry(entry).into_mut()
     }
 
-    fn make_room(&mut self, now: Instant, bytes: usize, need: Need<'_>) -> bool {
+    fn make_room(&mut self, now: Instant, bytes: usize, need: &Need<'_, W>) -> bool {
         if matches!(need, Need::Later) {
             if self.bytes + bytes > self.limit_bytes / 2 {
                 self.drop_older(now, KEPT_FOR_LATER);
@@ -179,7 +178,7 @@ impl BlockCache {
         }
 
         // Indexes that are in use could otherwise keep out every block, as could a large batch.
-        let is_block = |entry: &Entry| !matches!(entry.state, State::Done(Ok(Part::Index(_))));
+        let is_block = |entry: &Entry<W>| !matches!(entry.state, State::Done(Ok(Part::Index(_))));
         self.bytes + bytes <= self.limit_bytes || !self.entries.values().any(is_block)
     }
 
@@ -189,17 +188,16 @@ impl BlockCache {
     }
 }
 
-impl Entry {
-    fn look(&mut self, now: Instant, need: Need<'_>) -> Lookup {
+impl<W: Clone + PartialEq> Entry<W> {
+    fn look(&mut self, now: Instant, need: &Need<'_, W>) -> Lookup {
         match (&mut self.state, need) {
             (State::Done(result), _) => {
                 self.used_at = if result.is_ok() { now } else { self.used_at };
                 Lookup::Found(result.clone())
             }
             (State::Downloading(waiters), Need::Now(waiter)) => {
-                let is_known = waiters.iter().any(|known| Arc::ptr_eq(known, waiter));
-                if !is_known && waiters.len() < MOST_WAITERS {
-                    waiters.push(Arc::clone(waiter));
+                if !waiters.contains(waiter) && waiters.len() < MOST_WAITERS {
+                    waiters.push((*waiter).clone());
                 }
                 Lookup::Wait
             }
@@ -233,7 +231,7 @@ mod tests {
     }
 
     /// Asks for blocks of 1 MiB from a position on, and returns how many are to be downloaded.
-    fn admitted(cache: &mut BlockCache, now: Instant, from: u64, need: Need<'_>) -> usize {
+    fn admitted(cache: &mut BlockCache<u8>, now: Instant, from: u64, need: &Need<'_, u8>) -> usize {
         let mut fetch = |at| {
             let is_new = matches!(cache.look(now, id(at), MIB, need, 100), Lookup::Download);
             is_new.then(|| cache.arrived(now, [(id(at), block())]))
@@ -244,20 +242,19 @@ mod tests {
 
     #[test]
     fn read_ahead_takes_half_and_waiting_consumers_the_rest() {
-        let mut cache = BlockCache::new(8 * MIB);
-        let waiter = Arc::default();
+        let mut cache = BlockCache::<u8>::new(8 * MIB);
 
-        assert_eq!(admitted(&mut cache, Instant(0), 0, Need::Later), 4);
-        assert_eq!(admitted(&mut cache, Instant(0), 100, Need::Now(&waiter)), 4);
-        assert_eq!(admitted(&mut cache, Instant(0).after_ms(2_000), 200, Need::Now(&waiter)), 8);
+        assert_eq!(admitted(&mut cache, Instant(0), 0, &Need::Later), 4);
+        assert_eq!(admitted(&mut cache, Instant(0), 100, &Need::Now(&1)), 4);
+        assert_eq!(admitted(&mut cache, Instant(0).after_ms(2_000), 200, &Need::Now(&1)), 8);
     }
 
     #[test]
     fn one_download_takes_consecutive_absent_blocks() {
-        let mut cache = BlockCache::new(100 * MIB);
+        let mut cache = BlockCache::<u8>::new(100 * MIB);
         let parts: Vec<_> = (0..6).map(|at| (id(at), MIB)).collect();
-        cache.look(Instant(0), id(0), MIB, Need::Later, 9);
-        cache.look(Instant(0), id(4), MIB, Need::Later, 9);
+        cache.look(Instant(0), id(0), MIB, &Need::Later, 9);
+        cache.look(Instant(0), id(4), MIB, &Need::Later, 9);
 
         assert_eq!(cache.reserve_ahead(Instant(0), &parts, 3), Some(1..4));
         assert_eq!(cache.reserve_ahead(Instant(0), &parts, 3), None);
@@ -266,25 +263,25 @@ mod tests {
 
     #[test]
     fn failure_is_repeated_for_a_second() {
-        let mut cache = BlockCache::new(MIB);
-        cache.look(Instant(0), id(0), 1, Need::Later, 1);
+        let mut cache = BlockCache::<u8>::new(MIB);
+        cache.look(Instant(0), id(0), 1, &Need::Later, 1);
         cache.arrived(Instant(0), [(id(0), Err("down".into()))]);
 
-        let mut look = |ms| cache.look(Instant(0).after_ms(ms), id(0), 1, Need::Later, 1);
+        let mut look = |ms| cache.look(Instant(0).after_ms(ms), id(0), 1, &Need::Later, 1);
         assert!(matches!(look(999), Lookup::Found(Err(_))));
         assert!(matches!(look(1_000), Lookup::Download));
     }
 
     #[test]
     fn downloads_are_bounded_and_not_evicted() {
-        let mut cache = BlockCache::new(8 * MIB);
+        let mut cache = BlockCache::<u8>::new(8 * MIB);
         let later = Instant(0).after_ms(100_000);
 
-        assert!(matches!(cache.look(Instant(0), id(0), 1, Need::Later, 1), Lookup::Download));
+        assert!(matches!(cache.look(Instant(0), id(0), 1, &Need::Later, 1), Lookup::Download));
         cache.drop_unused(later);
-        assert!(matches!(cache.look(later, id(1), 1, Need::Later, 1), Lookup::Wait));
+        assert!(matches!(cache.look(later, id(1), 1, &Need::Later, 1), Lookup::Wait));
 
         cache.arrived(later, [(id(0), block())]);
-        assert!(matches!(cache.look(later, id(1), 1, Need::Later, 1), Lookup::Download));
+        assert!(matches!(cache.look(later, id(1), 1, &Need::Later, 1), Lookup::Download));
     }
 }

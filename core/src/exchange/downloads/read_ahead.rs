@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_core::ids::{LogId, Offset};
-use quipu_core::time::Instant;
+use crate::ids::{LogId, Offset};
+use crate::time::Instant;
 
 /// The blocks that are downloaded in advance for the fastest consumer.
 const MOST_BLOCKS: usize = 48;

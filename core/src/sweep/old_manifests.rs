@@ -1,0 +1,74 @@
+//! Which manifests stay.
+//!
+//! Every manifest within the delete delay can be restored, so an object stays as long as one of them may
+//! name it. It is enough to ask the newest manifest that is as old as the delay: the horizon.
+
+use crate::storage::remote::keys::ManifestId;
+use crate::time::Timestamp;
+
+/// The manifests that always stay. The older one is for a restore that cannot read the newest.
+const NEWEST_KEPT: usize = 2;
+/// The delay has so many slots. Once a slot is over, only its last manifest stays, and the last ones
+/// before topics were deleted.
+const SLOTS: i64 = 64;
+
+/// The manifests of a cluster's own history, the oldest first.
+pub(super) struct History<'a> {
+    pub(super) ids: &'a [ManifestId],
+    pub(super) delay_ms: i64,
+    pub(super) now: Timestamp,
+}
+
+impl History<'_> {
+    /// Returns the place of the horizon, if any manifest is that old.
+    pub(super) fn horizon(&self) -> Option<usize> {
+        if self.delay_ms == 0 {
+            return self.ids.len().checked_sub(1);
+        }
+
+        // A manifest without a time, or with one that a wrong clock has given it, is as old as the next.
+        let known = self.ids.iter().enumerate().filter_map(|(at, id)| Some((at, self.age_ms(id)?)));
+        known.take_while(|(_, age_ms)| *age_ms >= self.delay_ms).last().map(|(at, _)| at)
+    }
+
+    /// Returns the manifests that are not needed, given the place of the horizon.
+    pub(super) fn unneeded(&self, horizon: Option<usize>) -> Vec<ManifestId> {
+        let slot_ms = (self.delay_ms / SLOTS).max(1);
+        let slot = |id: &ManifestId| {
+            id.stamp.map(|stamp| (id.generation, stamp.at.0 / slot_ms, stamp.deletions))
+        };
+        let is_thinned = |id: &ManifestId, next: &ManifestId| {
+            self.age_ms(id).is_some_and(|age_ms| age_ms > slot_ms) && slot(id) == slot(next)
+        };
+
+        let older = self.ids.windows(2).take(self.ids.len().saturating_sub(NEWEST_KEPT));
+        let unneeded = older.enumerate().filter(|(at, pair)| {
+            Some(*at) < horizon || Some(*at) > horizon && is_thinned(&pair[0], &pair[1])
+        });
+        unneeded.map(|(_, pair)| pair[0]).collect()
+    }
+
+    fn age_ms(&self, id: &ManifestId) -> Option<i64> {
+        id.stamp.map(|stamp| self.now.0.saturating_sub(stamp.at.0)).filter(|age_ms| *age_ms >= 0)
+    }
+}
+
+#[test]
+fn last_manifest_before_a_deletion_stays_for_the_delay() {
+    use crate::ids::Offset;
+    use crate::storage::remote::keys::Stamp;
+
+    let id = |second: i64| {
+        let stamp = Stamp { at: Timestamp(second * 1_000), deletions: u64::from(second > 503) };
+        ManifestId { generation: 0, number: Offset(second), stamp: Some(stamp) }
+    };
+    let ids: Vec<ManifestId> = (0..1_000).map(id).collect();
+    let history = History { ids: &ids, delay_ms: 640_000, now: Timestamp(1_000_000) };
+
+    let unneeded = history.unneeded(history.horizon());
+    let kept: Vec<i64> = (0..1_000).filter(|second| !unneeded.contains(&id(*second))).collect();
+
+    assert_eq!(kept[..3], [360, 369, 379]);
+    assert!(kept.contains(&503) && !kept.contains(&502) && kept.ends_with(&[997, 998, 999]));
+    assert_eq!(kept.len(), 75);
+}

@@ -1,0 +1,52 @@
+//! The remote storage of a cluster, and what operators do with it.
+
+use serde::{Deserialize, Serialize};
+
+use super::mistake::CopyKind;
+use crate::bucket::BucketFaults;
+
+/// The remote storage of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BucketPlan {
+    /// Its faults.
+    pub faults: BucketFaults,
+    /// The times at which a restore is rehearsed, in milliseconds of true time.
+    pub restores_at_ms: Vec<u64>,
+    /// Whether a [`super::fault::Fault::RollBack`] of a single broker leaves its partitions as they are. Only
+    /// the metadata goes back in time then, as in a cluster after `--recover-quorum`.
+    #[serde(default)]
+    pub keeps_partitions: bool,
+    /// What else happens during the load, each with its time in milliseconds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deeds: Vec<(u64, BucketDeed)>,
+    /// The second cluster that runs after the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequel: Option<Sequel>,
+}
+
+/// An action of an operator, or a fault.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum BucketDeed {
+    /// Sets these configs of a topic, to switch its tiering on or off.
+    Switch(String, Vec<(String, String)>),
+    /// Removes an object whose records are still on the disks.
+    LoseObject,
+    /// Takes the bucket over without need.
+    TakeOver,
+    /// Backs up the disks of all brokers.
+    BackUp,
+}
+
+/// A second cluster, which gets the same load.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Sequel {
+    /// It runs on the backups, or without any on the disks as the run has left them.
+    Drill(CopyKind),
+    /// It is restored from the bucket.
+    Restore {
+        /// Whether it goes on in the same bucket.
+        takes_over: bool,
+        /// Whether it is restored until the time of the last rehearsal.
+        goes_back: bool,
+    },
+}
