@@ -1,5 +1,5 @@
 //! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk,
-//! the configs, logins and credentials, and a complete broker. If a target does not return, it has
+//! the objects in a bucket, the configs, logins and credentials, and a complete broker. If a target does not return, it has
 //! found a bug.
 //!
 //! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust.
@@ -9,6 +9,7 @@
 pub mod actions;
 pub mod batch;
 mod broken_claims;
+pub mod bucket;
 pub mod config;
 pub mod disk;
 pub mod frame;
@@ -34,6 +35,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("peer", peer::run),
     ("config", config::run),
     ("disk", disk::run),
+    ("bucket", bucket::run),
     ("machine", machine::run),
     ("rights", rights::run),
     ("jaas", jaas::run),

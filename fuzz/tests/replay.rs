@@ -82,7 +82,7 @@ fn fixed_findings_stay_fixed() {
 
 /// The targets that start a complete broker, decrypt or compile patterns for each input. Only some
 /// bytes of their seeds are changed here, the rest by the fuzzer.
-const SLOW: [&str; 5] = ["disk", "keystore", "machine", "mapping_rules", "rights"];
+const SLOW: [&str; 6] = ["bucket", "disk", "keystore", "machine", "mapping_rules", "rights"];
 
 #[test]
 fn truncated_and_changed_seeds_do_not_panic() {

@@ -25,8 +25,9 @@ const GRACE: Duration = Duration::from_secs(600);
 const COUNTED_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The number of inputs that each target runs in about seven CPU seconds.
-const RUNS: [(&str, u64); 12] = [
+const RUNS: [(&str, u64); 13] = [
     ("batch", 200_000),
+    ("bucket", 2_000),
     ("config", 15_000),
     ("disk", 650),
     ("frame", 370_000),

@@ -84,13 +84,14 @@ fn rights() {
     }
 }
 
-/// Writes seeds with changes of a disk, and with configs.
+/// Writes seeds with changes of a disk and of a bucket, and with configs.
 fn disks_and_configs() {
     for nth in 0..16_u8 {
         let changes =
             [[nth, nth, 0, nth * 9, 3, 1, 2, 3], [nth / 2, nth + 1, 0, 61, 3, 0, 0xff, 0x7f]]
                 .concat();
         write("disk", &format!("changes-{nth}"), &changes);
+        write("bucket", &format!("changes-{nth}"), &[&[nth / 3], &changes[..]].concat());
         let values = ["1", "-1", "true", "100", "a,b", "9223372036854775807", "", "1.5"];
         let lines =
             values.iter().zip(0..).map(|(value, i)| [&[nth * 15 + i], value.as_bytes()].concat());

@@ -1,0 +1,181 @@
+//! Fuzzes the objects and manifests in a bucket. After any damage, a restore writes only records that
+//! the cluster had, or fails with an error. No decoder panics, even if the checksums are right.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quipu_core::cluster::image::MetadataImage;
+use quipu_core::ids::{BrokerId, LogId, Offset};
+use quipu_core::record::batch::crc32c;
+use quipu_core::restore::error::RestoreError;
+use quipu_core::restore::target::Target;
+use quipu_core::restore::{Restore, RestoreOptions};
+use quipu_core::storage::ops::StoreOp;
+use quipu_core::storage::remote::damaged::Remains;
+use quipu_core::storage::remote::keys::{Named, Owner};
+use quipu_core::storage::remote::manifest::Manifest;
+use quipu_core::storage::remote::object::{RemoteObject, download};
+use quipu_core::storage::remote::store::ObjectStore;
+use quipu_core::storage::remote::{owner, shared};
+use quipu_core::time::Timestamp;
+use quipu_sim::bucket::SimBucket;
+use quipu_sim::scenarios::sample_bucket;
+
+/// The maximum number of changes.
+const CHANGES: usize = 8;
+/// The first bytes of a frame, and the size of its header.
+const MAGIC: &[u8] = b"QPFR";
+const HEADER_BYTES: usize = 20;
+
+thread_local! {
+    static ORIGINAL: Original = Original::new();
+}
+
+/// A bucket without damage.
+struct Original {
+    bucket: SimBucket,
+    owner: Owner,
+    records: Records,
+}
+
+/// The bodies of the data batches that a restore writes.
+#[derive(Default)]
+struct Records(BTreeMap<(LogId, Offset), Bytes>);
+
+/// Runs one input. Its first byte says whether checksums are repaired. Then come changes of five bytes or
+/// more: the object, the kind of change, the position (two bytes), the number of bytes that follow, and
+/// these bytes.
+pub fn run(data: &[u8]) {
+    let [mode, changes @ ..] = data else { return };
+
+    ORIGINAL.with(|original| {
+        let bucket = original.bucket.copy();
+        let changed = change(&bucket, changes);
+
+        if mode % 2 == 0 {
+            original.check_restore(&bucket);
+        } else {
+            changed.iter().for_each(|key| decode(&bucket, original.owner, key));
+        }
+    });
+}
+
+impl Original {
+    fn new() -> Original {
+        let bucket = sample_bucket();
+        let owner = owner::current(&bucket).expect("it is intact").expect("it is in use");
+        let records = restore(&bucket).expect("it is intact");
+
+        assert!(!records.0.is_empty(), "the bucket has records");
+        Original { bucket, owner, records }
+    }
+
+    fn check_restore(&self, damaged: &SimBucket) {
+        for (place, body) in restore(damaged).unwrap_or_default().0 {
+            assert_eq!(Some(&body), self.records.0.get(&place), "the batch at {place:?}");
+        }
+    }
+}
+
+impl Target for Records {
+    fn run(&mut self, ops: Vec<StoreOp>) -> Result<(), RestoreError> {
+        for op in ops {
+            let StoreOp::Append { log, batches, .. } = op else { continue };
+
+            for batch in batches.iter().filter(|it| !it.header().is_control()) {
+                let place = (log, batch.header().base_offset);
+                self.0.extend((!batch.body().is_empty()).then(|| (place, batch.body())));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn restore(bucket: &SimBucket) -> Result<Records, RestoreError> {
+    let options = RestoreOptions { broker: BrokerId(1), ..RestoreOptions::default() };
+    let mut records = Records::default();
+
+    Restore::plan(bucket, options)?.write(&mut records, &mut |_| {})?;
+    Ok(records)
+}
+
+/// Returns the keys that it has changed.
+fn change(bucket: &SimBucket, mut data: &[u8]) -> Vec<String> {
+    let keys = bucket.keys();
+    let mut changed = Vec::new();
+
+    while let [which, how, high, low, count, rest @ ..] = data
+        && changed.len() < CHANGES
+    {
+        let new;
+        (new, data) = rest.split_at(rest.len().min(usize::from(*count)));
+
+        let key = &keys[usize::from(*which) % keys.len()];
+        let mut bytes = bucket.object(key).unwrap_or_default().to_vec();
+        let at = usize::from(u16::from_be_bytes([*high, *low])) % (bytes.len() + 1);
+        let end = (at + new.len()).min(bytes.len());
+
+        match how % 6 {
+            0 => bytes.truncate(at),
+            1 => bytes = bucket.object(&keys[at % keys.len()]).unwrap_or_default().to_vec(),
+            2 => drop(bytes.splice(at..at, new.iter().copied())),
+            _ => drop(bytes.splice(at..end, new.iter().copied())),
+        }
+
+        match how % 6 {
+            5 => bucket.remove(key),
+            _ => bucket.put(key, &[bytes.into()]).expect("the bucket has no faults"),
+        }
+        changed.push(key.clone());
+    }
+    changed
+}
+
+/// Repairs the checksums of an object's frames, and decodes all that it has.
+fn decode(bucket: &SimBucket, owner: Owner, key: &str) {
+    let Some(bytes) = bucket.object(key).map(|bytes| resealed(&bytes)) else { return };
+    bucket.put(key, std::slice::from_ref(&bytes)).expect("the bucket has no faults");
+
+    match owner.parse(key) {
+        Some(Named::Manifest(_)) => {
+            let _ = Manifest::decode(key, &bytes).map(|it| MetadataImage::decode(&it.snapshot));
+        }
+        Some(Named::Segment(log, name)) => {
+            let _ = RemoteObject::examine(bucket, owner, log, name, Timestamp(0));
+        }
+        Some(Named::Shared(id)) => {
+            let entries = shared::table_of(id, &bytes).into_iter().flatten();
+            let objects =
+                entries.map(|it| RemoteObject { owner, log: it.log, segment: it.segment });
+            let objects: Vec<RemoteObject> = objects.collect();
+
+            for (object, bytes) in objects.iter().zip(download(bucket, &objects)) {
+                let _ =
+                    bytes.map(|bytes| (object.check_whole(&bytes), Remains::of(object, &bytes)));
+            }
+        }
+        None => drop(owner::current(bucket)),
+    }
+}
+
+/// Gives each frame the right checksum. One that reaches beyond the object ends with it.
+fn resealed(object: &[u8]) -> Bytes {
+    let mut bytes = object.to_vec();
+
+    for start in (0..object.len().saturating_sub(HEADER_BYTES)).rev() {
+        if !object[start..].starts_with(MAGIC) {
+            continue;
+        }
+
+        let rest = &mut bytes[start..];
+        let length = u64::from_be_bytes(rest[8..16].try_into().expect("eight bytes"));
+        let length = length.min((rest.len() - HEADER_BYTES) as u64);
+        let frame = &mut rest[..HEADER_BYTES + length as usize];
+
+        frame[8..16].copy_from_slice(&length.to_be_bytes());
+        frame[16..20].fill(0);
+        let crc = crc32c(frame);
+        frame[16..20].copy_from_slice(&crc.to_be_bytes());
+    }
+    bytes.into()
+}
