@@ -1,6 +1,7 @@
 """Measurements that compare no brokers: the limits of the disk and the client, and Quipu's starts and many partitions."""
 import concurrent.futures, contextlib, os, socket, statistics, sys, time, urllib.request
 
+import bucket_cost
 import console
 import ephemeral
 import machine
@@ -131,6 +132,9 @@ class Studies:
     def tiering(self):
         return tiering.measure(self.args, self.work)
 
+    def bucket(self):
+        return bucket_cost.measure(self.args, self.work)
+
     @contextlib.contextmanager
     def secured(self, protocol, *settings):
         """Starts a broker with a second listener. Yields loads that use that listener."""
@@ -251,4 +255,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "tiering", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "tiering", "bucket", "security", "logins", "quotas"]

@@ -36,6 +36,8 @@ COLD_READERS = 100
 COLD_PAUSE_S = 4
 FETCH_BYTES = 1 << 20
 LIMIT_S = 300
+# The exit code of a restore that lacks records.
+LACKING = 3
 
 
 def measure(args: argparse.Namespace, work: pathlib.Path) -> Rows:
@@ -65,7 +67,8 @@ def measure(args: argparse.Namespace, work: pathlib.Path) -> Rows:
 
 
 def broker(args: argparse.Namespace, work: pathlib.Path, prefix: str, settings: list[str]) -> Quipu:
-    store = [f"quipu.remote.storage.url=s3://{BUCKET}/{prefix}", "remote.log.manager.task.interval.ms=200"]
+    brisk = ["remote.log.manager.task.interval.ms=200", "quipu.remote.delete.delay.ms=0"]
+    store = [f"quipu.remote.storage.url=s3://{BUCKET}/{prefix}", *brisk]
     return Quipu(args.binary, work / "data", 1, durable=True, settings=store + settings)
 
 
@@ -240,7 +243,10 @@ def million_objects(args: argparse.Namespace, work: pathlib.Path) -> dict[str, f
     sh("cargo", "run", "--quiet", "--example", "million_objects", "--", manifest, cwd=ROOT)
 
     brokers = Quipu(args.binary, work / "data", 1, durable=True, settings=settings)
-    sh(args.binary, "restore", "--from", url, "--take-over", "--data-dir", brokers.home / "1")
+    command = [args.binary, "restore", "--from", url, "--take-over", "--data-dir", str(brokers.home / "1")]
+    restored = subprocess.run(command, stdout=subprocess.DEVNULL, check=False)
+    assert restored.returncode == LACKING, "the restore does not report the missing objects"
+
     with brokers:
         time.sleep(args.seconds)
         return {

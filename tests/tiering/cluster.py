@@ -7,13 +7,27 @@ import subprocess
 import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
-from launcher import PATIENCE_S, Layout, Process
+from launcher import PATIENCE_S, Layout, Process, accepts
 
 BINARY = os.environ["TESTED_BINARY"]
 RECORD_BYTES = 10_000
 TIERED = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"]
-BRISK = ["remote.log.manager.task.interval.ms=200", "quipu.remote.request.timeout.ms=5000", "group.initial.rebalance.delay.ms=0"]
+COMPACTED = ["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ratio=0.01"]
+YEAR_MS = 365 * 86_400_000
+ANY_TIMESTAMP = f"message.timestamp.after.max.ms={2 * YEAR_MS}"
 COPIES = "quipu.remote.upload.interval.ms=1500"
+URL = "quipu.remote.storage.url"
+BRISK = [
+    "remote.log.manager.task.interval.ms=200",
+    "quipu.remote.request.timeout.ms=5000",
+    "log.cleaner.backoff.ms=100",
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=1",
+    "share.coordinator.state.topic.num.partitions=1",
+    # A delay would hide a wrong deletion.
+    "quipu.remote.delete.delay.ms=0",
+]
 
 
 def attempt(*words, timeout=PATIENCE_S):
@@ -25,10 +39,20 @@ def flags(name, values):
 
 
 def until(holds, seconds=PATIENCE_S):
-    end = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < end, "waited in vain"
-        time.sleep(0.05)
+    """Returns the first true result."""
+    began = time.monotonic()
+
+    while not (result := holds()):
+        waited = time.monotonic() - began
+        assert waited < seconds, "waited in vain"
+
+        # Most conditions start a process, and the tests share the processors.
+        time.sleep(min(0.05 + waited / 5, 1))
+    return result
+
+
+def now_ms():
+    return time.time_ns() // 1_000_000
 
 
 def value(number):
@@ -42,13 +66,37 @@ class Cluster(Layout):
         self.processes = {}
         home.mkdir(exist_ok=True)
 
-    def start(self, *ids, membership=None, more=()):
+    @property
+    def url(self):
+        return dict(setting.split("=", 1) for setting in self.settings)[URL]
+
+    def configure(self, name, setting):
+        """Changes or removes a setting, for the brokers that start from now on."""
+        self.settings = [it for it in self.settings if not it.startswith(f"{name}=")]
+        self.settings += [] if setting is None else [f"{name}={setting}"]
+
+    def launch(self, node, command):
+        self.processes[node] = Process(command, self.home / f"{node}.log")
+
+    def start(self, *ids, more=()):
         for node in ids or range(1, self.count + 1):
-            command = self.serve(BINARY, node, self.settings, membership)
-            self.processes[node] = Process([*command, *more], self.home / f"{node}.log")
+            self.launch(node, [*self.serve(BINARY, node, self.settings), *more])
+        return self.wait_until_up()
+
+    def wait_until_up(self):
+        for node, process in self.processes.items():
+            process.wait_until("it listens", lambda node=node: accepts(self.ports[node - 1]))
 
         until(lambda: self.attempt("topic", "list").returncode == 0)
         return self
+
+    def stop(self, *ids):
+        for node in ids or list(self.processes):
+            self.processes.pop(node).stop()
+
+    def restart(self, *ids):
+        self.stop(*ids)
+        return self.start(*ids)
 
     def kill(self, *ids):
         for node in ids or list(self.processes):
@@ -57,6 +105,18 @@ class Cluster(Layout):
     def lose_disk(self, node):
         self.kill(node)
         shutil.rmtree(self.home / str(node))
+
+    def back_up(self, place):
+        """Copies the data directory of a single broker, which is stopped meanwhile."""
+        self.stop()
+        shutil.copytree(self.home / "1", place)
+        self.start()
+        return place
+
+    def go_back_to(self, backup):
+        self.lose_disk(1)
+        shutil.copytree(backup, self.home / "1")
+        return self.start()
 
     def attempt(self, *words):
         return attempt(*words, "-b", self.address)
@@ -78,8 +138,21 @@ class Cluster(Layout):
     def is_healthy(self):
         return self.attempt("cluster", "health").returncode == 0
 
+    def voter_count(self):
+        quorum = json.loads(self.quipu("cluster", "info", "--format=json"))["quorum"]
+        return sum(replica["role"] != "observer" for replica in quorum["replicas"]) if quorum else 0
+
+    def partitions(self, topic):
+        return json.loads(self.quipu("topic", "describe", topic, "--format", "json"))[0]["partitions"]
+
     def leader(self, topic):
-        return json.loads(self.quipu("topic", "describe", topic, "--format", "json"))[0]["partitions"][0]["leader"]
+        return self.partitions(topic)[0]["leader"]
+
+    def preferred_leader(self, topic):
+        return self.partitions(topic)[0]["replicas"][0]
+
+    def elect_preferred_leader(self, topic):
+        until(lambda: self.attempt("cluster", "elect", "--all") and self.leader(topic) == self.preferred_leader(topic))
 
     def local_bytes(self, topic, node=1):
         total = 0
@@ -95,7 +168,14 @@ class Cluster(Layout):
 
     def producer(self, **configs):
         usual = {"bootstrap.servers": self.address, "enable.idempotence": True, "batch.size": 100_000, "log_level": 0}
-        return Producer(usual | dotted(configs))
+
+        # An idle producer would create a deleted topic again.
+        return Producer(usual | {"allow.auto.create.topics": False} | dotted(configs))
+
+    def transactional_producer(self, name="p"):
+        producer = self.producer(transactional_id=name)
+        producer.init_transactions(PATIENCE_S)
+        return producer
 
     def consumer(self, **configs):
         usual = {"bootstrap.servers": self.address, "group.id": "g", "enable.auto.commit": False, "log_level": 0}
@@ -104,7 +184,7 @@ class Cluster(Layout):
 
     def fill(self, topic, numbers, producer=None, **fields):
         """Writes one record for each number to partition 0. `fields` are functions of the number."""
-        producer = producer or self.producer()
+        producer = self.producer() if producer is None else producer
         errors = []
 
         for number in numbers:

@@ -14,6 +14,24 @@ KEY = "quipu"
 SECRET = "quipu-secret"
 
 
+def settings_for(port):
+    """Returns how Quipu reaches a server on loopback."""
+    return [
+        f"quipu.remote.s3.endpoint=http://127.0.0.1:{port}",
+        f"quipu.remote.s3.access.key.id={KEY}",
+        f"quipu.remote.s3.secret.access.key={SECRET}",
+    ]
+
+
+def succeeds(method, url, body=None):
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with direct.open(urllib.request.Request(url, body, method=method), timeout=5):
+            return True
+    except OSError:
+        return False
+
+
 class S3Server:
     """A server with one bucket, whose objects outlast its process."""
 
@@ -44,11 +62,7 @@ class S3Server:
         self.process.wait_until("MinIO is ready", self.is_ready)
 
     def is_ready(self):
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        try:
-            return direct.open(f"http://127.0.0.1:{self.port}/minio/health/cluster", timeout=5).status == 200
-        except OSError:
-            return False
+        return succeeds("GET", f"http://127.0.0.1:{self.port}/minio/health/cluster")
 
     def kill(self):
         self.process.end()
@@ -58,11 +72,7 @@ class S3Server:
 
     def settings(self, port=None):
         """Returns how Quipu reaches the server, directly or through a relay's port."""
-        return [
-            f"quipu.remote.s3.endpoint=http://127.0.0.1:{port or self.port}",
-            f"quipu.remote.s3.access.key.id={KEY}",
-            f"quipu.remote.s3.secret.access.key={SECRET}",
-        ]
+        return settings_for(port or self.port)
 
     def segments(self, prefix):
         """Returns the directories in which the server keeps objects with records, in the order of their keys."""

@@ -1,21 +1,15 @@
 """Consumers notice nothing of the tiers, and a faulty bucket loses nothing."""
 
-import time
-
-from cluster import TIERED, attempt, until
+from cluster import ANY_TIMESTAMP, TIERED, YEAR_MS, attempt, now_ms, until
 from confluent_kafka import TopicPartition
 
 URL = "s3://quipu/p"
 
 
-def segments(bucket):
-    return sorted(path for path in bucket.glob("*/segments/*/*/*") if "#" not in path.name)
-
-
 def test_records_outlast_a_leader_and_a_disk(s3, clusters):
     cluster = clusters(3, URL, *s3.settings()).start()
     cluster.create("t", TIERED)
-    first_ms = int(time.time() * 1000) - 1_000_000
+    first_ms = now_ms() - 1_000_000
 
     cluster.fill("t", range(1000), timestamp=lambda number: first_ms + number)
     leader = cluster.leader("t")
@@ -63,11 +57,10 @@ def test_a_failing_bucket_shows_in_health_and_stops_no_producer(s3, clusters):
     assert cluster.numbers("t") == list(range(700))
 
 
-def test_aborted_records_stay_hidden(tmp_path, clusters):
-    cluster = clusters(1, f"file://{tmp_path}/bucket").start()
+def test_aborted_records_stay_hidden(bucket, clusters):
+    cluster = clusters(1, bucket.url).start()
     cluster.create("t", TIERED)
-    producer = cluster.producer(transactional_id="p")
-    producer.init_transactions()
+    producer = cluster.transactional_producer()
 
     # Each transaction spans several objects.
     for turn in range(4):
@@ -80,13 +73,13 @@ def test_aborted_records_stay_hidden(tmp_path, clusters):
     assert cluster.numbers("t", isolation_level="read_uncommitted") == list(range(1000))
 
 
-def test_a_damaged_object_is_reported_and_never_served(tmp_path, clusters):
-    cluster = clusters(1, f"file://{tmp_path}/bucket").start()
+def test_a_damaged_object_is_reported_and_never_served(bucket, clusters):
+    cluster = clusters(1, bucket.url).start()
     cluster.create("t", TIERED)
     cluster.fill("t", range(500))
     until(lambda: cluster.local_start("t") > 390)
 
-    first = segments(tmp_path / "bucket")[0]
+    first = bucket.segments()[0]
     intact = first.read_bytes()
     first.write_bytes(intact[:5000] + b"?" + intact[5001:])
 
@@ -100,8 +93,8 @@ def test_a_damaged_object_is_reported_and_never_served(tmp_path, clusters):
     until(cluster.is_healthy)
 
 
-def test_retention_and_switching_off_delete_objects(tmp_path, clusters):
-    cluster = clusters(1, f"file://{tmp_path}/bucket", "log.flush.offset.checkpoint.interval.ms=500").start()
+def test_retention_and_switching_off_delete_objects(bucket, clusters):
+    cluster = clusters(1, bucket.url, "log.flush.offset.checkpoint.interval.ms=500").start()
     cluster.create("t", ["segment.bytes=1048576"])
     cluster.fill("t", range(300))
     cluster.quipu("topic", "alter", "t", "--config=remote.storage.enable=true", "--config=local.retention.bytes=1")
@@ -112,7 +105,7 @@ def test_retention_and_switching_off_delete_objects(tmp_path, clusters):
     assert cluster.numbers("t") == list(range(900))
 
     cluster.quipu("topic", "alter", "t", "--config=retention.bytes=3500000")
-    until(lambda: all(int(path.name[:20]) > 0 for path in segments(tmp_path / "bucket")))
+    until(lambda: all(int(path.name[:20]) > 0 for path in bucket.segments()))
     kept = cluster.numbers("t")
     assert kept == list(range(kept[0], 900)) and 350 <= len(kept) < 900
 
@@ -123,19 +116,16 @@ def test_retention_and_switching_off_delete_objects(tmp_path, clusters):
     assert refused.returncode != 0 and "remote.log.delete.on.disable" in refused.stderr
 
     cluster.quipu("topic", "alter", "t", "--config=remote.storage.enable=false", "--config=remote.log.delete.on.disable=true")
-    until(lambda: not segments(tmp_path / "bucket"))
+    until(lambda: not bucket.segments())
     assert cluster.numbers("t") == list(range(cluster.local_start("t"), 900))
 
 
-def test_a_second_cluster_on_a_prefix_is_refused(tmp_path, clusters):
-    owner, other = (clusters(1, f"file://{tmp_path}/bucket") for _ in range(2))
-    owner.start().create("t", TIERED)
-    owner.fill("t", range(300))
-    until(lambda: owner.local_start("t") > 190)
+def test_a_future_timestamp_keeps_no_segment_on_the_disk(bucket, clusters):
+    cluster = clusters(1, bucket.url).start()
+    cluster.create("t", ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.ms=1000", ANY_TIMESTAMP])
 
-    other.start().create("t", TIERED)
-    other.fill("t", range(300))
-    until(lambda: "the prefix belongs to another cluster" in other.health())
+    cluster.fill("t", [0], timestamp=lambda _: now_ms() + YEAR_MS)
+    cluster.fill("t", range(1, 500))
 
-    assert other.local_start("t") == 0
-    assert owner.numbers("t") == other.numbers("t") == list(range(300))
+    until(lambda: cluster.local_start("t") > 390)
+    assert cluster.numbers("t") == list(range(500))

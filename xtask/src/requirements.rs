@@ -34,6 +34,13 @@ pub(crate) fn minio() -> Result<(), String> {
     require(has_server, "MinIO, such as conda-forge's minio-server in target/minio")
 }
 
+pub(crate) fn object_stores() -> Result<(), String> {
+    let has_server = exists("weed", &["version"]) || root().join("target/seaweedfs/bin").exists();
+
+    minio()?;
+    require(has_server, "SeaweedFS, such as conda-forge's seaweedfs in target/seaweedfs")
+}
+
 pub(crate) fn containers() -> Result<(), String> {
     let is_root = output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0");
     let has_tools =

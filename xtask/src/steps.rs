@@ -97,7 +97,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::minio)
-    .counts(12),
+    .counts(59),
     waits(
         "chaos",
         "three brokers with real clients, one fault of each kind",
@@ -170,7 +170,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .counts(80_000),
     computes("fuzz", "each fuzz target, from its corpus", Counted(fuzz::from_seeds))
         .needs(&["fuzzers"])
-        .counts(12),
+        .counts(13),
     computes("planted", "each planted bug breaks a claim", Work::Command(planted_bugs::replay))
         .needs(&["fuzzers"])
         .counts(80),
@@ -249,6 +249,14 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .holds(&[Maven, Processors, Pytest])
     .requires(requirements::minio)
     .counts(1),
+    waits(
+        "tiering-disasters",
+        "a deleted topic and lost disks with 1,000 partitions, with MinIO and SeaweedFS",
+        Run("python3 tests/tiering/run.py --binary SERVER --disasters"),
+    )
+    .holds(&[Processors, Pytest])
+    .requires(requirements::object_stores)
+    .counts(4),
     waits(
         "test-packages",
         "the wheel and the crate from a git URL, and 500 starts",
