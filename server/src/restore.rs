@@ -222,5 +222,5 @@ fn manifest(text: &str) -> Result<ManifestName, ParseIntError> {
 }
 
 fn time(text: &str) -> Result<Timestamp, TimeError> {
-    moment::parse(text, 0)
+    moment::parse(text.trim_start_matches('@'), 0)
 }

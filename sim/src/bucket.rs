@@ -209,7 +209,7 @@ impl State {
     }
 
     fn list(&self, directory: &str, after: Option<&str>) -> impl Iterator<Item = &String> {
-        let prefix = format!("{directory}/");
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
         let from = Bound::Excluded(after.unwrap_or(&prefix));
         let keys = self.objects.range::<str, _>((from, Bound::Unbounded)).map(|(key, _)| key);
 

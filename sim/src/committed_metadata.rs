@@ -262,9 +262,19 @@ impl CommittedMetadata {
 
     /// Returns whether a majority of the voters has had a batch of this log on disk. A disk that
     /// has lost data counts too: it may have had the batch, or its broker may have believed so. The
-    /// voters are those that the last voter change in the log names.
+    /// voters are those that the last voter change in the log names, or those before it if the batch is:
+    /// a leader may commit the batch and append the change in one step.
     pub fn was_on_majority(&self, batch: &Written, log: &LogModel) -> bool {
-        self.majority_had(batch, &self.voters_of(log))
+        if self.majority_had(batch, &self.voters_of(log)) {
+            return true;
+        }
+
+        let mut changes =
+            log.batches.iter().rev().filter_map(|it| Some((it.base, self.voters_by(it)?)));
+        let follows = changes.next().is_some_and(|(base, _)| base > batch.base);
+        let before = changes.next().map_or_else(|| self.voters.clone(), |(_, voters)| voters);
+
+        follows && self.majority_had(batch, &before)
     }
 
     fn voters_of(&self, log: &LogModel) -> BTreeMap<usize, [u8; 16]> {

@@ -126,3 +126,33 @@ def test_a_share_group_is_lowered_to_the_end_of_the_log(bucket, clusters):
 
     new.fill("jobs", range(1000, 1080))
     finish_jobs(new, range(1000, 1080))
+
+
+def test_a_damaged_copy_is_found_and_uploaded_again(bucket, clusters):
+    cluster = clusters(1, bucket.url, COPIES, "quipu.scrub.interval.ms=2000").start()
+    cluster.create("orders", [])
+    cluster.fill("orders", range(300))
+    wait_for_copy(cluster, orders=300)
+
+    cluster.stop()
+    largest = max(bucket.segments(), key=lambda path: path.stat().st_size)
+    largest.write_bytes(largest.read_bytes().replace(b"0 0", b"0_0"))
+    assert "delete the damaged objects" in dry_run(cluster).stdout
+
+    wait_for_copy(cluster.start(), orders=300)
+
+
+def test_a_bucket_without_its_owner_is_restored_and_taken_over(bucket, clusters):
+    cluster = clusters(1, bucket.url, COPIES).start()
+    cluster.create("orders", [])
+    cluster.fill("orders", range(10))
+    wait_for_copy(cluster, orders=10)
+
+    for path in bucket.objects("owners/*"):
+        path.unlink()
+    wait_for_copy(cluster, orders=10)
+    until(lambda: "quipu bucket take-over" in cluster.health())
+
+    cluster.quipu("bucket", "take-over")
+    cluster.fill("orders", range(10, 20))
+    wait_for_copy(cluster, orders=20)

@@ -1,10 +1,12 @@
 """Deleted records can be restored within the delete delay, and are gone after it."""
 
+import re
+
 import pytest
-from cluster import COMPACTED, COPIES, TIERED, until, value
+from cluster import COMPACTED, COPIES, TIERED, now_ms, until, value
 from confluent_kafka import TopicPartition
 from launcher import PATIENCE_S
-from restores import copied, copy_topic_as_printed, dry_run, restore, restore_directory, wait_for_copy
+from restores import copied, copy_topic_as_printed, dry_run, moment, restore, restore_directory, wait_for_copy
 
 DELAY = "quipu.remote.delete.delay.ms"
 
@@ -122,3 +124,35 @@ def test_an_erased_value_leaves_the_bucket(bucket, clusters, delay_ms):
     # Compaction takes only closed segments, and only a record closes one.
     until(lambda: cluster.fill("people", [0], producer, key=str) or all(it.value() != value(7) for it in cluster.read("people")))
     until(lambda: bucket.numbers() == set(range(20)) - {7})
+
+
+def test_going_back_keeps_records_whose_retention_is_over(bucket, clusters, cluster):
+    cluster.configure("log.retention.check.interval.ms", 3_600_000)
+    cluster.restart().create("orders", ["retention.ms=3600000"])
+    cluster.fill("orders", range(10), timestamp=lambda _: now_ms() - 7_200_000)
+    wait_for_copy(cluster, orders=10)
+    assert "a start deletes those records, unless" in dry_run(cluster).stdout
+
+    new = clusters(1, f"{bucket.url}-new", "log.retention.check.interval.ms=100")
+    report = restore(cluster, new, f"--until={moment()}")
+    assert "orders has records that are older than its retention.ms" in report
+    assert "paused" in new.health() and new.numbers("orders") == list(range(10))
+
+
+def test_a_take_over_before_all_manifests_leaves_the_later_records_within_reach(bucket, clusters):
+    old = clusters(1, bucket.url, COPIES).start()
+    old.create("orders", [])
+    old.fill("orders", range(10))
+    before = moment()
+    old.fill("orders", range(10, 300))
+    wait_for_copy(old, orders=300)
+    bucket.wait_for_manifests(5)
+    old.kill()
+
+    new = clusters(1, bucket.url, COPIES)
+    restore(old, new, "--take-over", f"--until={before}")
+    bucket.wait_for_sweep(new)
+    (manifest,) = until(lambda: re.findall(r"--manifest (\d+-\d+)", new.health()))
+
+    assert new.numbers("orders") == list(range(10))
+    assert "orders: 1 partition, 300 offsets\n" in dry_run(new, f"--manifest={manifest}").stdout

@@ -118,3 +118,10 @@ def test_a_time_before_the_last_compaction_gets_a_warning(bucket, clusters):
         return "warning: keys-0 was compacted after" in dry_run(old, "--until", before).stdout
 
     until(is_warned)
+
+
+def test_a_restore_warns_that_the_authorizer_is_not_restored(bucket, clusters):
+    authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    cluster = clusters(1, bucket.url, COPIES, authorizer, "super.users=User:ANONYMOUS").start()
+
+    until(lambda: "on the old brokers, authorizer.class.name was set" in dry_run(cluster).stdout)

@@ -97,7 +97,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::minio)
-    .counts(59),
+    .counts(64),
     waits(
         "chaos",
         "three brokers with real clients, one fault of each kind",

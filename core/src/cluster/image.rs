@@ -93,6 +93,10 @@ pub struct Topic {
 impl MetadataImage {
     /// Applies a record. Records about topics or brokers that no longer exist change nothing.
     pub fn apply(&mut self, record: &MetadataRecord) {
+        if record.changes_rules() {
+            self.remote.store.note_rule_change();
+        }
+
         match record {
             MetadataRecord::BrokerStarted { broker, incarnation } => {
                 self.broker_started(*broker, *incarnation)

@@ -263,6 +263,19 @@ pub enum MetadataRecordError {
 }
 
 impl MetadataRecord {
+    /// Returns whether it changes topics, configs, users or ACLs, which a restore until a time takes from
+    /// the manifest of that time.
+    pub(super) fn changes_rules(&self) -> bool {
+        matches!(
+            self,
+            MetadataRecord::TopicCreated { .. }
+                | MetadataRecord::TopicDeleted { .. }
+                | MetadataRecord::ConfigSet { .. }
+                | MetadataRecord::SettingsReported(..)
+                | MetadataRecord::Security(_)
+        )
+    }
+
     /// Encodes the change as the value of a record in the metadata log.
     pub fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![FORMAT]).expect("a record has a postcard form")

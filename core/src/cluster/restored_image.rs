@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::balancer::state::BalancerRecord;
+use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
 use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
@@ -10,7 +11,7 @@ use crate::cluster::producer_ids::lowest_id;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::cluster::topic_names::TRANSACTION_STATE;
-use crate::config::remote::{ACCESS_KEYS, UPLOAD_INTERVAL};
+use crate::config::remote::{ACCESS_KEYS, REMOTE_URL, UPLOAD_INTERVAL};
 use crate::config::{BrokerConfig, Settings};
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::storage::remote::keys::{ManifestId, Owner};
@@ -101,9 +102,7 @@ impl MetadataImage {
 
         // The old brokers may have had a longer retention in their files.
         if !self.has_settings() {
-            let name = "quipu.cleanup.paused".into();
-            let value = Some("true".into());
-            image.apply(&MetadataRecord::ConfigSet { of: ConfigOwner::Cluster, name, value });
+            image.pause_cleanup();
         }
 
         let voters = self.voters.len().max(self.safeguards.regrowth.voters);
@@ -118,6 +117,40 @@ impl MetadataImage {
             image.safeguards.regrowth.factors.extend((factor > 1).then_some((topic.id, factor)));
         }
         image
+    }
+
+    /// Describes the authorizer and the listeners of a broker, if they protect anything.
+    pub(crate) fn former_protections(&self) -> Vec<String> {
+        let mut all = self.safeguards.settings.groups().map(|(settings, _)| settings);
+        let closed = all.find(|it| {
+            it.authorizer != AuthorizerMode::Off
+                || it.listeners.values().any(|protocol| protocol != "PLAINTEXT")
+        });
+
+        let pairs = closed.into_iter().flat_map(BrokerSettings::protections);
+        pairs
+            .filter(|(name, _)| *name != REMOTE_URL)
+            .map(|(name, value)| format!("{name} was {value}"))
+            .collect()
+    }
+
+    /// Returns whether it has other users or ACLs than an earlier image, or other configs for its topics.
+    pub(crate) fn differs_in_rules(&self, earlier: &MetadataImage) -> bool {
+        let differs = |old: &Topic| {
+            self.topic(&old.name).is_some_and(|it| it.id != old.id || it.configs != old.configs)
+        };
+
+        self.security != earlier.security
+            || self.defaults_in_effect() != earlier.defaults_in_effect()
+            || earlier.topics().any(differs)
+    }
+
+    /// Pauses retention and compaction in a restored image.
+    pub(crate) fn pause_cleanup(&mut self) {
+        let name = "quipu.cleanup.paused".into();
+        let value = Some("true".into());
+
+        self.apply(&MetadataRecord::ConfigSet { of: ConfigOwner::Cluster, name, value });
     }
 
     /// Returns the number of brokers that a restored cluster needs to be as safe as this one.

@@ -10,7 +10,7 @@ use crate::cluster::image::MetadataImage;
 use crate::cluster::records::MetadataRecord;
 use crate::cluster::remote::catalog::RemoteRecord;
 use crate::cluster::remote::lacks::Lack;
-use crate::cluster::remote::remote_log::{Purpose, RemoteChange};
+use crate::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
 use crate::cluster::topic_names::is_internal;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::ids::{BrokerId, LogId, Offset};
@@ -193,7 +193,8 @@ impl<'a> Adoption<'a> {
                 continue;
             }
 
-            for segment in remote.segments.after(known.unwrap_or(remote.start)) {
+            let from = self.image.remote().log(*log).and_then(|own| joint(own, remote));
+            for segment in from.into_iter().flat_map(|from| remote.segments.after(from)) {
                 if let Some(found) = catalog.described(segment) {
                     change(&mut self.image, *log, RemoteChange::adding(found));
                 }
@@ -293,6 +294,20 @@ impl<'a> Adoption<'a> {
         let replicas = (known..=log.partition as usize).map(|_| vec![BrokerId(0)]).collect();
         self.image.apply(&MetadataRecord::PartitionsAdded { id, replicas });
     }
+}
+
+/// Returns the offset from which the segments of a later log can take the place of a log's own. Merged
+/// ones may begin within those, and must not replace the only one with earlier records.
+fn joint(own: &RemoteLog, later: &RemoteLog) -> Option<Offset> {
+    let mut from = own.end;
+
+    while let Some(first) = later.segments.after(from).next().filter(|it| own.would_uncover(it)) {
+        let replaced = own.segments.after(first.id.base).next()?;
+        let start = own.offsets_of(&replaced).start;
+
+        from = Some(start).filter(|start| (later.start..from).contains(start))?;
+    }
+    Some(from)
 }
 
 /// Changes a remote log in the metadata of a restore.

@@ -22,7 +22,11 @@ pub enum RestoreError {
         found: Vec<Offset>,
     },
     /// The manifest lacks a topic that was asked for.
-    #[error("the cluster has no topic {}, and no manifest has one that was deleted", quoted(.0))]
+    #[error(
+        "the cluster has no topic {}, and no manifest has one that was deleted. If a take-over has left \
+         it out, add --manifest with the last one of the generation before, from the keys in manifests/",
+        quoted(.0)
+    )]
     NoSuchTopic(String),
     /// No manifest has a topic of this name that was deleted.
     #[error(

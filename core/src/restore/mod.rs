@@ -39,6 +39,7 @@ use crate::restore::report::{LostRange, RestoreReport, RestoredPartition};
 use crate::restore::source::Source;
 use crate::restore::target::{FIRST_POSITION, Target};
 use crate::storage::ops::{RecoveredLog, StoreOp};
+use crate::storage::remote::keys::ManifestId;
 use crate::storage::remote::owner::{self, TakeOver};
 use crate::storage::remote::store::{ObjectStore, RemoteError};
 
@@ -185,12 +186,21 @@ impl<'a> Restore<'a> {
 
         let RestoreOptions { broker, now, takes_over, .. } = self.options;
         let mut image = old.restored(&topics, broker, self.source.manifest.head.interval_ms, now);
+        self.report.pauses_cleanup = self.must_pause_cleanup();
+        if self.report.pauses_cleanup {
+            image.pause_cleanup();
+        }
+
         if takes_over {
             let ReadManifest { id, image: old, .. } = &self.source.manifest;
             let kept = |(log, end)| Some((log, old.remote().log(log)?.restored_to(end)));
             let kept = common_ends.into_iter().filter_map(kept).collect();
 
-            image.take_over(old, self.source.owner, *id, kept);
+            // Records that are left out need the manifest that names them, so it is left out too.
+            let is_cut = self.report.partitions.iter().any(|it| it.left_out > 0);
+            let last_common = ManifestId { number: id.number + -i64::from(is_cut), ..*id };
+
+            image.take_over(old, self.source.owner, last_common, kept);
         }
 
         target.run(metadata_ops(&image, begun.logs.contains_key(&LogId::METADATA)))?;
@@ -249,9 +259,34 @@ impl<'a> Restore<'a> {
         restored.left_out = (remote.end - cut.end).unsigned_abs();
         restored.lost = self.lost_below(log, from).into_iter().chain(lost).collect();
         restored.is_compacted_later = config.compacts && self.is_uploaded_later(&remote, &cut);
+        restored.is_expired = self.is_expired(&config, &remote, &cut);
         self.report.partitions.push(restored);
 
         Ok(ending.aborted.into_iter().fold(cut.end, Offset::min))
+    }
+
+    /// Returns whether a start might delete the records for which an earlier state is restored: they are
+    /// expired, or the configs may not be those of that time.
+    fn must_pause_cleanup(&self) -> bool {
+        let RestoreReport { written_at, changed_until, partitions, .. } = &self.report;
+
+        self.goes_back() && partitions.iter().any(|it| it.is_expired)
+            || changed_until.is_some()
+            || self.options.until.is_some_and(|until| until < *written_at)
+    }
+
+    fn goes_back(&self) -> bool {
+        !self.source.is_newest || self.options.until.is_some()
+    }
+
+    /// Any restore may have some records that are about to expire. An earlier state is restored for them.
+    fn is_expired(&self, config: &TopicConfig, remote: &RemoteLog, cut: &Cut) -> bool {
+        let mut restored =
+            remote.segments.after(remote.start).take_while(|it| it.id.base < cut.end);
+        let decisive = if self.goes_back() { restored.next() } else { restored.last() };
+        let age_ms = decisive.map(|segment| self.options.now.0.saturating_sub(segment.newest().0));
+
+        config.deletes && config.retention_ms.is_some() && age_ms > config.retention_ms
     }
 
     /// Returns what the store lacks of the records that a take-over leaves there.
@@ -315,12 +350,18 @@ fn first_report(choice: &Choice, options: &RestoreOptions) -> RestoreReport {
     let wanted = options.until.unwrap_or(last.head.written_at).min(last.head.written_at);
     let restore_point = last.image.restore_point(last.head).map(|point| point.min(wanted));
     let late_ms = late_after_ms(head.interval_ms);
+    let next = choice.later.first();
 
     RestoreReport {
         cluster_id: image.cluster_id().map(str::to_owned),
         written_at: head.written_at,
         interval_ms: head.interval_ms,
         restore_point,
+        protections: image.former_protections(),
+        changed_until: next
+            .filter(|it| it.image.differs_in_rules(image))
+            .map(|it| it.head.written_at),
+        precedes_deletion: choice.deletion.is_some(),
         is_late: restore_point.is_some_and(|point| wanted.0.saturating_sub(point.0) > late_ms),
         defaults: image.has_settings().then(|| image.restored_defaults()),
         brokers: image.former_size(),

@@ -20,6 +20,14 @@ pub struct RestoreReport {
     pub interval_ms: i64,
     /// The restore point: the time until which all records were copied, if the cluster made copies.
     pub restore_point: Option<Timestamp>,
+    /// Whether a topic was deleted after the manifest. Its records since the restore point were not copied.
+    pub precedes_deletion: bool,
+    /// Whether retention and compaction are paused, since they might delete what was asked for.
+    pub pauses_cleanup: bool,
+    /// The old brokers' authorizer and listeners, if they have protected anything. They are not restored.
+    pub protections: Vec<String>,
+    /// For a restore until a time: that of the next manifest, if it has other configs, users or ACLs.
+    pub changed_until: Option<Timestamp>,
     /// Whether the copies were late then.
     pub is_late: bool,
     /// The names that were made up for topics which no manifest knows.
@@ -61,6 +69,8 @@ pub struct RestoredPartition {
     pub lost: Vec<LostRange>,
     /// Whether the configs had the cluster copy none of its records, or only the older ones.
     pub is_uncopied: bool,
+    /// Whether its retention is over for restored records: for all of them, or after going back, for any.
+    pub is_expired: bool,
 }
 
 /// Offsets without records in the restored log.
@@ -99,6 +109,7 @@ impl RestoredPartition {
             is_compacted_later: false,
             lost: Vec::new(),
             is_uncopied: false,
+            is_expired: false,
         }
     }
 }

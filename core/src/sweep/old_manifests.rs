@@ -8,8 +8,8 @@ use crate::time::Timestamp;
 
 /// The manifests that always stay. The older one is for a restore that cannot read the newest.
 const NEWEST_KEPT: usize = 2;
-/// The delay has so many slots. Once a slot is over, only its last manifest stays, and the last ones
-/// before topics were deleted.
+/// The delay has so many slots. Once a slot is over, only its last manifest stays, and those just before
+/// and after a change of topics, configs, users or ACLs.
 const SLOTS: i64 = 64;
 
 /// The manifests of a cluster's own history, the oldest first.
@@ -34,18 +34,21 @@ impl History<'_> {
     /// Returns the manifests that are not needed, given the place of the horizon.
     pub(super) fn unneeded(&self, horizon: Option<usize>) -> Vec<ManifestId> {
         let slot_ms = (self.delay_ms / SLOTS).max(1);
-        let slot = |id: &ManifestId| {
-            id.stamp.map(|stamp| (id.generation, stamp.at.0 / slot_ms, stamp.deletions))
+        let slot = |at: usize| self.ids[at].stamp.map(|stamp| stamp.at.0 / slot_ms);
+        let state = |at: usize| {
+            self.ids[at].stamp.map(|it| (self.ids[at].generation, it.deletions, it.changes))
         };
-        let is_thinned = |id: &ManifestId, next: &ManifestId| {
-            self.age_ms(id).is_some_and(|age_ms| age_ms > slot_ms) && slot(id) == slot(next)
+        let is_thinned = |at: usize| {
+            self.age_ms(&self.ids[at]).is_some_and(|age_ms| age_ms > slot_ms)
+                && slot(at) == slot(at + 1)
+                && at.checked_sub(1).is_some_and(|before| state(before) == state(at))
+                && state(at) == state(at + 1)
         };
 
-        let older = self.ids.windows(2).take(self.ids.len().saturating_sub(NEWEST_KEPT));
-        let unneeded = older.enumerate().filter(|(at, pair)| {
-            Some(*at) < horizon || Some(*at) > horizon && is_thinned(&pair[0], &pair[1])
-        });
-        unneeded.map(|(_, pair)| pair[0]).collect()
+        let older = 0..self.ids.len().saturating_sub(NEWEST_KEPT);
+        let unneeded =
+            older.filter(|at| Some(*at) < horizon || Some(*at) > horizon && is_thinned(*at));
+        unneeded.map(|at| self.ids[at]).collect()
     }
 
     fn age_ms(&self, id: &ManifestId) -> Option<i64> {
@@ -54,12 +57,13 @@ impl History<'_> {
 }
 
 #[test]
-fn last_manifest_before_a_deletion_stays_for_the_delay() {
+fn manifests_around_a_change_stay_for_the_delay() {
     use crate::ids::Offset;
     use crate::storage::remote::keys::Stamp;
 
     let id = |second: i64| {
-        let stamp = Stamp { at: Timestamp(second * 1_000), deletions: u64::from(second > 503) };
+        let stamp =
+            Stamp { at: Timestamp(second * 1_000), deletions: 0, changes: u64::from(second > 503) };
         ManifestId { generation: 0, number: Offset(second), stamp: Some(stamp) }
     };
     let ids: Vec<ManifestId> = (0..1_000).map(id).collect();
@@ -69,6 +73,8 @@ fn last_manifest_before_a_deletion_stays_for_the_delay() {
     let kept: Vec<i64> = (0..1_000).filter(|second| !unneeded.contains(&id(*second))).collect();
 
     assert_eq!(kept[..3], [360, 369, 379]);
-    assert!(kept.contains(&503) && !kept.contains(&502) && kept.ends_with(&[997, 998, 999]));
-    assert_eq!(kept.len(), 75);
+    assert!(
+        kept.windows(4).any(|it| it == [499, 503, 504, 509]) && kept.ends_with(&[997, 998, 999])
+    );
+    assert_eq!(kept.len(), 76);
 }

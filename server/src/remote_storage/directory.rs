@@ -28,7 +28,9 @@ impl Listing<'_> {
     ) -> RemoteResult<Vec<String>> {
         let mut keys = Vec::new();
 
-        match self.walk(&format!("{directory}/"), after.unwrap_or_default(), most, &mut keys) {
+        let directory = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+
+        match self.walk(&directory, after.unwrap_or_default(), most, &mut keys) {
             Ok(()) => Ok(keys),
             Err(why) => Err(RemoteError::Unavailable(format!("{}: {why}", self.root.display()))),
         }

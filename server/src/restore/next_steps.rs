@@ -22,6 +22,10 @@ pub(super) fn print(args: &RestoreArgs, report: &RestoreReport) {
         ));
     }
 
+    if args.take_over {
+        say("stop the old brokers if they still run: they serve their clients, but upload nothing");
+    }
+
     let store = store_flags(args, report);
     if report.brokers <= 1 {
         return say(format_args!("next: {serve} {store}"));
@@ -36,6 +40,7 @@ pub(super) fn print(args: &RestoreArgs, report: &RestoreReport) {
     say(
         "they get their votes and replicas by themselves; give all the listeners and keys of the old ones",
     );
+    say("before their next start, give all of them the same --voters with every voter");
 }
 
 /// Returns the settings of the store, without its keys.

@@ -12,6 +12,7 @@ use quipu_cli::progress_line::ERASE;
 use quipu_cli::remote::put;
 use quipu_cli::table::printable;
 use quipu_core::restore::report::{RestoreReport, RestoredPartition};
+use quipu_core::storage::remote::store::RemoteError;
 use quipu_core::time::Timestamp;
 
 /// The time between two updates on a terminal, and between two lines elsewhere.
@@ -112,6 +113,13 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
             ));
         }
     }
+
+    let mut all_lost = report.partitions.iter().flat_map(|partition| &partition.lost);
+    if is_dry_run && all_lost.any(|it| matches!(it.why, RemoteError::Damaged { .. })) {
+        say(
+            "if the cluster has these records on its disks, delete the damaged objects, and it uploads them again",
+        );
+    }
 }
 
 fn print_restore_point(report: &RestoreReport) {
@@ -150,6 +158,28 @@ fn print_warnings(report: &RestoreReport) {
         ),
     }
 
+    if report.precedes_deletion && report.restore_point.is_some() {
+        say(
+            "warning: the deletion has also removed the records that were not copied yet, so those after \
+             the restore point may be missing",
+        );
+    }
+    if let Some(next) = report.changed_until {
+        say(format_args!(
+            "warning: topics, configs, users or ACLs were changed between that manifest and {}; the restore has \
+             the earlier ones, so check them",
+            moment::text(next)
+        ));
+    }
+    if !report.protections.is_empty() {
+        say(format_args!(
+            "warning: on the old brokers, {}. Give the new ones these settings and super.users, or anybody \
+             can read the records",
+            report.protections.join(", and ")
+        ));
+    }
+    print_expired(report);
+
     for why in &report.unreadable_later {
         say(format_args!("LACKING: the newest records of some partitions: {why}"));
     }
@@ -175,6 +205,22 @@ fn print_warnings(report: &RestoreReport) {
     if report.partitions.iter().all(is_empty) && report.partitions.iter().any(|it| it.left_out > 0)
     {
         say("warning: no record is left from before that time");
+    }
+}
+
+fn print_expired(report: &RestoreReport) {
+    let expired = report.partitions.iter().filter(|it| it.is_expired);
+    for topic in expired.map(|it| &it.topic).collect::<BTreeSet<_>>() {
+        say(format_args!("warning: {topic} has records that are older than its retention.ms"));
+    }
+
+    if report.pauses_cleanup {
+        say(
+            "retention and compaction are paused: check the configs of the topics, and `quipu cluster health` \
+             says how to go on",
+        );
+    } else if report.partitions.iter().any(|it| it.is_expired) {
+        say("a start deletes those records, unless it has --set quipu.cleanup.paused=true");
     }
 }
 

@@ -36,8 +36,9 @@ const PATIENCE: Moment = 300_000_000;
 const STARTS_IN: Moment = 60_000_000;
 
 /// The configs that belong to one machine, or to the old cluster.
-const NOT_RESTORED: [&str; 9] = [
+const NOT_RESTORED: [&str; 10] = [
     "node.id",
+    "cordoned.log.dirs",
     "log.dirs",
     "process.roles",
     "broker.rack",

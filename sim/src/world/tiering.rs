@@ -130,9 +130,11 @@ impl BucketChecks<'_> {
             .or_else(|| outcome::lost_object(catalog))
             .or_else(|| outcome::old_manifest(catalog));
         let is_single = self.servers.len() == 1;
-        let forgotten = self.servers.brokers().find_map(|broker| {
+        let forgotten = self.servers.iter().find_map(|server| {
+            let broker = server.broker()?;
+            let is_damaged = |log| self.watch.models[server.id].damaged.contains(&log);
             let manifest = manifest_ahead(&catalog.bucket, broker).filter(|_| is_single);
-            manifest.or_else(|| forgotten_object(&catalog.bucket, broker))
+            manifest.or_else(|| forgotten_object(&catalog.bucket, broker, is_damaged))
         });
 
         // Deletions wait for the delay, which needs clocks that agree.

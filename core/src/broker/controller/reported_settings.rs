@@ -22,6 +22,8 @@ use crate::replica::messages::Incarnation;
 pub(super) enum JoinRefusal {
     #[error("The controller has not received the settings of this broker yet.")]
     NotReported,
+    #[error("The restored broker has not registered yet.")]
+    RestoredIsAbsent,
     #[error(
         "This broker would protect less than the cluster: {}. Start it with the config file of the \
          other brokers.",
@@ -78,6 +80,15 @@ pub(super) fn admit(
     }
 
     let settings = BrokerSettings { inherits: true, ..offered.ok_or(JoinRefusal::NotReported)? };
+    if image
+        .safeguards()
+        .settings
+        .groups()
+        .all(|(it, all)| it.listeners.is_empty() && !all.contains(&broker))
+    {
+        return Err(JoinRefusal::RestoredIsAbsent);
+    }
+
     let weaknesses = weaknesses(image, broker, &settings);
     if !weaknesses.is_empty() {
         return Err(JoinRefusal::ProtectsLess(weaknesses));

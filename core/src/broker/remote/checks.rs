@@ -1,4 +1,5 @@
-//! The objects of a tiered partition are read before its disk gives up their records.
+//! The objects of a tiered partition are read before its disk gives up their records. Those of a
+//! copy are read once in a scrub interval, since nobody else reads them before a restore.
 
 use std::ops::Range;
 
@@ -9,6 +10,7 @@ use crate::broker::step_context::StepContext;
 use crate::cluster::remote::lacks::Lack;
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::ids::{LogId, Offset};
+use crate::mix::mix;
 use crate::storage::remote::check::Check;
 use crate::storage::remote::orders::RemoteWork;
 use crate::storage::remote::owner::Claim;
@@ -73,6 +75,29 @@ impl Remote {
             checked.to = intact_to;
         }
         intact_to
+    }
+
+    /// Goes on reading a copy, if that is due. Each partition has its own moment in the interval.
+    pub(super) fn scrub_copy(
+        &mut self,
+        metadata: &Metadata,
+        now: Now,
+        log: LogId,
+        copy: &RemoteLog,
+    ) {
+        let interval_ms = metadata.config().scrub_interval_ms;
+        let Some(led) = self.led.get_mut(&log).filter(|_| interval_ms > 0) else { return };
+
+        let seed = u128::from_le_bytes(log.topic.0) as u64 ^ log.partition as u64;
+        let turn = now.wall.0.saturating_add((mix(seed) % interval_ms as u64) as i64) / interval_ms;
+        if led.scrub_turn.replace(turn).is_some_and(|last| last != turn) && led.scrub_from.is_none()
+        {
+            led.scrub_from = Some(copy.start);
+        }
+
+        let Some(from) = led.scrub_from else { return };
+        let to = self.check(metadata, now, log, from.max(copy.start)..copy.end);
+        self.led.entry(log).or_default().scrub_from = (to < copy.end).then_some(to);
     }
 
     /// Orders the checks that wait. Those of one scan share their requests.

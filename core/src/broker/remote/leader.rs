@@ -77,6 +77,8 @@ pub(super) fn visit(parts: &mut Parts, step: &mut StepContext, log: LogId) {
 
         // DeleteRecords waits for the start in the metadata.
         logs.touched.insert(log);
+    } else if remote.manifests.allow_writing(metadata) {
+        remote.scrub_copy(metadata, step.now, log, source.remote);
     }
 }
 

@@ -17,7 +17,7 @@ use crate::cluster::records::MetadataRecord;
 use crate::cluster::remote::catalog::RemoteRecord;
 use crate::cluster::remote::remote_log::RemoteChange;
 use crate::cluster::remote::store_state::{StoreChange, Stored};
-use crate::config::remote::late_after_ms;
+use crate::config::remote::{DELETE_DELAY, UPLOAD_INTERVAL, late_after_ms};
 use crate::ids::Offset;
 use crate::storage::remote::keys::{ManifestId, Stamp};
 use crate::storage::remote::manifest::ManifestHead;
@@ -267,11 +267,22 @@ impl Remote {
         let image = metadata.image();
         let interval_ms = metadata.config().remote.upload_interval_ms.unwrap_or(0);
         let head = ManifestHead { written_at: step.now.wall, interval_ms };
-        let stamp = Stamp { at: head.written_at, deletions: image.remote().times_given_up() };
+        let stamp = Stamp {
+            at: head.written_at,
+            deletions: image.remote().times_given_up(),
+            changes: image.remote().store.rule_changes,
+        };
         let stamp = has_store_state(metadata).then_some(stamp);
         let id = ManifestId { generation: claim.owner.generation, number, stamp };
 
         let restore_point = image.restore_point(head);
+        if restore_point.is_none() && image.remote().store.restore_point().is_some() {
+            step.warn(format!(
+                "no broker sets {UPLOAD_INTERVAL} any more, so the copies for a restore end, and are \
+                 deleted after {DELETE_DELAY}"
+            ));
+        }
+
         let stored = Stored { id, by: metadata.me(), url: url.to_owned(), restore_point };
         let manifest = head.seal(|start| image.encode_for_manifest(start));
 

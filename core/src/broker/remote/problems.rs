@@ -64,7 +64,12 @@ impl Problems {
         let all = all.chain(&self.damaged_sources);
 
         let lines = all.map(|text| text.replace('\n', " "));
-        lines.chain(self.lacks_store.then(|| no_store.to_owned())).collect()
+        let mut lines: Vec<String> =
+            lines.chain(self.lacks_store.then(|| no_store.to_owned())).collect();
+
+        // Several blocks of one object have the same line.
+        lines.dedup();
+        lines
     }
 
     pub(super) fn failed(&mut self, step: &mut StepContext, work: Work, error: &RemoteError) {
@@ -170,7 +175,7 @@ impl Problems {
         self.damaged_sources.iter().filter(|it| !before.contains(it)).for_each(|it| step.warn(it));
 
         let restore = found.left_out_manifest.map_or(String::new(), |id| {
-            format!(" `quipu restore --manifest {}-{}` gives that state.", id.generation, id.number)
+            format!(" `quipu restore --manifest {}-{}` gets them.", id.generation, id.number)
         });
         let left_out = (found.left_out > 0).then(|| {
             format!(

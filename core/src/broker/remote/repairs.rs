@@ -58,17 +58,20 @@ pub(super) fn deleted_to(source: &Source<'_>) -> Option<Offset> {
 pub(super) fn describe(source: &Source<'_>, led: &LedLog) -> Option<String> {
     let Source { catalog, local, remote, .. } = *source;
     let blocks = |lack: &Lack| lack.segment.is_some() || !lack.is_searched;
-    let mut all = lacks(source, led).filter(|_| catalog.tier(local.id()).is_some());
+    let all = lacks(source, led).filter(|_| catalog.tier(local.id()).is_some());
+    let mut all = all.filter(|lack| lack.offsets.start < local.start() && blocks(lack));
 
-    let lack = all.find(|lack| lack.offsets.start < local.start() && blocks(lack))?;
+    let lack = all.next()?;
+    let last = all.map(|other| other.offsets.end).max().filter(|end| *end > lack.offsets.end);
+    let others = last.map_or(String::new(), |end| format!(", as are others up to offset {end}"));
     let Range { start, end } = lack.offsets;
     let segment = lack.segment.and_then(|_| remote.segments.after(start).next());
 
     Some(match segment.and_then(|segment| catalog.object(local.id(), segment)) {
         Some(object) => format!(
             "cannot be read between the offsets {start} and {end}: the object {} is missing or \
-             damaged. Put it back, move the consumers past it, or give it up with `quipu topic \
-             delete-records`",
+             damaged{others}. Put it back, move the consumers past it, or give it up with `quipu \
+             topic delete-records`",
             object.key()
         ),
         None => format!(

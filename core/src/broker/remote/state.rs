@@ -67,6 +67,9 @@ pub(super) struct LedLog {
     /// How far it was compacted when the last rewrite of its copy began.
     pub(super) rewritten_for: Offset,
     pub(super) checked: Checked,
+    /// The scrub interval in which it was last looked at, and where the reading of its copy goes on.
+    pub(super) scrub_turn: Option<i64>,
+    pub(super) scrub_from: Option<Offset>,
 }
 
 /// The check of a partition's objects, before its disk gives up their records.

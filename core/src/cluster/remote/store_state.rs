@@ -45,6 +45,8 @@ pub struct StoreState {
     pub copied_until: BTreeMap<BrokerId, Timestamp>,
     /// The offsets that disks had given up, and of which the metadata has forgotten the objects.
     pub forgotten: BTreeMap<LogId, Range<Offset>>,
+    /// [`crate::storage::remote::keys::Stamp::changes`].
+    pub rule_changes: u64,
     /// The place in the metadata log of the last change of the catalog.
     pub changed_at: Offset,
     /// That place at each of the last deletions of topics, by the number of the deletion.
@@ -214,6 +216,11 @@ impl StoreState {
         if self.announced.is_some() {
             self.changed_at = at;
         }
+    }
+
+    /// Notes a change of topics, configs, users or ACLs.
+    pub(in crate::cluster) fn note_rule_change(&mut self) {
+        self.rule_changes += u64::from(self.announced.is_some());
     }
 
     /// Notes the deletion of a topic, which has this number.

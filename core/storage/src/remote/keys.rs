@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! owners/<generation>
-//! <store id>/manifests/<generation>-<number>-<time>-<deletions>
+//! <store id>/manifests/<generation>-<number>-<time>-<deletions>-<changes>
 //! <store id>/segments/<topic id>/<partition>/<base>-<end>-<generation>-<seen>-<epoch>-<attempt>
 //! <store id>/segments/shared/<generation>/<seen>-<attempt>
 //! ```
@@ -44,6 +44,8 @@ pub struct Stamp {
     pub at: Timestamp,
     /// How often the objects of a topic had been given up until then.
     pub deletions: u64,
+    /// How often topics, configs, users or ACLs had changed until then.
+    pub changes: u64,
 }
 
 /// What a key names.
@@ -83,7 +85,9 @@ impl Owner {
         let start = format!("{}/{:010}-{:020}", self.manifests(), id.generation, id.number.0);
 
         match id.stamp {
-            Some(Stamp { at, deletions }) => format!("{start}-{}-{deletions}", at.0),
+            Some(Stamp { at, deletions, changes }) => {
+                format!("{start}-{}-{deletions}-{changes}", at.0)
+            }
             None => start,
         }
     }
@@ -157,9 +161,13 @@ impl Owner {
 }
 
 fn parse_stamp(numbers: &[&str]) -> Option<Stamp> {
-    let [at, deletions] = numbers else { return None };
+    let [at, deletions, changes] = numbers else { return None };
 
-    Some(Stamp { at: Timestamp(at.parse().ok()?), deletions: deletions.parse().ok()? })
+    Some(Stamp {
+        at: Timestamp(at.parse().ok()?),
+        deletions: deletions.parse().ok()?,
+        changes: changes.parse().ok()?,
+    })
 }
 
 fn parse_segment(numbers: &[&str]) -> Option<SegmentName> {
@@ -200,9 +208,9 @@ fn keys_are_frozen_and_foreign_ones_are_not_parsed() {
     assert_eq!(owner.parse(key), Some(Named::Manifest(manifest)));
     assert_eq!(owner.key(), "owners/0000000002");
 
-    let stamp = Some(Stamp { at: Timestamp(1_000), deletions: 3 });
+    let stamp = Some(Stamp { at: Timestamp(1_000), deletions: 3, changes: 8 });
     let stamped = Named::Manifest(ManifestId { stamp, ..manifest });
-    assert_eq!(owner.parse(&format!("{key}-1000-3")), Some(stamped));
+    assert_eq!(owner.parse(&format!("{key}-1000-3-8")), Some(stamped));
     assert_eq!(owner.parse(&format!("{key}-1000")), None);
 
     let key = "AAAAAAAAAAAAAAAAAAAAAQ/segments/shared/1/00000000000000000077-5";

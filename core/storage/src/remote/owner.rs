@@ -76,7 +76,11 @@ impl Claim {
 
         let own = match own {
             Some(own) => own,
-            None if self.has_objects || successor.is_some() => return refuse(LACKS_OBJECTS),
+            None if successor.is_some() => return refuse(TAKEN_OVER),
+            None if self.has_objects => {
+                let is_own = self.newest_manifest(store)?.is_some();
+                return refuse(if is_own { LACKS_OWNER } else { LACKS_OBJECTS });
+            }
             None => put_once(store, self.owner, format!("{FORMAT} 1\n{}\n", self.owner.id).into())?,
         };
 
@@ -105,6 +109,8 @@ impl Claim {
 
 const LACKS_OBJECTS: &str = "the prefix lacks the objects of this cluster; check \
     quipu.remote.storage.url and its mount, or copy all objects from the former place";
+const LACKS_OWNER: &str = "the prefix has lost the object that names its owner; check the lifecycle \
+    rules of the bucket, and run `quipu bucket take-over`";
 const OF_ANOTHER_CLUSTER: &str = "the prefix belongs to another cluster; give this one its own \
     quipu.remote.storage.url, or get the other's records with `quipu restore`";
 const TAKEN_OVER: &str = "a restored or copied cluster has taken the prefix over; move the clients \
@@ -146,13 +152,29 @@ pub fn take_over(store: &dyn ObjectStore, known: Owner, request: TakeOver) -> Re
 fn current_with_token(store: &dyn ObjectStore) -> RemoteResult<Option<(Owner, Option<u64>)>> {
     let keys = store.list(OWNERS, None, PAGE_KEYS)?;
     let generations = keys.iter().filter_map(|key| key.rsplit_once('/')?.1.parse().ok());
-    let Some(generation) = generations.max() else { return Ok(None) };
+    let Some(generation) = generations.max() else {
+        return Ok(by_manifests(store)?.map(|owner| (owner, None)));
+    };
 
     let key = Owner { id: TopicId::ZERO, generation }.key();
     match read(&store.get(&key, None)?) {
         Some((id, token)) => Ok(Some((Owner { id, generation }, token))),
         None => Err(RemoteError::damaged(&key, format!("it is no \"{FORMAT}\" of version 1 or 2"))),
     }
+}
+
+/// Returns the owner of a prefix that has lost its owners' objects, but not its manifests.
+fn by_manifests(store: &dyn ObjectStore) -> RemoteResult<Option<Owner>> {
+    let owner_of = |key: &String| {
+        let owner = Owner { id: TopicId::parse(key.split_once('/')?.0)?, generation: 0 };
+
+        match owner.parse(key)? {
+            Named::Manifest(ManifestId { generation, .. }) => Some(Owner { generation, ..owner }),
+            Named::Segment(..) | Named::Shared(_) => None,
+        }
+    };
+
+    Ok(store.list("", None, PAGE_KEYS)?.iter().filter_map(owner_of).max_by_key(|it| it.generation))
 }
 
 /// Returns the store id and the token in an owner's object.

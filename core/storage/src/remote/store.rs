@@ -61,6 +61,7 @@ pub trait ObjectStore {
     /// Reads an object or a part of it. It returns fewer bytes only at the end of the object.
     fn get(&self, key: &str, range: Option<Range<u64>>) -> RemoteResult<Bytes>;
     /// Returns the first `most` keys in a directory and below it that follow `after`, in order.
+    /// The empty directory is the root.
     fn list(&self, directory: &str, after: Option<&str>, most: usize) -> RemoteResult<Vec<String>>;
     /// Deletes objects. A missing one is no error.
     fn delete(&self, keys: &[String]) -> RemoteResult<()>;

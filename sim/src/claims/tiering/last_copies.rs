@@ -71,8 +71,13 @@ impl LastCopies {
     }
 }
 
-/// Describes records that a leader cannot serve, although an object has them.
-pub(crate) fn forgotten_object(bucket: &SimBucket, broker: &Broker) -> Option<String> {
+/// Describes records that a leader cannot serve, although an object has them. `is_damaged` tells whether a
+/// fault has damaged its log: what a take-over has left out may be of another history, and repairs nothing.
+pub(crate) fn forgotten_object(
+    bucket: &SimBucket,
+    broker: &Broker,
+    is_damaged: impl Fn(LogId) -> bool,
+) -> Option<String> {
     let catalog = broker.image().remote();
     let owner = catalog.owner.filter(|owner| bucket.object(&owner.key()).is_some())?;
 
@@ -88,7 +93,10 @@ pub(crate) fn forgotten_object(bucket: &SimBucket, broker: &Broker) -> Option<St
             }
         }
 
-        let has_it = |other: &&SegmentName| (other.id.base..other.end).contains(&covered);
+        let has_it = |other: &&SegmentName| {
+            (other.id.base..other.end).contains(&covered)
+                && (other.id.generation == owner.generation || !is_damaged(log.id()))
+        };
         let other = present.iter().find(has_it).filter(|_| covered < log.start())?;
         Some(format!("{name}-{} lacks offset {covered}, which {other:?} has", log.id().partition))
     })

@@ -79,7 +79,7 @@ pub(super) const TOPICS: &[ConfigDef] = &[
         .doc("How often to look for segments whose time is over."),
     def("quipu.cleanup.paused", Boolean, "false").doc(
         "Whether retention and compaction leave all topics of users alone. A recovery of the \
-         quorum sets this.",
+         quorum sets this, and so may a restore.",
     ),
     def("quipu.scrub.interval.ms", Long, "604800000")
         .at_least(0)
