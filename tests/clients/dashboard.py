@@ -130,7 +130,8 @@ def main():
 
         expect("the dashboard is green for a healthy cluster", prometheus.stats, HEALTHY)
         expect("no alert is raised for a healthy cluster", prometheus.alerts, set())
-        expect("every graph has data, but for the lag without groups", prometheus.empty_graphs, ["Consumer lag"])
+        empty = ["Consumer lag", "Age of the restore point"]
+        expect("every graph has data, but for those of groups and of a bucket", prometheus.empty_graphs, empty)
 
         cluster.servers[2].kill()
         expect("the dashboard shows one dead broker", prometheus.stats, ONE_DEAD)

@@ -258,15 +258,26 @@ def accepts_node_of_other_host(broker, seconds):
 # The remote storage.
 
 
-def signs_with_secret(broker):
-    """Returns whether the next request to the mock has the signature (AWS, version 4) that SECRET gives."""
-    assert is_readable(broker.mock, LONG_WAIT_S), "the broker does not connect to the store"
+def refuse_store_request(broker):
+    """Answers the next request to the mock so that it is not repeated. Returns its method, path and headers."""
     connection, _ = broker.mock.accept()
     connection.settimeout(LONG_WAIT_S)
 
     with connection, connection.makefile("rb") as stream:
         method, path, _ = stream.readline().decode().split()
         headers = http.client.parse_headers(stream)
+        connection.sendall(b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+    return method, path, headers
+
+
+def signs_with_secret(broker):
+    """Returns whether the next request to the mock has the signature (AWS, version 4) that SECRET gives."""
+    # Those that wait may have been signed before a change.
+    while is_readable(broker.mock, SHORT_WAIT_S):
+        refuse_store_request(broker)
+
+    assert is_readable(broker.mock, LONG_WAIT_S), "the broker does not connect to the store"
+    method, path, headers = refuse_store_request(broker)
 
     fields = dict(re.findall(r"(\w+)=([^, ]+)", headers["authorization"]))
     scope = fields["Credential"].split("/")[1:]

@@ -78,8 +78,8 @@ pub(super) const TOPICS: &[ConfigDef] = &[
         .at_least(1)
         .doc("How often to look for segments whose time is over."),
     def("quipu.cleanup.paused", Boolean, "false").doc(
-        "Whether retention and compaction leave all topics of users alone. A recovery of the \
-         quorum sets this, and so may a restore.",
+        "Whether retention and compaction leave all topics of users alone. A recovery or a \
+         restore may set this.",
     ),
     def("quipu.scrub.interval.ms", Long, "604800000")
         .at_least(0)
