@@ -95,6 +95,9 @@ impl<'a> Adoption<'a> {
         if let Some(last) = choice.later.last() {
             adoption.add_listed(last.position(), None, false)?;
         }
+        if let Some(successor) = &choice.successor {
+            adoption.add_named(successor);
+        }
 
         let Adoption { image, unnamed_topics, unreadable, listing, .. } = adoption;
         Ok(Adopted { image, unnamed_topics, unreadable, lacks: listing.lacks })
@@ -189,7 +192,11 @@ impl<'a> Adoption<'a> {
 
         for (log, remote) in catalog.logs() {
             let known = self.image.remote().log(*log).map(|known| known.end);
-            if known.is_some_and(|end| end < remote.start) || !self.begin(*log, remote.start) {
+            let is_forked = known > Some(usable_below(catalog, *log, self.generation));
+            if is_forked
+                || known.is_some_and(|end| end < remote.start)
+                || !self.begin(*log, remote.start)
+            {
                 continue;
             }
 

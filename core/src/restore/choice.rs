@@ -24,6 +24,9 @@ pub(super) struct Choice {
     /// For a restore until a time: that one, and the last of the generation. They have the records
     /// that were uploaded later.
     pub(super) later: Vec<ReadManifest>,
+    /// For a restore until a time: the newest one, if it is of a later generation. It has the records
+    /// that only the next owner has uploaded.
+    pub(super) successor: Option<ReadManifest>,
     /// The deletion of a topic that has followed it, unless the restore goes by the time.
     pub(super) deletion: Option<Deletion>,
     /// Whether it is the newest one.
@@ -80,17 +83,23 @@ pub(super) fn choose(
 
     ids.retain(|id| id.generation == manifest.id.generation && *id > manifest.id);
     let mut later = Vec::new();
+    let mut successor = None;
     if options.until.is_some() && options.manifest.is_none() && options.before_deleting.is_none() {
         later.extend(manifests.first_intact(ids.iter())?);
         ids.retain(|id| Some(*id) > later.first().map(|next| next.id));
         later.extend(manifests.first_intact(ids.iter().rev())?);
+
+        if newest_id.generation > manifest.id.generation {
+            successor = manifests.first_intact([newest_id].iter())?;
+        }
     }
 
     let next = later.first().map(|next| next.id).or(ids.first().copied());
     let is_newest = manifest.id == newest_id;
     let deletion = Deletion::after(&manifest, &newest_catalog)
         .filter(|_| later.is_empty() && options.manifest.is_none());
-    Ok(Choice { manifest, next, later, deletion, is_newest, exists, damaged: manifests.damaged })
+    let damaged = manifests.damaged;
+    Ok(Choice { manifest, next, later, successor, deletion, is_newest, exists, damaged })
 }
 
 impl Deletion {

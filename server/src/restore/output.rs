@@ -114,8 +114,9 @@ pub(super) fn print_report(report: &RestoreReport, is_dry_run: bool) {
         }
     }
 
-    let mut all_lost = report.partitions.iter().flat_map(|partition| &partition.lost);
-    if is_dry_run && all_lost.any(|it| matches!(it.why, RemoteError::Damaged { .. })) {
+    let lost = report.partitions.iter().flat_map(|partition| &partition.lost);
+    let mut causes = lost.map(|it| &it.why).chain(&report.unreadable_later);
+    if is_dry_run && causes.any(|why| matches!(why, RemoteError::Damaged { .. })) {
         say(
             "if the cluster has these records on its disks, delete the damaged objects, and it uploads them again",
         );
