@@ -86,6 +86,7 @@ fn drill(first: &mut World, bucket: &SimBucket, kind: CopyKind) -> Option<Verdic
         second_world(first, machines.iter().map(|(_, configs)| configs.clone()).collect(), bucket);
     for (server, (disk, _)) in copy.servers.iter_mut().zip(machines) {
         disk.calm();
+        disk.set_room(None);
         server.disk = disk;
         server.flags.restored = kind == CopyKind::DeclaredSnapshot;
         if kind == CopyKind::Files {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quipu_core::broker::interface::{Effect, Note};
-use quipu_core::ids::BrokerId;
+use quipu_core::ids::{BrokerId, Offset};
 use quipu_core::peer::message::PeerMessage;
 use quipu_core::replica::messages::FetchResult;
 
@@ -27,7 +27,8 @@ pub struct NoEndlessRepetition {
 struct Said {
     since: u64,
     lines: BTreeMap<String, u32>,
-    refusals: BTreeMap<BrokerId, u32>,
+    /// By follower and by the end of its log. One that works off old answers is refused at each new end.
+    refusals: BTreeMap<(BrokerId, Option<Offset>), u32>,
 }
 
 impl NoEndlessRepetition {
@@ -69,8 +70,13 @@ impl Said {
                 {
                     return Ok(());
                 }
+                let end = answer.partitions[0].1.about.map(|about| about.end);
+
                 self.begin_second(now);
-                (self.refusals.entry(*to).or_default(), format!("a refusal to follower {to}"))
+                (
+                    self.refusals.entry((*to, end)).or_default(),
+                    format!("a refusal to follower {to}"),
+                )
             }
             _ => return Ok(()),
         };

@@ -52,6 +52,8 @@ pub(crate) struct Catalog {
     /// The highest local start of each partition, and the highest while it was not tiered.
     local_starts: BTreeMap<LogId, Offset>,
     untiered_starts: BTreeMap<LogId, Offset>,
+    /// The end of the objects at the last trim. A follower trims by its leader's metadata.
+    trimmed_ends: BTreeMap<LogId, Offset>,
     /// The new start offsets of tiered partitions, until the caller takes them.
     pub(crate) removed: Vec<(TopicPartition, i64)>,
     /// The claims that have applied, until the caller takes them.
@@ -88,6 +90,7 @@ impl Catalog {
             verified: BTreeSet::new(),
             local_starts: BTreeMap::new(),
             untiered_starts: BTreeMap::new(),
+            trimmed_ends: BTreeMap::new(),
             removed: Vec::new(),
             verdicts: Vec::new(),
             most_objects: 0,
@@ -385,8 +388,11 @@ impl Catalog {
             .into_iter()
             .flatten()
             .chain(self.untiered_starts.get(&log).copied())
+            .chain(self.trimmed_ends.get(&log).copied().filter(|_| self.is_torn))
             .max()
             .unwrap_or_default();
+        self.trimmed_ends.insert(log, end);
+
         if start > end {
             let story = format!(
                 "broker {} deletes {}-{} up to {start}, but the objects end at {end}",

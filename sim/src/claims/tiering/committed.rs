@@ -37,7 +37,11 @@ impl CommittedBatches {
         let from = from.max(log.batches.first().map_or(log.start, |first| first.base));
         let claimed = self.batches.partition_point(|it| it.base < from);
         let found = &log.batches[log.batches.partition_point(|it| it.base < from)..];
-        let same = self.batches[claimed..].iter().zip(found).take_while(|(old, new)| old == new);
+
+        // A batch whose records are damaged on the leader's disk is still the committed one.
+        let is_same =
+            |(old, new): &(&Written, &Written)| **old == Written { hash: old.hash, ..**new };
+        let same = self.batches[claimed..].iter().zip(found).take_while(is_same);
 
         let lost = self.batches.split_off(claimed + same.count());
         self.most_uncommitted_bytes += lost.iter().map(|it| it.size).sum::<u64>();

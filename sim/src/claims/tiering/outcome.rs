@@ -83,7 +83,9 @@ pub(crate) fn leak(catalog: &Catalog) -> Option<String> {
 
     // It stays until other objects have its offsets. T3 judges whether those are due.
     let is_beyond = |(log, name): &(LogId, SegmentName)| {
-        catalog.newest.log(*log).is_some_and(|remote| name.end > remote.end)
+        catalog.newest.log(*log).is_some_and(|remote| {
+            name.end > remote.end || remote.first_gap(name.id.base..name.end).is_some()
+        })
     };
     let is_needed = |(log, name): &(LogId, SegmentName)| {
         let remote = catalog.newest.log(*log);
