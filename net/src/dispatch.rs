@@ -27,10 +27,14 @@ const CONNECTIONS_A_TASK: usize = 8;
 
 /// Logs a line of the machine at a level, with a field for each thing that it is about.
 macro_rules! log_line {
-    ($level:ident, $line:expr) => {{
+    ($level:ident, $line:expr) => {
+        log_line!($level, $line, module_path!())
+    };
+    ($level:ident, $line:expr, $target:expr) => {{
         let subject = $line.subject();
 
         tracing::$level!(
+            target: $target,
             topic = subject.and_then(|subject| subject.topic.as_deref()),
             topic_id = subject.and_then(|subject| subject.topic_id).map(tracing::field::display),
             partition = subject.and_then(|subject| subject.partition),
@@ -194,9 +198,8 @@ impl Driver {
         match note {
             Note::Ready => self.phases.reach(Phase::Ready),
             Note::Warn(what) | Note::LeaderLacksCommitted(what) => log_line!(warn, what),
-            Note::Info(what) | Note::ClusterChanged(what) | Note::Audit(what) => {
-                log_line!(info, what)
-            }
+            Note::Info(what) | Note::ClusterChanged(what) => log_line!(info, what),
+            Note::Audit(what) => log_line!(info, what, crate::log_filter::AUDIT_TARGET),
             Note::Committed { log, high } => {
                 tracing::trace!(
                     topic_id = %log.topic,

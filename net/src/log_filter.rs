@@ -4,6 +4,9 @@ use std::fmt::Debug;
 
 use quipu_core::config::log_levels::LogLevels;
 
+/// The target of the lines of the audit log. A filter must let them pass at every level.
+pub const AUDIT_TARGET: &str = "quipu_audit";
+
 /// Decides which events are logged.
 pub trait LogFilter: Debug + Send + Sync {
     /// Returns the loggers, with the levels that they had at the start of the process.

@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use quipu_core::config::AlterOp;
 use quipu_core::config::log_levels::{LogLevels, ROOT};
 use quipu_core::config::nearest::nearest;
-use quipu_net::log_filter::LogFilter;
+use quipu_net::log_filter::{AUDIT_TARGET, LogFilter};
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
@@ -49,7 +49,7 @@ pub(crate) struct ReloadedFilter {
 pub(crate) fn start(level: &str, format: Option<LogFormat>) -> Result<ReloadedFilter, LogError> {
     let filter = filter(level)?;
     let initial = filter.to_string();
-    let (filter, handle) = reload::Layer::new(filter);
+    let (filter, handle) = reload::Layer::new(with_audit_log(filter));
 
     let names_store = initial.contains(STORE_LOGGER);
     let is_wanted =
@@ -76,8 +76,15 @@ impl LogFilter for ReloadedFilter {
     }
 
     fn set(&self, levels: &LogLevels) {
-        self.handle.reload(with_levels(&self.initial, levels)).expect("logging never ends");
+        let filter = with_audit_log(with_levels(&self.initial, levels));
+
+        self.handle.reload(filter).expect("logging never ends");
     }
+}
+
+/// Whoever may change a log level must not be able to hide other changes with it.
+fn with_audit_log(filter: EnvFilter) -> EnvFilter {
+    filter.add_directive(format!("{AUDIT_TARGET}=info").parse().expect("a valid directive"))
 }
 
 /// Returns the loggers with the levels that a filter gives them.
@@ -243,6 +250,17 @@ mod tests {
         for part in ["warn", "quipu_net::dispatch=error", "quipu_net::peer=debug", "[request]=info"]
         {
             assert!(changed.split(',').any(|found| found == part), "no {part} in {changed}");
+        }
+    }
+
+    #[test]
+    fn no_level_switches_the_audit_log_off() {
+        for level in ["off", "warn", "quipu=off", "quipu_audit=off"] {
+            let subscriber =
+                tracing_subscriber::registry().with(with_audit_log(filter(level).unwrap()));
+            let is_logged = || tracing::enabled!(target: AUDIT_TARGET, tracing::Level::INFO);
+
+            assert!(tracing::subscriber::with_default(subscriber, is_logged), "{level}");
         }
     }
 

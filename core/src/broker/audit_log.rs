@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use crate::broker::interface::{Effect, Note};
 use crate::caller::{Client, ReplyTo};
+use crate::cluster::balancer::command::COMMAND as BALANCER_COMMAND;
 use crate::config::AlterOp;
 use crate::config::broker_table::broker_def;
+use crate::config::remote::COMMAND as STORE_COMMAND;
 use crate::ids::ConnId;
 use crate::quoted::quoted;
 use crate::time::Instant;
@@ -221,7 +223,7 @@ impl Allowance {
             out.push(Effect::Note(Note::Audit(line.into())));
         } else if self.lines == MAX_LINES + 1 {
             let seconds = WHILE.as_secs();
-            out.push(Effect::Note(Note::Info(format!(
+            out.push(Effect::Note(Note::Audit(format!(
                 "clients make more than {MAX_LINES} {kind} in {seconds} s: further {kind} are not \
                  logged"
             ).into())));
@@ -304,6 +306,7 @@ fn named(api: &Api) -> Option<Vec<String>> {
 /// Formats one altered config for a log line, and hides values that may be secrets.
 fn altered(kind: i8, name: &str, value: Option<&str>, op: AlterOp) -> String {
     let is_secret = ![TOPIC, GROUP, BROKER_LOGGER, CLIENT_METRICS].contains(&kind)
+        && ![BALANCER_COMMAND, STORE_COMMAND].contains(&name)
         && broker_def(name).is_none_or(|def| def.is_sensitive());
     let name = quoted(name);
     let value = if is_secret { "[hidden]".to_owned() } else { quoted(value.unwrap_or_default()) };

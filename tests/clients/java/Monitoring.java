@@ -5,6 +5,7 @@ import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -27,14 +28,17 @@ final class Monitoring {
 
         Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net=WARN"));
         Check.holds(Tools.config(Tools.join(LOGGERS, "--describe")), "quipu_net.dispatch=WARN");
-        Client.create("unlogged", 1, Map.of());
-
-        Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net.dispatch=INFO"));
-        Client.create("logged", 1, Map.of());
+        Client.create("audited", Client.PARTITIONS, Map.of());
+        Client.produce("audited", new HashSet<>(), 1);
 
         Path log = Path.of(System.getenv("LOG"));
-        Check.becomes(() -> Files.readString(log).contains("topic 'logged'"), true, "the second topic is in the log");
-        Check.same(Files.readString(log).contains("unlogged"), false, "the first topic is in the log");
+        Check.becomes(() -> Files.readString(log).contains("topic 'audited'"), true, "the audit log goes on");
+        Check.same(Files.readString(log).contains("high_watermark"), false, "the first write is in the log");
+
+        Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net.dispatch=TRACE"));
+        Client.produce("audited", new HashSet<>(), 1);
+        Check.becomes(() -> Files.readString(log).contains("high_watermark"), true, "the second write is in the log");
+        Tools.config(Tools.join(LOGGERS, "--alter", "--add-config", "quipu_net.dispatch=INFO"));
     }
 
     static String tool(String... args) throws Exception {

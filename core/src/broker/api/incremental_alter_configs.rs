@@ -1,5 +1,6 @@
 //! IncrementalAlterConfigs (KIP-339): single configs of a resource are set, deleted or extended.
 
+use crate::broker::authorization::check::denial;
 use crate::broker::controller::balancer;
 use crate::broker::controller::config_changes::{AlterScope, Resource};
 use crate::broker::controller::state::ActiveController;
@@ -14,6 +15,8 @@ use crate::cluster::balancer::command::COMMAND as BALANCER_COMMAND;
 use crate::cluster::records::MetadataRecord;
 use crate::config::AlterOp;
 use crate::config::remote::COMMAND as STORE_COMMAND;
+use crate::quoted::quoted;
+use crate::security::acl::{CLUSTER, Operation, ResourceType};
 use crate::wire::ErrorCode;
 use crate::wire::messages::incremental_alter_configs as incremental;
 use crate::wire::resource_type::BROKER;
@@ -40,7 +43,15 @@ pub(crate) fn handle(
         )),
         _ => None,
     };
-    if let Some(decided) = commanded {
+    if let Some((decided, (name, command))) = commanded.zip(command_in(&request)) {
+        if matches!(decided, Err((ErrorCode::CLUSTER_AUTHORIZATION_FAILED, _))) {
+            let what = denial(Operation::Alter, ResourceType::Cluster, CLUSTER);
+            context
+                .step
+                .audit()
+                .denied(&format!("{what}: {name}={}", quoted(command)), context.client);
+        }
+
         let decided =
             decided.map(|records| if request.validate_only { Vec::new() } else { records });
         return answer_command(context, metadata, controller, logs, decided);

@@ -172,8 +172,9 @@ fn neither_denials_nor_a_closed_connection_hide_a_change() {
     let to = rig.send(topics(&["t"]));
     rig.step(Input::Gone { conn: to.conn });
     assert_eq!(
-        ["denied", "\n", "CreateTopics 't' requested"].map(|words| audited(rig, words)),
-        [1_000, 0, 1]
+        ["denied:", "are not logged", "\n", "CreateTopics 't' requested"]
+            .map(|words| audited(rig, words)),
+        [1_000, 1, 0, 1]
     );
 }
 
