@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use quipu_cli::settings::Given;
 use quipu_core::config::{BrokerConfig, Settings};
+use quipu_security::CONSOLE_LISTENER;
 use quipu_security::settings::SecuritySettings;
 
 use super::error::PlanError;
 use super::listeners::{self, Listener};
-use super::protection::{Protection, protocol};
+use super::protection::{Protection, asks_for_https, protocol};
 use crate::console::error::ConsoleError;
 use crate::console::names::{LISTEN, PREFIX, TLS};
 use crate::console::own_listener::{self, OwnListener};
@@ -30,7 +31,10 @@ pub(super) fn plan(
         true => {
             protection.secure_console(&SecuritySettings::new(&all)).map_err(ConsoleError::Tls)?
         }
-        false => Default::default(),
+        false => match asks_for_https(settings, layers, CONSOLE_LISTENER) {
+            Some(setting) => return Err(PlanError::ConsoleWithoutTls { setting }),
+            None => Default::default(),
+        },
     };
     Ok(Some(own_listener::plan(&all, &own_listeners(settings)?, tls)?))
 }

@@ -120,6 +120,8 @@ pub(crate) enum PlanError {
     HttpTls { cause: SecurityError },
     #[error("{setting} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true")]
     HttpWithoutTls { setting: String },
+    #[error("{setting} is for the console, which has no TLS: set quipu.console.tls=true")]
+    ConsoleWithoutTls { setting: String },
     #[error("listener {name}://{at}: {cause}")]
     Listener { name: String, at: Endpoint, cause: Box<PlanError> },
     #[error("TLS between nodes: {cause}")]

@@ -58,9 +58,9 @@ impl Protection {
                 .ports
                 .push(SecuredPort { listener: HTTP_LISTENER.into(), purpose: Purpose::Http });
         } else if http.is_some()
-            && let Some(name) = asks_for_https(settings, layers)
+            && let Some(name) = asks_for_https(settings, layers, HTTP_LISTENER)
         {
-            return Err(PlanError::HttpWithoutTls { setting: name.to_string() });
+            return Err(PlanError::HttpWithoutTls { setting: name });
         }
 
         for at in listeners.iter().map(|listener| &listener.listen) {
@@ -138,23 +138,27 @@ impl Protection {
     }
 }
 
-/// Returns a setting that would give the HTTP endpoint TLS if it were a listener, unless a listener
-/// has its name.
-fn asks_for_https<'a>(settings: &Settings, layers: &'a [Vec<Given>]) -> Option<&'a str> {
+/// Returns a setting that would give the HTTP endpoint or the console TLS if it were a listener, unless a
+/// listener has its name.
+pub(super) fn asks_for_https(
+    settings: &Settings,
+    layers: &[Vec<Given>],
+    port: &str,
+) -> Option<String> {
     let mut listeners =
         words(settings.get("listeners").unwrap_or_default()).filter_map(|at| at.split_once("://"));
-    if listeners.any(|(name, _)| name.eq_ignore_ascii_case(HTTP_LISTENER)) {
+    if listeners.any(|(name, _)| name.eq_ignore_ascii_case(port)) {
         return None;
     }
 
-    if settings
-        .mapped_protocol(HTTP_LISTENER)
-        .is_some_and(|protocol| Protocol::parse(protocol).is_ok_and(|it| it.tls))
-    {
-        return Some("HTTP in listener.security.protocol.map");
+    let has_tls = |protocol| Protocol::parse(protocol).is_ok_and(|it| it.tls);
+    if settings.mapped_protocol(port).is_some_and(has_tls) {
+        return Some(format!("{} in listener.security.protocol.map", port.to_uppercase()));
     }
-    let mut names = layers.iter().flatten().map(|given| given.name.as_str());
-    names.find(|name| name.to_lowercase().starts_with("listener.name.http.ssl."))
+
+    let prefix = format!("listener.name.{}.ssl.", port.to_lowercase());
+    let mut names = layers.iter().flatten().map(|given| &given.name);
+    names.find(|name| name.to_lowercase().starts_with(&prefix)).cloned()
 }
 
 /// Returns a warning for each secret on the command line. Config providers must not have been

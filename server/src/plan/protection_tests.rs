@@ -141,6 +141,18 @@ fn settings_of_https_are_refused_without_it() {
 }
 
 #[test]
+fn settings_of_https_are_refused_for_a_console_without_it() {
+    let console = ("QUIPU_CONSOLE", "127.0.0.1:8080");
+
+    for setting in
+        [("KAFKA_LISTENER_NAME_CONSOLE_SSL_CLIENT_AUTH", "required"), (MAP.0, "CONSOLE:SSL")]
+    {
+        let error = plan(&ServeArgs::default(), &[console, setting]).unwrap_err();
+        assert!(error.contains("set quipu.console.tls=true"), "{error}");
+    }
+}
+
+#[test]
 fn settings_of_https_are_refused_at_the_images_default_endpoint() {
     let scratch = tempfile::tempdir().unwrap();
     let args = ServeArgs { data_dir: Some(scratch.path().into()), ..ServeArgs::default() };
