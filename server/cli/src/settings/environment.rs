@@ -46,9 +46,7 @@ pub fn from_environment(
     for (name, value) in variables {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         let rest = &name[PREFIX.len()..];
-        // A Service for the console is likely to be named `quipu-console`.
-        let of_service = rest.strip_prefix("CONSOLE_").unwrap_or(rest);
-        if NOT_SETTINGS.contains(&rest) || is_of_a_service(of_service, &value) {
+        if NOT_SETTINGS.contains(&rest) || is_of_a_service(rest, &value) {
             continue;
         }
 
@@ -63,15 +61,19 @@ pub fn from_environment(
     Ok(out)
 }
 
-/// Returns whether Kubernetes has set this variable for a Service named `quipu`: `SERVICE_HOST`,
-/// `SERVICE_PORT_CLIENT`, `PORT=tcp://10.0.0.7:9092`, `PORT_9092_TCP_ADDR`.
-pub(super) fn is_of_a_service(rest: &str, value: &OsStr) -> bool {
+/// Returns whether Kubernetes has set this variable for a Service of any name. It then ends like
+/// `SERVICE_HOST`, `SERVICE_PORT_CLIENT`, `PORT=tcp://10.0.0.7:9092` or `PORT_9092_TCP_ADDR`.
+pub(super) fn is_of_a_service(name: &str, value: &OsStr) -> bool {
     let is_address = || value.to_str().is_some_and(|value| value.contains("://"));
     let is_port = |port: &str| port.starts_with(|first: char| first.is_ascii_digit());
-    rest == "SERVICE_HOST"
-        || rest.starts_with("SERVICE_PORT")
-        || rest.strip_prefix("PORT_").is_some_and(is_port)
-        || rest == "PORT" && is_address()
+    let mut endings = name.match_indices('_').map(|(at, _)| &name[at + 1..]).chain([name]);
+
+    endings.any(|ending| {
+        ending == "SERVICE_HOST"
+            || ending.starts_with("SERVICE_PORT")
+            || ending.strip_prefix("PORT_").is_some_and(is_port)
+            || ending == "PORT" && is_address()
+    })
 }
 
 /// Returns the config that a variable sets: `QUIPU_DURABILITY` is `quipu.durability`.
@@ -127,6 +129,9 @@ mod tests {
             ("QUIPU_PORT", "tcp://10.0.0.7:9092"),
             ("QUIPU_PORT_9092_TCP", "tcp://10.0.0.7:9092"),
             ("QUIPU_PORT_9092_TCP_ADDR", "10.0.0.7"),
+            ("QUIPU_BOOTSTRAP_PORT", "tcp://10.0.0.8:9092"),
+            ("QUIPU_0_PORT_9092_TCP_PROTO", "tcp"),
+            ("QUIPU_METRICS_SERVICE_HOST", "10.0.0.9"),
             ("QUIPU_VERSION", "1.0"),
         ];
         assert_eq!(read(&of_kubernetes), []);

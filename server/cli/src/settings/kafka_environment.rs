@@ -127,13 +127,11 @@ impl KafkaEnvironment {
 /// An empty variable is not set, except for the one that turns the check of host names off.
 fn setting(variable: &str, value: &str) -> Option<Given> {
     let rest = variable.strip_prefix(BITNAMI).or_else(|| variable.strip_prefix(PREFIX))?;
-    // Kubernetes also sets variables for Services such as `kafka-ui`.
-    let mut endings = rest.match_indices('_').map(|(at, _)| &rest[at + 1..]).chain([rest]);
     let is_other = NOT_SETTINGS.contains(&rest)
         || NOT_SETTINGS_FROM.iter().any(|beginning| rest.starts_with(beginning))
         || rest.ends_with("_OPTS")
         || rest.ends_with("CLUSTER_ID")
-        || endings.any(|ending| is_of_a_service(ending, value.as_ref()));
+        || is_of_a_service(rest, value.as_ref());
 
     let name = rest.to_ascii_lowercase().replace("___", "-").replace('_', ".").replace("..", "_");
     // Bitnami has names of its own for this. Ignoring them would let clients in without a
