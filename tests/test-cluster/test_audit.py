@@ -51,8 +51,37 @@ def test_aborted_records_do_not_count_and_open_ones_are_named(quipu):
     assert audit(quipu, "t", "--id-key", "--uncommitted")[1]["duplicates"] == 2
 
 
+def test_a_copy_of_aborted_records_gets_a_warning(quipu):
+    producer = Producer({"bootstrap.servers": quipu.bootstrap, "transactional.id": "tx"})
+    producer.init_transactions(PATIENCE_S)
+    producer.begin_transaction()
+    producer.produce("t", "withdrawn")
+    producer.flush()
+    producer.abort_transaction(PATIENCE_S)
+
+    consume = [BINARY, "consume", "t", "-e", "--json", "-b", quipu.bootstrap]
+    assert "--committed leaves them out" in attempt(*consume).stderr
+    assert "warning" not in attempt(*consume, "--committed").stderr
+
+
+@pytest.mark.quipu(brokers=3, topics={"t": 3})
+def test_markers_of_a_commit_are_waited_for(quipu):
+    producer = Producer({"bootstrap.servers": quipu.bootstrap, "transactional.id": "tx"})
+    producer.init_transactions(PATIENCE_S)
+    producer.begin_transaction()
+    for partition in range(3):
+        producer.produce("t", key=f"o-{partition}", partition=partition)
+    producer.flush()
+
+    quipu.delay("brokers", "brokers", 400)
+    producer.commit_transaction(PATIENCE_S)
+    code, found, _ = audit(quipu, "t", "--id-key")
+    assert (code, found["records"]) == (0, 3)
+
+
 def test_empty_missing_and_large_topics(quipu):
-    assert audit(quipu, "t", "--id-key")[1]["records"] == 0
+    code, found, _ = audit(quipu, "t", "--id-key")
+    assert (code, found["records"], found["unjudged"]) == (3, 0, 1)
     assert audit(quipu, "absent", "--id-key")[0] == 1
 
     send(quipu.bootstrap, [1, 2])

@@ -72,7 +72,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/test-cluster/run.py --binary SERVER"),
     )
     .holds(&[Maven, Pytest])
-    .counts(50),
+    .counts(52),
     waits(
         "packages",
         "each package is installed, and a compose file runs",

@@ -273,6 +273,8 @@ pub struct Fetched {
     pub append_time: bool,
     /// The epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
+    /// Whether it was written in a transaction.
+    pub is_transactional: bool,
 }
 
 /// The position from which to read a partition.

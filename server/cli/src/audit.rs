@@ -51,7 +51,7 @@ pub(crate) struct AuditArgs {
 
 const HELP: &str =
     "Gaps and reordering need ids that end in a number, such as 17 or shop-3-17, or else --against.
-The exit code is 3 if something was found.
+The exit code is 3 if something was found, or could not be judged.
 
 Examples:
   quipu audit orders --id-header id
@@ -69,9 +69,9 @@ struct Piece {
 impl AuditArgs {
     pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
         // The output comes first: while a pipeline runs, its input then has all that the output has.
-        let output = self.read(&self.topic).await?;
+        let output = self.read_decided(&self.topic).await?;
         let findings = match &self.against {
-            Some(input) => Findings::against(&output, &self.read(input).await?),
+            Some(input) => Findings::against(&output, &self.read_decided(input).await?),
             None => Findings::of(&output),
         };
 
@@ -81,6 +81,19 @@ impl AuditArgs {
             Format::Text => put(report::text(&self.topic, self.against.as_deref(), &findings)),
         }
         Ok(if has_failed { ExitCode::from(FOUND) } else { ExitCode::SUCCESS })
+    }
+
+    /// Reads a topic. A commit returns before its markers have arrived, so a transaction that seems open
+    /// gets the time for that.
+    async fn read_decided(&self, name: &str) -> Result<Records, CommandError> {
+        let found = self.read(name).await?;
+        if found.hidden.is_empty() {
+            return Ok(found);
+        }
+        drop(found);
+
+        end_offsets::wait_for_markers(&self.remote.reach().await?, self.remote.timeout).await;
+        self.read(name).await
     }
 
     /// Reads the ids of a topic, up to the ends that it has now.

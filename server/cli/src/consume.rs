@@ -1,6 +1,7 @@
 //! `quipu consume`: reads a topic, alone or as a member of a group, and writes its records in the
 //! requested format.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::future::Future;
 
@@ -149,7 +150,14 @@ impl ConsumeArgs {
 
         kafka.tell(Command::Consumer(consumer)).await;
         let output_format = self.output_format();
+        let may_copy_aborted = Cell::new(output_format == OutputFormat::Json && !self.committed);
         let print: Print = Box::new(move |out, of, fetched, number| {
+            if fetched.is_transactional && may_copy_aborted.take() {
+                warn(
+                    "this includes the records of aborted and open transactions; --committed leaves them out",
+                );
+            }
+
             output_format.write(out, of, fetched, number);
             Ok(())
         });
@@ -172,6 +180,10 @@ impl ConsumeArgs {
     fn warn_of_flags(&self) {
         if self.print.is_some() && self.remote.format == Format::Json {
             without_effect("--format json", "--print gives the format of records");
+        }
+
+        if self.print.as_ref().is_some_and(OutputFormat::has_no_field) {
+            warn("--print (-f) names no field, such as %s for the value; for JSON, use --json");
         }
 
         if let Some(From::Start(Start::Time(from))) = self.from {

@@ -9,11 +9,28 @@ use serde_json::{Map, Value};
 
 use crate::error::LineError;
 
+/// The fields that kcat and `quipu consume` write.
+const FIELDS: [&str; 10] = [
+    "topic",
+    "partition",
+    "offset",
+    "tstype",
+    "ts",
+    "broker",
+    "leader_epoch",
+    "headers",
+    "key",
+    "payload",
+];
+
 /// Reads an envelope. The record has its key, value, headers, timestamp and partition, and no
-/// topic.
-pub(crate) fn read(line: &[u8]) -> Result<NewRecord, LineError> {
+/// topic. `unknown` gets the name of each field that no envelope has.
+pub(crate) fn read(line: &[u8], unknown: impl Fn(&str)) -> Result<NewRecord, LineError> {
     let object: Map<String, Value> = serde_json::from_slice(line)
         .map_err(|error| LineError::NotJson { reason: error.to_string() })?;
+    let is_known = |name: &&String| FIELDS.contains(&name.strip_suffix("_base64").unwrap_or(name));
+    object.keys().filter(|name| !is_known(name)).for_each(|name| unknown(name));
+
     let bytes_of = |name| Field::find(&object, name).map(|field| field.bytes(field.value));
 
     Ok(NewRecord {

@@ -141,6 +141,11 @@ impl OutputFormat {
         OutputFormat::Format(vec![Piece::Value, Piece::Plain(vec![b'\n'])])
     }
 
+    /// Returns whether it writes the same for every record.
+    pub(crate) fn has_no_field(&self) -> bool {
+        matches!(self, OutputFormat::Format(pieces) if pieces.iter().all(|it| matches!(it, Piece::Plain(_))))
+    }
+
     /// Writes a record. `number` counts the records written, including this one.
     pub(crate) fn write(
         &self,
@@ -231,7 +236,12 @@ mod tests {
             value: Some(Bytes::from_static(value)),
             headers: vec![header("a", b"1"), header("a", b"2")],
         };
-        Fetched { record, append_time: false, leader_epoch: LeaderEpoch(3) }
+        Fetched {
+            record,
+            append_time: false,
+            leader_epoch: LeaderEpoch(3),
+            is_transactional: false,
+        }
     }
 
     fn shown(format: &str) -> String {

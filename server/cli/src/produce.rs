@@ -4,6 +4,8 @@
 pub(crate) mod report;
 pub(crate) mod sending;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal};
@@ -18,7 +20,7 @@ use quipu_client::{Acks, ClientSettings, NewRecord, Partitioner, ProducerSetting
 use quipu_protocol::record::{Codec, RecordHeader};
 
 use self::report::Report;
-use self::sending::{Input, read_lines, read_whole, send_lines};
+use self::sending::{Input, read_filled_lines, read_lines, read_whole, send_lines};
 use crate::arguments::pair;
 use crate::cells::Cells;
 use crate::envelope;
@@ -139,6 +141,8 @@ fn separator(text: &str) -> Result<Bytes, Infallible> {
 
 /// The most bytes of JSON for one byte of a record, as in `\u0000`.
 const JSON_GROWTH: usize = 6;
+/// The most unknown fields of JSON that get a warning.
+const FIELDS_SHOWN: usize = 10;
 /// Room for the names and numbers of an envelope, in bytes.
 const ENVELOPE_BYTES: usize = 4096;
 
@@ -154,7 +158,8 @@ impl ProduceArgs {
         let is_typed = self.file.is_none() && io::stdin().is_terminal();
         let progress = ProgressLine::new("wrote").filter(|_| !is_typed);
         let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
-        let to_record = |line: &[u8]| self.record(&cells, line);
+        let ignored = RefCell::default();
+        let to_record = |line: &[u8]| self.record(&cells, &ignored, line);
         let report = send_lines(&cluster, self.settings(), input, to_record, progress).await;
 
         if self.acks == Acks::None {
@@ -209,7 +214,11 @@ impl ProduceArgs {
             None => Box::new(BufReader::with_capacity(1 << 16, io::stdin())),
         };
 
-        let read = if self.whole { read_whole } else { read_lines };
+        let read = match () {
+            () if self.whole => read_whole,
+            () if self.json => read_filled_lines,
+            () => read_lines,
+        };
         Ok(read(input, self.max_line_bytes()))
     }
 
@@ -220,15 +229,21 @@ impl ProduceArgs {
         }
     }
 
-    /// Converts a line to a record, or returns what is wrong with it.
-    fn record(&self, cells: &Cells, line: &[u8]) -> Result<NewRecord, LineError> {
+    /// Converts a line to a record, or returns what is wrong with it. `ignored` has the fields of JSON that
+    /// were warned of.
+    fn record(
+        &self,
+        cells: &Cells,
+        ignored: &RefCell<BTreeSet<String>>,
+        line: &[u8],
+    ) -> Result<NewRecord, LineError> {
         let too_long = LineError::AboveMaxBytes { max_bytes: self.max_bytes };
         if line.len() > self.max_line_bytes() {
             return Err(too_long);
         }
 
         let mut record = if self.json {
-            envelope::read(line)?
+            envelope::read(line, |name| warn_of_field(&mut ignored.borrow_mut(), name))?
         } else {
             let (key, value) = cells.split(line)?;
             NewRecord { key, value: Some(value), ..NewRecord::default() }
@@ -259,6 +274,14 @@ impl ProduceArgs {
             warn(format_args!("no key in {lines}: the separator (-K) is missing there"));
         }
 
+        if self.key_separator.as_deref() == Some(b",") && report.keys_with_cells > 0 {
+            let keys = counted(report.keys_with_cells, "key");
+            warn(format_args!(
+                "a semicolon or a tab is in {keys}: if that separates the cells, and commas are decimal, \
+                 name it with -K"
+            ));
+        }
+
         if !self.quoted && !self.json && report.quoted > 0 {
             let records = counted(report.quoted, "record");
             warn(format_args!("{records} kept the quotes of a spreadsheet; --quoted removes them"));
@@ -269,5 +292,13 @@ impl ProduceArgs {
             Format::Text => eprintln!("{}", printable(&report.text(&self.topic))),
         }
         report.outcome(&self.topic)
+    }
+}
+
+fn warn_of_field(ignored: &mut BTreeSet<String>, name: &str) {
+    if ignored.len() < FIELDS_SHOWN && ignored.insert(name.to_owned()) {
+        warn(format_args!(
+            "the field {name:?} is ignored; a record has key, payload, headers, ts and partition"
+        ));
     }
 }

@@ -119,10 +119,15 @@ fn print_batch(
     let unknown = TopicPartition::new("", -1);
     let append_time = batch.header().is_log_append_time();
     let leader_epoch = batch.header().leader_epoch;
+    let is_transactional = batch.header().is_transactional();
 
     for record in Records::open(batch, MAX_BATCH_BYTES).map_err(io::Error::other)? {
-        let fetched =
-            Fetched { record: record.map_err(io::Error::other)?, append_time, leader_epoch };
+        let fetched = Fetched {
+            record: record.map_err(io::Error::other)?,
+            append_time,
+            leader_epoch,
+            is_transactional,
+        };
         let mut line = envelope(partition.unwrap_or(&unknown), &fetched);
 
         if partition.is_none() {

@@ -119,6 +119,25 @@ fn json_is_read_back_without_losing_a_byte() {
 }
 
 #[test]
+fn input_and_formats_that_are_likely_mistakes_get_a_warning() {
+    let broker = Broker::start();
+    let warning = |line: &str, input: &str| {
+        let output = broker.run_with(&words(line), input);
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    let misnamed =
+        warning("produce t --json", &"{\"Key\": \"a\", \"payload\": \"x\"}\n \n".repeat(2));
+    assert_eq!(misnamed.matches("the field \"Key\" is ignored").count(), 1, "{misnamed}");
+    assert_eq!(broker.said(&words("consume t -e")), "x\nx\n");
+
+    assert!(warning("produce u -K ,", "tea;1,50\n").contains("a semicolon or a tab is in 1 key"));
+    assert!(!warning("produce u -K ,", "tea,a;b\n").contains("warning"));
+    assert!(warning("consume t -e -f json", "").contains("for JSON, use --json"));
+}
+
+#[test]
 fn lines_arrive_in_order_up_to_the_first_invalid_one() {
     let broker = Broker::start();
     let lines: String = (0..30_000).map(|number| format!("{number}\n")).collect();

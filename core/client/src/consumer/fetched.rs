@@ -253,6 +253,7 @@ fn read_batch(
                 record,
                 append_time: header.is_log_append_time(),
                 leader_epoch: header.leader_epoch,
+                is_transactional: header.is_transactional(),
             });
         }
     }

@@ -8,6 +8,7 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::offsets::{END, offsets_at};
 use quipu_admin::topics;
+use quipu_admin::transactions::{self, TransactionFilter};
 use tokio::time::{self, Instant, sleep};
 
 /// The pause before the next attempt.
@@ -34,6 +35,21 @@ pub(super) async fn wait_for(
     }
 
     request(admin, topic).await
+}
+
+/// Waits until the transactions that are decided now have all their markers, if they can be listed.
+pub(super) async fn wait_for_markers(admin: &Connection, timeout: Duration) {
+    let deadline = Instant::now() + timeout;
+    let states = vec!["PrepareCommit".to_owned(), "PrepareAbort".to_owned()];
+    let mut filter = TransactionFilter { states, ..TransactionFilter::default() };
+
+    while Instant::now() < deadline
+        && let Ok(decided) = transactions::list(admin, filter.clone()).await
+        && !decided.values.is_empty()
+    {
+        filter.producer_ids = decided.values.iter().map(|(_, it)| it.producer_id).collect();
+        sleep(RETRY_BACKOFF).await;
+    }
 }
 
 async fn request(admin: &Connection, topic: &str) -> Result<BTreeMap<i32, i64>, AdminError> {

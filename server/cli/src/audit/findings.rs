@@ -47,6 +47,8 @@ pub(super) enum Kind {
     WithoutId,
     /// Offsets that an open transaction keeps from being read
     Unread,
+    /// Records whose ids cannot show a loss or an order, or a topic without records
+    Unjudged,
 }
 
 /// The result of an audit.
@@ -105,6 +107,12 @@ impl Findings {
             findings.note_gaps(&mut ranked);
             findings.note_reordered(ranked);
         }
+
+        for (id, places) in topic.by_id.iter().filter(|(id, _)| split_number(id).is_none()) {
+            findings.note(Kind::Unjudged, places.len() as u64, || {
+                format!("{id:?} does not end in a number")
+            });
+        }
         findings
     }
 
@@ -118,6 +126,12 @@ impl Findings {
             let written = output.by_id.get(id).map_or(0, Vec::len);
             let lost = read.len().saturating_sub(written) as u64;
             findings.note(Kind::Lost, lost, || format!("{id:?}, from {} of the input", read[0]));
+
+            // One of them may be lost and another doubled, and nothing tells their order.
+            let repeated = if read.len() > 1 { read.len() as u64 } else { 0 };
+            findings.note(Kind::Unjudged, repeated, || {
+                format!("{id:?} is in the input {repeated} times")
+            });
         }
 
         let mut ranked = Vec::new();
@@ -130,8 +144,14 @@ impl Findings {
             };
 
             findings.note_duplicates(id, written, read.len());
-            let Place { partition, offset } = read[0];
-            ranked.push(Ranked { place: written[0], sequence: partition, rank: offset as u64, id });
+            if let [Place { partition, offset }] = read[..] {
+                ranked.push(Ranked {
+                    place: written[0],
+                    sequence: partition,
+                    rank: offset as u64,
+                    id,
+                });
+            }
         }
 
         findings.note_reordered(ranked);
@@ -139,7 +159,7 @@ impl Findings {
     }
 
     fn begin(topic: &Records, judged: &[Kind]) -> Findings {
-        let judged = [judged, &[Kind::WithoutId, Kind::Unread]].concat();
+        let judged = [judged, &[Kind::WithoutId, Kind::Unread, Kind::Unjudged]].concat();
         let mut findings = Findings {
             records: topic.count,
             ids: topic.by_id.len(),
@@ -148,6 +168,9 @@ impl Findings {
         };
 
         findings.note_unjudged(topic, "");
+        findings.note(Kind::Unjudged, u64::from(topic.count == 0), || {
+            "the topic has no records".into()
+        });
         findings
     }
 
@@ -222,7 +245,7 @@ fn split_number(id: &str) -> Option<(&str, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::Kind::{Duplicates, Gaps, Lost, Reordered, Unexpected, WithoutId};
+    use super::Kind::{Duplicates, Gaps, Lost, Reordered, Unexpected, Unjudged, WithoutId};
     use super::*;
 
     /// Returns a topic with the ids of each partition. `?` is a record without one.
@@ -254,17 +277,25 @@ mod tests {
     fn ids_without_numbers_have_no_gaps() {
         let findings = Findings::of(&topic(&["f1 f9 fa fa"]));
 
-        assert_eq!(counts(&findings), [(Duplicates, 1)]);
+        assert_eq!(counts(&findings), [(Duplicates, 1), (Unjudged, 2)]);
         assert!(!findings.judged.contains(&Gaps));
     }
 
     #[test]
-    fn pipeline_is_not_blamed_for_its_input() {
-        let input = topic(&["b a a", "c"]);
+    fn pipeline_keeps_the_order_of_each_input_partition() {
+        let input = topic(&["b a", "c"]);
         let of = |output: &str| counts(&Findings::against(&topic(&[output]), &input));
 
-        assert_eq!(of("c b a a"), []);
-        assert_eq!(of("b a c c x"), [(Duplicates, 1), (Lost, 1), (Unexpected, 1)]);
-        assert_eq!(of("a a b c"), [(Reordered, 1)]);
+        assert_eq!(of("c b a"), []);
+        assert_eq!(of("b c c x"), [(Duplicates, 1), (Lost, 1), (Unexpected, 1)]);
+        assert_eq!(of("a b c"), [(Reordered, 1)]);
+    }
+
+    #[test]
+    fn repeated_ids_and_empty_topics_get_no_verdict() {
+        let against = Findings::against(&topic(&["b a b"]), &topic(&["a b", "b"]));
+
+        assert_eq!(counts(&against), [(Unjudged, 2)]);
+        assert_eq!(counts(&Findings::of(&topic(&[""]))), [(Unjudged, 1)]);
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::findings::{Findings, Kind};
 
 /// Each kind with its name in JSON, in the order of the report.
-const KINDS: [(Kind, &str); 7] = [
+const KINDS: [(Kind, &str); 8] = [
     (Kind::Lost, "lost"),
     (Kind::Duplicates, "duplicates"),
     (Kind::Gaps, "gaps"),
@@ -16,6 +16,7 @@ const KINDS: [(Kind, &str); 7] = [
     (Kind::Reordered, "reordered"),
     (Kind::WithoutId, "without_id"),
     (Kind::Unread, "unread"),
+    (Kind::Unjudged, "unjudged"),
 ];
 
 pub(super) fn text(topic: &str, input: Option<&str>, findings: &Findings) -> String {
@@ -38,6 +39,9 @@ pub(super) fn text(topic: &str, input: Option<&str>, findings: &Findings) -> Str
 
     if !findings.judged.contains(&Kind::Reordered) {
         out += "\nGaps and reordering were not judged: not all ids end in a number. --against compares with an input.";
+    }
+    if findings.found.contains_key(&Kind::Unjudged) {
+        out += "\nWhat cannot be judged does not pass: give each record an id of its own, or add --allow unjudged.";
     }
     out
 }

@@ -33,6 +33,8 @@ pub(crate) struct Report {
     unknown: u64,
     pub(super) keyless: u64,
     pub(super) quoted: u64,
+    /// The keys that have a separator of spreadsheets.
+    pub(super) keys_with_cells: u64,
 }
 
 /// The most errors that are shown one by one.
@@ -84,6 +86,8 @@ impl Report {
     /// Counts records that the user may not have meant this way.
     pub(super) fn look_at(&mut self, record: &NewRecord) {
         self.keyless += u64::from(record.key.is_none());
+        self.keys_with_cells +=
+            u64::from(record.key.iter().flatten().any(|byte| b";\t".contains(byte)));
         self.quoted += u64::from(record.value.as_deref().is_some_and(is_of_a_spreadsheet));
     }
 

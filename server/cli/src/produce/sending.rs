@@ -42,13 +42,28 @@ pub(super) fn read_whole(input: Box<dyn BufRead + Send>, max_bytes: usize) -> In
 
 /// Reads the input on a thread that may block. Returns its lines as they arrive.
 pub(crate) fn read_lines(input: Box<dyn BufRead + Send>, max_bytes: usize) -> Input {
+    read_some_lines(input, max_bytes, |_| true)
+}
+
+/// Does the same, without the lines that have only white space.
+pub(super) fn read_filled_lines(input: Box<dyn BufRead + Send>, max_bytes: usize) -> Input {
+    read_some_lines(input, max_bytes, |line| !line.trim_ascii().is_empty())
+}
+
+fn read_some_lines(
+    input: Box<dyn BufRead + Send>,
+    max_bytes: usize,
+    is_wanted: fn(&Bytes) -> bool,
+) -> Input {
     let (send, blocks) = mpsc::channel(BLOCKS_AHEAD);
 
     std::thread::spawn(move || {
         let mut lines = Lines::new(input, read_limit(max_bytes));
         loop {
-            let block = lines.next_many();
+            let mut block = lines.next_many();
             let is_last = block.as_ref().map_or(true, Vec::is_empty);
+
+            block.iter_mut().for_each(|lines| lines.retain(is_wanted));
             if send.blocking_send(block).is_err() || is_last {
                 return;
             }

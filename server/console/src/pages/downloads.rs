@@ -54,6 +54,7 @@ async fn page(visit: &Visit<'_>, topic: &str) -> Result<Response, ConsoleError> 
             record: stored.record,
             append_time: stored.header.is_log_append_time(),
             leader_epoch: stored.header.leader_epoch,
+            is_transactional: stored.header.is_transactional(),
         };
         lines += &envelope(&TopicPartition::new(topic, stored.partition), &fetched).to_string();
         lines.push('\n');
