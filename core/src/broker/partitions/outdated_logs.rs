@@ -92,6 +92,27 @@ impl Logs {
         self.limit_compacted(step, log, Offset(0));
     }
 
+    /// Returns whether records from `offset` on may have replaced earlier ones in a compaction.
+    pub(crate) fn is_compacted_beyond(&self, log: LogId, offset: Offset) -> bool {
+        self.partitions.get(&log).is_some_and(|partition| {
+            partition.log.start() < offset && offset < partition.log.compacted_to()
+        })
+    }
+
+    /// Copies a log anew whose leader lacks records that it has compacted. A truncation would
+    /// leave their keys without the earlier values, which the leader still has.
+    pub(crate) fn copy_instead_of_truncating(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        log: LogId,
+    ) {
+        let why = "its leader lacks records that have replaced earlier ones in a compaction";
+
+        self.begin_copy(metadata, step, log, why);
+        self.begin_as_compacted(metadata, step, log);
+    }
+
     /// Notes that an empty log is compacted up to the watermark: so is every log that it can be
     /// copied from.
     pub(crate) fn begin_as_compacted(

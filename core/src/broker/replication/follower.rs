@@ -171,6 +171,9 @@ fn follow_step(parts: &mut Parts, step: &mut StepContext, log: LogId, action: Fo
         FollowerStep::Take(batches) => {
             follower_log::take_batches(metadata, logs, replication, step, log, &batches)
         }
+        FollowerStep::Cut(to) if logs.is_compacted_beyond(log, to) => {
+            logs.copy_instead_of_truncating(metadata, step, log)
+        }
         FollowerStep::Cut(to) => {
             logs.keep_diverged_tail(metadata, lifecycle, step, log, to);
             apply_truncation::truncate_follower(logs, step, log, to);
