@@ -11,8 +11,7 @@ ENV PATH=/usr/local/bin:/usr/bin QUIPU_CONTAINER=1
 USER 1000:0
 VOLUME /var/lib/quipu
 EXPOSE 9092 9404
-HEALTHCHECK --interval=5s --timeout=5s --start-period=10m \
-    CMD at=${QUIPU_HTTP_LISTEN:-:9404}; wget -q -Y off -O- "http://${at/#:/127.0.0.1:}/health/ready"
+HEALTHCHECK --interval=5s --timeout=5s --start-period=10m CMD ["quipu", "ready"]
 STOPSIGNAL SIGTERM
 # There is no ENTRYPOINT, because compose files replace the command by scripts of their own.
 CMD ["quipu", "serve"]

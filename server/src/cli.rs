@@ -3,6 +3,7 @@
 mod console;
 mod doctor_local;
 pub(crate) mod local_broker;
+mod ready;
 
 use std::path::PathBuf;
 
@@ -41,6 +42,8 @@ pub(crate) enum Command {
     Log(LogCommand),
     /// Serve the web console for a cluster of Quipu or of any other Kafka.
     Console(console::ConsoleArgs),
+    /// Ask the broker on this machine whether it is ready, as a container's health check.
+    Ready(ready::ReadyArgs),
     /// Generate shell completion or man pages.
     #[command(subcommand)]
     Generate(Generate),

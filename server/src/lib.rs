@@ -65,6 +65,7 @@ pub fn run(linking: Linking) -> ExitCode {
         }
         Command::Local(LocalCommand::DevCleanup { name }) => dev::ephemeral::clean_up(&name),
         Command::Console(args) => args.run(),
+        Command::Ready(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();
             tool.run(&ThisBroker)

@@ -80,14 +80,9 @@ impl Draft {
         environment: impl Iterator<Item = (OsString, OsString)>,
     ) -> Result<Draft, Vec<PlanError>> {
         let environment: Vec<(OsString, OsString)> = environment.collect();
-        let text = |(name, value): &(OsString, OsString)| {
-            Some((name.to_str()?.into(), value.to_str()?.into()))
-        };
-        let variables: BTreeMap<String, String> = environment.iter().filter_map(text).collect();
+        let variables = text_variables(&environment);
         let mut layers = read_layers(args, environment)?;
-        let kafkas = KafkaEnvironment::read(&variables, &layers);
-
-        layers.insert(0, kafkas.settings.clone());
+        let kafkas = add_kafkas(&mut layers, &variables)?;
         let mut warnings = [protection::exposed_secrets(&layers), kafkas.ignored.clone()].concat();
         resolve(&mut layers, &variables).map_err(PlanError::all)?;
 
@@ -168,6 +163,42 @@ fn read_layers(
     let file = args.config.as_deref().map(from_file).transpose()?.unwrap_or_default();
     let environment = from_environment(environment.into_iter())?;
     Ok(vec![file, environment, from_sets(&args.set)?, flags(args)?])
+}
+
+/// Adds the settings in Kafka's variables, below all others.
+fn add_kafkas(
+    layers: &mut Vec<Vec<Given>>,
+    variables: &BTreeMap<String, String>,
+) -> Result<KafkaEnvironment, PlanError> {
+    let mut kafkas = KafkaEnvironment::read(variables, layers);
+    layers.insert(0, kafkas.settings.clone());
+
+    kafkas.error.take().map_or(Ok(kafkas), |why| Err(why.into()))
+}
+
+/// Returns the settings of a start without flags, unchecked, and the address of its HTTP endpoint.
+pub(crate) fn http_settings(
+    config: Option<PathBuf>,
+    address: Option<String>,
+) -> Result<(Vec<Given>, Option<Endpoint>), Vec<PlanError>> {
+    let environment: Vec<(OsString, OsString)> = std::env::vars_os().collect();
+    let variables = text_variables(&environment);
+    let args = ServeArgs { config, http_listen: address, ..ServeArgs::default() };
+
+    let mut layers = read_layers(&args, environment)?;
+    add_kafkas(&mut layers, &variables)?;
+    resolve(&mut layers, &variables).map_err(PlanError::all)?;
+
+    let settings = merge(&layers).map_err(PlanError::all)?;
+    let address = http_address(&settings, variables.contains_key(CONTAINER));
+    Ok((layers.concat(), address.map(http_endpoint).transpose()?))
+}
+
+fn text_variables(environment: &[(OsString, OsString)]) -> BTreeMap<String, String> {
+    let text = |(name, value): &(OsString, OsString)| {
+        Some((name.to_str()?.into(), value.to_str()?.into()))
+    };
+    environment.iter().filter_map(text).collect()
 }
 
 /// Loads the security of the node. Errors in the listeners' addresses are reported later, together

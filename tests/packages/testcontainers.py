@@ -4,7 +4,7 @@ import pathlib
 import re
 import tempfile
 
-from commands import running, sh, until
+from commands import attempt, running, sh, until
 
 VARIABLES = {
     "CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw",
@@ -43,6 +43,21 @@ MODULES = [
 def image_starts_as_testcontainers_starts_it():
     for commands, awaited in MODULES:
         start(commands, awaited)
+    start_like_the_rust_module()
+
+
+def start_like_the_rust_module() -> None:
+    """That module writes its script as the image's user, and reads only standard output."""
+    path = "/opt/kafka/testcontainers_start.sh"
+    variables = [f"--env={name}={value}" for name, value in VARIABLES.items()]
+    waiting = f"until [ -f {path} ]; do sleep 0.1; done; chmod 755 {path} && {path}"
+    advertised = "PLAINTEXT://127.0.0.1:9092,BROKER://localhost:9093"
+    script = f"#!/usr/bin/env bash\nexport KAFKA_ADVERTISED_LISTENERS={advertised}\n/etc/kafka/docker/run"
+
+    with running("--network=none", "--entrypoint=bash", *variables, "quipu", "-c", waiting) as broker:
+        broker.sh(f"echo '{script}' >{path}.part; mv {path}.part {path}")
+        until("standard output has the line", lambda: "Kafka Server started" in attempt("podman", "logs", broker.name).stdout)
+        broker.wait_until_healthy()
 
 
 def start(commands, awaited):

@@ -57,6 +57,12 @@ impl Identity {
         Identity::load(settings, role)?.ok_or(SecurityError::MissingKeystore)
     }
 
+    /// Returns the error for a new certificate that is not valid now.
+    pub(crate) fn not_valid(&self) -> SecurityError {
+        let Validity { not_before, not_after } = self.validity;
+        SecurityError::SuccessorNotValid { not_before, not_after }
+    }
+
     pub(crate) fn subject(&self) -> Result<Subject, SecurityError> {
         Ok(Subject::of(self.certificate())?)
     }

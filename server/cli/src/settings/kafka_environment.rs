@@ -6,13 +6,16 @@
 //! broker.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use quipu_base::config::Settings;
 use quipu_base::config::broker_table::broker_def;
 use quipu_base::config::listener_security::is_of_security;
 
 use super::environment::is_of_a_service;
+use super::error::SettingsError;
 use super::given::{Given, Origin};
+use super::image_shortcuts::{Shortcuts, is_shortcut};
 use super::obsolete::is_obsolete;
 
 /// The prefix of Kafka's variables.
@@ -22,8 +25,9 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 const CLUSTER_ID: &str = "quipu.cluster.id";
 
 /// Variables for the JVM and the images' scripts, without the prefix: whole names, and beginnings.
-const NOT_SETTINGS: [&str; 8] = [
+const NOT_SETTINGS: [&str; 9] = [
     "OPTS",
+    "CLIENT_LISTENER_NAME",
     "PORT",
     "HOME",
     "VERSION",
@@ -56,6 +60,8 @@ pub struct KafkaEnvironment {
     pub settings: Vec<Given>,
     /// The variables that are ignored, each with the reason.
     pub ignored: Vec<String>,
+    /// Why the images' shortcuts for users and keystores cannot be used.
+    pub error: Option<SettingsError>,
     /// Whether Bitnami's switch forbids listeners without TLS and SASL.
     pub forbids_plaintext: bool,
 }
@@ -73,9 +79,27 @@ impl KafkaEnvironment {
         };
 
         all.sort_by_key(is_bitnamis);
-        if let Some(keystore) =
-            all.iter().find(|given| is_bitnamis(given) && given.name.contains("ssl.keystore."))
-        {
+        let mut read = KafkaEnvironment::default();
+        let explicit = [all.clone(), higher.concat()].concat();
+        let is_for_bitnami = all.iter().any(is_bitnamis);
+
+        match Shortcuts::read(variables, &explicit, Path::new("/"), is_for_bitnami) {
+            Ok(shortcuts) => {
+                let why = "is ignored: no listener has the protocol that it is for";
+                read.ignored.extend(
+                    shortcuts.unused().map(|name| format!("environment variable {name} {why}")),
+                );
+                all.splice(..0, shortcuts.settings);
+            }
+            Err(why) => read.error = Some(why),
+        }
+
+        let has_keystore = |given: &&Given| {
+            let is_found = matches!(&given.origin, Origin::Variable(name) if is_shortcut(name));
+            (is_bitnamis(given) || is_for_bitnami && is_found)
+                && given.name.contains("ssl.keystore.")
+        };
+        if let Some(keystore) = all.iter().find(has_keystore) {
             // Unlike Kafka, that image asks for certificates by default.
             all.insert(
                 0,
@@ -93,9 +117,8 @@ impl KafkaEnvironment {
 
         let is_no =
             |value: &String| ["no", "false", "0"].contains(&value.to_ascii_lowercase().as_str());
-        let forbids_plaintext =
+        read.forbids_plaintext =
             is_brokers && variables.get("ALLOW_PLAINTEXT_LISTENER").is_some_and(is_no);
-        let mut read = KafkaEnvironment { forbids_plaintext, ..KafkaEnvironment::default() };
 
         for given in all {
             if higher.iter().flatten().any(|other| would_override(&given.name, &other.name)) {
@@ -131,6 +154,7 @@ fn setting(variable: &str, value: &str) -> Option<Given> {
         || NOT_SETTINGS_FROM.iter().any(|beginning| rest.starts_with(beginning))
         || rest.ends_with("_OPTS")
         || rest.ends_with("CLUSTER_ID")
+        || is_shortcut(variable)
         || is_of_a_service(rest, value.as_ref());
 
     let name = rest.to_ascii_lowercase().replace("___", "-").replace('_', ".").replace("..", "_");

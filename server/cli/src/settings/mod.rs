@@ -4,11 +4,12 @@
 mod environment;
 pub mod error;
 mod given;
+mod image_shortcuts;
 pub mod kafka_environment;
 mod obsolete;
 mod properties;
 mod providers;
-mod text;
+pub(crate) mod text;
 mod toml_file;
 
 use std::path::Path;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 /// The encoding of lines that are not UTF-8.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fallback {
+pub(crate) enum Fallback {
     Latin1,
     None,
 }
@@ -15,7 +15,7 @@ pub(super) enum Fallback {
 ///
 /// # Errors
 /// Fails if the file is not UTF-8 and there is no fallback.
-pub(super) fn decode(bytes: &[u8], fallback: Fallback) -> Result<String, DecodeError> {
+pub(crate) fn decode(bytes: &[u8], fallback: Fallback) -> Result<String, DecodeError> {
     let text = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest, fallback)?,
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?.into(),
