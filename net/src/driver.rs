@@ -113,7 +113,7 @@ impl Driver {
             lanes,
             disk_gate: DiskGate::default(),
             stores,
-            store_checks: Arc::new(Semaphore::new(1)),
+            store_checks: Arc::new(Semaphore::new(crate::keystore_changes::MOST_CHECKS)),
             remote_lookups: Arc::new(Semaphore::new(REMOTE_LOOKUPS)),
             log_filter,
             sends: Sends::default(),

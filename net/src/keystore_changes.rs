@@ -14,6 +14,9 @@ use crate::security::SecurityError;
 /// The longest time for reading the files.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The most checks at once. Each has a thread of its own, which it keeps as long as it hangs in a file.
+pub(crate) const MOST_CHECKS: usize = 64;
+
 /// The reason why the stores that a request names are not used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreChangeError {
@@ -29,6 +32,11 @@ pub(crate) enum StoreChangeError {
     /// Reading the files has taken too long.
     #[error("the stores were not read within {} s: check their volume", TIMEOUT.as_secs())]
     TimedOut,
+    /// There is no thread for another check.
+    #[error(
+        "too many earlier checks hang in their files: check their volume, or restart the broker"
+    )]
+    Busy,
 }
 
 /// Fails if a request would give a listener stores that cannot be used.
@@ -48,17 +56,13 @@ pub(crate) async fn check(
         return if configs.is_empty() { Ok(()) } else { Err(StoreChangeError::NoTls) };
     };
 
-    // One check at a time: files that hang must not take the threads that read records.
-    let checking = Arc::clone(&driver.store_checks);
-    let checked = async move {
-        let permit = checking.acquire_owned().await;
+    let permit = Arc::clone(&driver.store_checks).try_acquire_owned();
+    let permit = permit.map_err(|_| StoreChangeError::Busy)?;
+    let checked = rt::on_own_thread(move || {
+        let _permit = permit;
+        stores.check(&configs).map_err(StoreChangeError::Unusable)
+    });
 
-        rt::blocking(move || {
-            let _permit = permit;
-            stores.check(&configs).map_err(StoreChangeError::Unusable)
-        })
-        .await
-    };
-
-    rt::timeout(TIMEOUT, checked).await.unwrap_or(Err(StoreChangeError::TimedOut))
+    let checked = rt::timeout(TIMEOUT, checked).await.ok_or(StoreChangeError::TimedOut)?;
+    checked.unwrap_or(Err(StoreChangeError::Busy))
 }

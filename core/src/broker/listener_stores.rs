@@ -16,6 +16,7 @@ use crate::cluster::features::FeatureLevel;
 use crate::cluster::records::ConfigOwner;
 use crate::config::AlterOp;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
+use crate::ids::BrokerId;
 use crate::quoted::quoted;
 use crate::security::acl::Operation;
 use crate::time::Instant;
@@ -64,9 +65,18 @@ pub(crate) fn store_change(
     let current = metadata.store_configs(metadata.image());
 
     let alterations = alterations(api);
-    let replaces_all = matches!(api, Api::AlterConfigs(request)
-            if request.resources.iter().any(|r| r.resource_type == BROKER && is_own(&r.resource_name)));
-    if alterations.is_empty() && (!replaces_all || current.is_empty()) {
+    let replaced = replaced_brokers(api);
+    let replaces_all = replaced.iter().any(|broker| is_own(broker));
+
+    // AlterConfigs also deletes the stores that it does not name.
+    let has_stores = |broker: &&&str| {
+        let configs =
+            broker.parse().map(|id| metadata.dynamic_configs(ConfigOwner::Broker(BrokerId(id))));
+        configs.is_ok_and(|configs| configs.keys().any(|name| split_store_config(name).is_some()))
+    };
+    let altered = alterations.iter().map(|it| &it.broker).chain(replaced.iter().filter(has_stores));
+    let altered: Vec<&str> = altered.copied().collect();
+    if altered.is_empty() {
         return StoreChange::None;
     }
 
@@ -81,17 +91,17 @@ pub(crate) fn store_change(
         return StoreChange::None;
     }
 
-    let mut proposed = if replaces_all { StoreConfigs::new() } else { current };
-    for Alteration { broker, name, value } in alterations {
-        if !is_own(broker) {
-            let broker = quoted(broker);
-            return StoreChange::Refused(format!(
-                "Unexpected broker id, expected {}, but received {broker}; only that broker can \
-                 check its stores",
-                metadata.me()
-            ));
-        }
+    if let Some(broker) = altered.into_iter().find(|broker| !is_own(broker)) {
+        let broker = quoted(broker);
+        return StoreChange::Refused(format!(
+            "Unexpected broker id, expected {}, but received {broker}; only that broker can check \
+             its stores",
+            metadata.me()
+        ));
+    }
 
+    let mut proposed = if replaces_all { StoreConfigs::new() } else { current };
+    for Alteration { name, value, .. } in alterations {
         match value {
             Some(value) => proposed.insert(name.into(), value.trim().into()),
             None => proposed.remove(name),
@@ -119,6 +129,14 @@ pub(crate) fn check_store_config(
         ErrorCode::INVALID_REQUEST,
         format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name)),
     ))
+}
+
+/// Returns the brokers of which a request replaces all configs.
+fn replaced_brokers(api: &Api) -> Vec<&str> {
+    let Api::AlterConfigs(request) = api else { return Vec::new() };
+    let brokers = request.resources.iter().filter(|resource| resource.resource_type == BROKER);
+
+    brokers.map(|resource| resource.resource_name.as_str()).collect()
 }
 
 /// Returns the alterations of stores that a request has for single brokers.

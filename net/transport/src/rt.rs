@@ -158,6 +158,22 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
+/// Runs work that may block for ever, without taking a thread from the disks. Returns `None` if the
+/// system has no thread for it.
+pub async fn on_own_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    #[cfg(not(madsim))]
+    {
+        let (done, result) = oneshot::channel();
+        std::thread::Builder::new().spawn(move || drop(done.send(work()))).ok()?;
+        result.await.ok()
+    }
+
+    #[cfg(madsim)]
+    Some(blocking(work).await)
+}
+
 /// Runs a computation of more than about a millisecond. On a multi-threaded runtime, other threads
 /// take over this thread's tasks meanwhile.
 pub fn computing<T>(work: impl FnOnce() -> T) -> T {

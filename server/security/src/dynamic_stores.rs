@@ -209,11 +209,7 @@ fn check_successor(
     }
 
     if !new.validity.is_valid() {
-        let validity = &new.validity;
-        return Err(SecurityError::SuccessorNotValid {
-            not_before: validity.not_before,
-            not_after: validity.not_after,
-        });
+        return Err(new.not_valid());
     }
 
     if old.suits_role && !new.suits_role {

@@ -2,8 +2,8 @@
 //! connections keep the old ones.
 
 use std::fmt::{self, Debug};
-use std::sync::{Arc, OnceLock, Weak};
-use std::thread::Thread;
+use std::io;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quipu_base::config::listener_security::StoreConfigs;
@@ -41,7 +41,7 @@ pub(crate) struct Rotating<T> {
     pub(crate) load: Load<T>,
     certificate_status: CertificateStatus,
     state: watch::Sender<State<T>>,
-    watcher: OnceLock<Thread>,
+    this: Weak<Rotating<T>>,
 }
 
 struct State<T> {
@@ -51,6 +51,17 @@ struct State<T> {
     /// The dynamic configs that `loaded` is made from.
     configs: StoreConfigs,
     loaded: Result<Arc<Loaded<T>>, Arc<SecurityError>>,
+    /// The number of the thread that watches the files. New configs get a new one, since the last may
+    /// hang in a file.
+    watcher: u64,
+}
+
+/// What one thread knows of the files.
+struct Watcher<T> {
+    number: u64,
+    seen: Files,
+    /// Stores whose certificate is not valid now. They wait as long as the one in use is.
+    waiting: Option<Arc<Loaded<T>>>,
 }
 
 /// The contents of the files. A mounted secret changes by a new link, whose time may be older.
@@ -73,26 +84,29 @@ impl<T: Send + Sync + 'static> Rotating<T> {
             wanted: Some(StoreConfigs::new()),
             configs: StoreConfigs::new(),
             loaded: Ok(loaded.into()),
+            watcher: 0,
         };
 
         let state = watch::Sender::new(state);
-        let rotating = Arc::new(Rotating {
+        let rotating = Arc::new_cyclic(|this| Rotating {
             name: name.into(),
             settings,
             load,
             certificate_status,
             state,
-            watcher: OnceLock::new(),
+            this: this.clone(),
         });
 
-        let used = Arc::downgrade(&rotating);
-        let thread = std::thread::Builder::new().name("quipu-certs".into());
-        let thread = thread
-            .spawn(move || watch_files(&used, seen))
-            .map_err(|cause| SecurityError::Threads { cause })?;
-        rotating.watcher.get_or_init(|| thread.thread().clone());
-
+        rotating.watch(0, seen).map_err(|cause| SecurityError::Threads { cause })?;
         Ok(rotating)
+    }
+
+    fn watch(&self, number: u64, seen: Files) -> io::Result<()> {
+        let used = self.this.clone();
+        let watcher = Watcher { number, seen, waiting: None };
+        let thread = std::thread::Builder::new().name("quipu-certs".into());
+
+        thread.spawn(move || watch_files(&used, watcher)).map(drop)
     }
 
     /// Returns the certificates for a handshake, once those of the newest dynamic configs are
@@ -114,29 +128,48 @@ impl<T: Send + Sync + 'static> Rotating<T> {
     /// Sets the dynamic configs for all later handshakes. With `None`, these wait until the configs
     /// are known.
     pub(crate) fn set(&self, configs: Option<StoreConfigs>) {
-        self.state.send_modify(|state| state.wanted = configs);
+        self.state.send_modify(|state| {
+            let last = state.wanted.as_ref().unwrap_or(&state.configs);
+            let is_new = configs.as_ref().is_some_and(|configs| configs != last);
+            state.wanted = configs;
 
-        self.watcher.get().expect("it is set at the start").unpark();
+            // Without a new thread, the last one goes on.
+            if is_new && self.watch(state.watcher + 1, Files::default()).is_ok() {
+                state.watcher += 1;
+            }
+        });
     }
 
-    /// Loads the stores again if their configs have changed, or their files differ from those that
-    /// were `seen`.
-    fn reload(&self, seen: &mut Files) {
+    /// Loads the stores again if their configs have changed, or their files.
+    fn reload(&self, watcher: &mut Watcher<T>) {
         let Some(wanted) = self.state.borrow().wanted.clone() else { return };
         let settings = self.settings.overridden(&wanted);
         let (configs, before) = self.in_use();
+        let before = before.filter(|_| wanted == configs);
 
-        let has_new_files = std::mem::replace(seen, files(&settings)) != *seen;
-        if wanted == configs && !has_new_files {
+        let is_changed = std::mem::replace(&mut watcher.seen, files(&settings)) != watcher.seen
+            || wanted != configs;
+        let loaded = match watcher.waiting.take() {
+            _ if is_changed => (self.load)(&settings).map(Arc::new).map_err(Arc::new),
+            Some(waiting) => Ok(waiting),
+            None => return,
+        };
+        if self.state.borrow().watcher != watcher.number {
             return;
         }
 
-        let loaded = (self.load)(&settings).map(Arc::new).map_err(Arc::new);
+        let is_valid = |it: &Loaded<T>| it.identity.validity.is_valid();
         match &loaded {
-            Ok(loaded) => {
-                self.certificate_status.note(&self.name, loaded.identity.validity.clone())
+            Ok(new) if !is_valid(new) && before.as_deref().is_some_and(is_valid) => {
+                if is_changed {
+                    self.certificate_status
+                        .note_failed_rotation(&self.name, &new.identity.not_valid());
+                }
+                watcher.waiting = Some(new.clone());
+                return;
             }
-            Err(why) if wanted == configs && before.is_some() => {
+            Ok(new) => self.certificate_status.note(&self.name, new.identity.validity.clone()),
+            Err(why) if before.is_some() => {
                 return self.certificate_status.note_failed_rotation(&self.name, why);
             }
             // The stores from before may trust clients that the new ones are meant to shut out.
@@ -166,14 +199,14 @@ impl<T> Debug for Rotating<T> {
     }
 }
 
-fn watch_files<T: Send + Sync + 'static>(used: &Weak<Rotating<T>>, mut seen: Files) {
-    loop {
-        std::thread::park_timeout(INTERVAL);
+fn watch_files<T: Send + Sync + 'static>(used: &Weak<Rotating<T>>, mut watcher: Watcher<T>) {
+    while let Some(rotating) = used.upgrade()
+        && rotating.state.borrow().watcher == watcher.number
+    {
+        rotating.reload(&mut watcher);
 
-        match used.upgrade() {
-            Some(rotating) => rotating.reload(&mut seen),
-            None => return,
-        }
+        drop(rotating);
+        std::thread::sleep(INTERVAL);
     }
 }
 

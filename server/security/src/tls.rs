@@ -90,15 +90,23 @@ pub(crate) fn server(
 
 pub(crate) fn client(settings: &SecuritySettings) -> Result<ClientConfig, SecurityError> {
     let verifier = ServerVerifier {
-        trust: Trust::load(settings, Role::Server)?,
+        trust: Some(Trust::load(settings, Role::Server)?),
         checks_host: settings.given("ssl.endpoint.identification.algorithm") != Some(""),
     };
 
+    client_with(settings, verifier, Identity::load(settings, Role::Client)?)
+}
+
+pub(crate) fn client_with(
+    settings: &SecuritySettings,
+    verifier: ServerVerifier,
+    own: Option<Identity>,
+) -> Result<ClientConfig, SecurityError> {
     let builder = ClientConfig::builder_with_provider(provider(settings)?);
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
 
-    Ok(match Identity::load(settings, Role::Client)? {
+    Ok(match own {
         Some(own) => builder.with_client_cert_resolver(own.resolver()),
         None => builder.with_no_client_auth(),
     })

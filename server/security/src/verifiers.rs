@@ -25,7 +25,8 @@ pub(crate) struct ClientVerifier {
 
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    pub(crate) trust: Trust,
+    /// Without it, every certificate passes.
+    pub(crate) trust: Option<Trust>,
     /// False if `ssl.endpoint.identification.algorithm` is empty.
     pub(crate) checks_host: bool,
 }
@@ -81,7 +82,8 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let trusted = self.trust.check(own, issuers, Role::Server, now)?;
+        let Some(trust) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
+        let trusted = trust.check(own, issuers, Role::Server, now)?;
 
         // Webpki does not apply name constraints to the common name.
         let is_named_in_subject = !trusted.has_name_constraints && has_common_name(own, host);

@@ -58,13 +58,13 @@ fn every_revocation_list_counts_also_for_issuers() {
 #[test]
 #[ignore = "needs openssl; run `cargo test -- --ignored`"]
 fn expired_certificate_shows_in_the_log_health_and_metrics() {
-    let (mut nodes, dir) = broker("SSL");
-    start_all(&mut nodes);
-    let [node] = &nodes;
-
+    let ([mut node], dir) = broker("SSL");
     sh(&dir, "mv expired.pem broker.p12");
+    node.start();
+
     node.wait_for("the certificate of listener SSL expired on", || node.log());
     node.wait_for("the certificate of listener SSL expired on", || node.get("/health/ready"));
+    assert!(node.fails("ready").contains("expired on"));
     node.wait_for("quipu_certificate_days_left{listener=\"SSL\"} -", || node.get("/metrics"));
 
     sh(&dir, "mv second.pem broker.p12");
@@ -153,6 +153,10 @@ fn unusable_replacement_is_a_warning_in_health() {
         "{health}"
     );
 
+    sh(&dir, "mv expired.pem broker.p12");
+    assert!(node.wait_for("is valid only from", || node.get("/health/ready")).contains("200 OK"));
+    node.run("topic list", "");
+
     sh(&dir, "mv second.pem broker.p12");
     node.wait_for("\"reasons\":[]}", || node.get("/health/ready"));
 }
@@ -182,5 +186,21 @@ fn http_endpoint_has_tls_and_asks_for_a_certificate() {
     for refused in [get("/metrics", ""), get("/metrics", "-cert foreign.pem"), node.get("/metrics")]
     {
         assert_eq!(refused, "");
+    }
+    assert!(node.run("ready", "").contains("\"reasons\":[]"));
+}
+
+#[test]
+#[ignore = "needs openssl; run `cargo test -- --ignored`"]
+fn health_check_finds_out_whether_the_endpoint_has_tls() {
+    for has_tls in ["true", "false"] {
+        let ([mut node], _dir) = broker("SSL");
+        assert!(node.fails("ready").contains("does not answer"));
+        node.set("QUIPU_HTTP_TLS", has_tls).start();
+
+        for guess in ["true", "false"] {
+            node.set("QUIPU_HTTP_TLS", guess);
+            node.wait_for("true", || node.output("ready", "").status.success().to_string());
+        }
     }
 }

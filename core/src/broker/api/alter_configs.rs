@@ -24,6 +24,7 @@ pub(crate) fn handle(
         (Resource(r.resource_type, r.resource_name), asked.collect())
     });
     let (decided, records) = config_changes::decide_resources(
+        &mut context,
         metadata,
         controller,
         resources.collect(),

@@ -64,6 +64,7 @@ pub(crate) fn handle(
     });
 
     let (decided, records) = config_changes::decide_resources(
+        &mut context,
         metadata,
         controller,
         resources.collect(),

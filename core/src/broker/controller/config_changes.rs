@@ -1,10 +1,12 @@
 //! Decisions about altered configs of topics, groups and brokers, and what follows from them for
 //! partitions.
 
+use crate::broker::authorization::check::denial;
 use crate::broker::controller::config_limits::{self, Added};
 use crate::broker::controller::state::ActiveController;
 use crate::broker::controller::{activation, config_owners, config_subscriptions};
 use crate::broker::metadata::state::Metadata;
+use crate::broker::request_context::RequestContext;
 use crate::broker::{listener_stores, repeated_names};
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::MAX_PARTITIONS;
@@ -17,6 +19,7 @@ use crate::config::{
     AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides, validate_tiering_change,
 };
 use crate::quoted::quoted;
+use crate::security::acl::{Operation, ResourceType};
 use crate::wire::ErrorCode;
 use crate::wire::resource_type::{CLIENT_METRICS, GROUP, TOPIC};
 
@@ -75,6 +78,7 @@ pub(crate) fn with_what_follows(
 /// Decides the alterations of each resource separately. A resource that is named twice is
 /// refused (Kafka: `ControllerApis`).
 pub(crate) fn decide_resources(
+    context: &mut RequestContext,
     metadata: &Metadata,
     controller: &ActiveController,
     mut asked: Vec<(Resource, Result<Vec<Alteration>, ApiError>)>,
@@ -92,8 +96,14 @@ pub(crate) fn decide_resources(
         } else if twice.contains(&resource) {
             Err((ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.".into()))
         } else {
-            decide_alterations(metadata, controller, &resource, alterations, scope)
-                .and_then(|more| added.count(metadata.draft(), &more).map(|()| more))
+            check_dead_letter_access(
+                context,
+                metadata,
+                &resource,
+                alterations.as_deref().unwrap_or_default(),
+            )
+            .and_then(|()| decide_alterations(metadata, controller, &resource, alterations, scope))
+            .and_then(|more| added.count(metadata.draft(), &more).map(|()| more))
         };
 
         match decided {
@@ -106,6 +116,30 @@ pub(crate) fn decide_resources(
     });
 
     (decided.collect(), records)
+}
+
+/// Brokers write dead letters without an ACL, so whoever names their topic needs one.
+fn check_dead_letter_access(
+    context: &mut RequestContext,
+    metadata: &Metadata,
+    resource: &Resource,
+    alterations: &[Alteration],
+) -> Result<(), ApiError> {
+    let access = metadata.access(context.client);
+    let named = alterations.iter().filter(|(name, op, _)| {
+        resource.0 == GROUP && name == DEAD_LETTER_TOPIC && *op == AlterOp::Set
+    });
+    let mut topics = named.filter_map(|(.., value)| value.as_deref()).map(str::trim);
+
+    let is_denied = |topic: &&str| {
+        !topic.is_empty() && !access.allows(Operation::Write, ResourceType::Topic, topic)
+    };
+    let Some(topic) = topics.find(is_denied) else { return Ok(()) };
+
+    let what = denial(Operation::Write, ResourceType::Topic, topic);
+    context.step.audit().denied(&format!("{what}: {DEAD_LETTER_TOPIC}"), context.client);
+    let why = "Authorization failed: this needs an ACL that allows Write on the dead-letter topic.";
+    Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, why.into()))
 }
 
 /// Decides the alterations of one resource: all of them or none.

@@ -4,6 +4,7 @@
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Rig, batch};
+use crate::broker::StoreChange;
 use crate::broker::interface::{Caller, Client, Input, Note, Request};
 use crate::caller::FormerUser;
 use crate::config::security::AUTHORIZERS;
@@ -321,4 +322,64 @@ fn token_does_not_escape_the_acls_of_a_former_name() {
     deny(&mut rig, "present");
     assert_eq!(owner(&mut rig, renamed(false), ""), Err(ErrorCode::POLICY_VIOLATION));
     assert_eq!(owner(&mut rig, renamed(true), "former"), Ok("present".into()));
+}
+
+#[test]
+fn naming_a_dead_letter_topic_needs_write_on_it() {
+    let mut rig = Rig::new(&[SECURED[0], SECURED[1], ("allow.everyone.if.no.acl.found", "true")]);
+    let name = |rig: &mut Rig| {
+        let config = m::alter_configs::AlterableConfig {
+            name: "errors.deadletterqueue.topic.name".into(),
+            value: Some(" dlq.t".into()),
+        };
+        let resource = m::alter_configs::AlterConfigsResource {
+            resource_type: wire::resource_type::GROUP,
+            resource_name: "g".into(),
+            configs: vec![config],
+        };
+        let request = m::alter_configs::AlterConfigsRequest {
+            resources: vec![resource],
+            validate_only: false,
+        };
+        let Response::AlterConfigs(answer) = ask(rig, "ann", request) else { panic!() };
+        answer.responses[0].error_code
+    };
+
+    acl(&mut rig, Allow, Read, (Literal, "dlq.t"));
+    assert_eq!(name(&mut rig), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(audited(&rig, "Write on Topic 'dlq.t' denied"), 1);
+
+    acl(&mut rig, Allow, Write, (Literal, "dlq.t"));
+    assert_eq!(name(&mut rig), ErrorCode::NONE);
+}
+
+#[test]
+fn only_its_own_broker_may_drop_a_store() {
+    let mut trio = Trio::new();
+    let replace = |configs| {
+        let resource = m::alter_configs::AlterConfigsResource {
+            resource_type: wire::resource_type::BROKER,
+            resource_name: "2".into(),
+            configs,
+        };
+        m::alter_configs::AlterConfigsRequest { resources: vec![resource], validate_only: false }
+    };
+    let changes = |trio: &Trio| {
+        let request = replace(Vec::new()).into();
+        [0, 1].map(|at| trio.rigs[at].broker.store_change(trio.now, &Client::default(), &request))
+    };
+    assert_eq!(changes(&trio), [StoreChange::None, StoreChange::None]);
+
+    let store = m::alter_configs::AlterableConfig {
+        name: "listener.name.ssl.ssl.truststore.location".into(),
+        value: Some("/a".into()),
+    };
+    let to = trio.rigs[1].send(replace(vec![store]));
+    trio.run(1_000);
+    let Response::AlterConfigs(answer) = trio.rigs[1].answer(to) else { panic!() };
+    assert_eq!(answer.responses[0].error_message, None);
+
+    let [other, own] = changes(&trio);
+    assert!(matches!(other, StoreChange::Refused(_)), "{other:?}");
+    assert_eq!(own, StoreChange::Proposed(Default::default()));
 }
