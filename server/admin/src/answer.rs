@@ -40,6 +40,7 @@ answers! {
     UnregisterBroker: unregister_broker::UnregisterBrokerResponse,
     ElectLeaders: elect_leaders::ElectLeadersResponse,
     DescribeLogDirs: describe_log_dirs::DescribeLogDirsResponse,
+    AlterReplicaLogDirs: alter_replica_log_dirs::AlterReplicaLogDirsResponse,
     DescribeConfigs: describe_configs::DescribeConfigsResponse,
     DescribeTopicPartitions: describe_topic_partitions::DescribeTopicPartitionsResponse,
     FindCoordinator: find_coordinator::FindCoordinatorResponse,

@@ -2,6 +2,7 @@
 
 mod missing;
 mod quorum;
+mod reassignment;
 
 use quipu_base::topic_names::TRANSACTION_STATE;
 use quipu_client::ConnectionFailure;
@@ -11,6 +12,7 @@ use quipu_protocol::wire::{ApiKey, ErrorCode};
 
 pub use self::missing::Missing;
 pub use self::quorum::QuorumError;
+pub use self::reassignment::ReassignmentError;
 use crate::text::{counted, list};
 
 /// An error code in a broker's response.
@@ -352,6 +354,10 @@ pub enum AdminError {
         /// The id of the broker.
         broker: i32,
     },
+
+    /// A plan cannot be carried out, or a replica does not move between directories.
+    #[error(transparent)]
+    Reassignment(#[from] ReassignmentError),
 
     /// A broker that is to get replicas does not run.
     #[error("--to: broker {broker} is not running; brokers {} are", list(.running))]

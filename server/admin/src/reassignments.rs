@@ -1,6 +1,8 @@
 //! Plans, starts, lists and cancels the moves of replicas between brokers.
 
+pub mod assignments;
 mod cordons;
+pub mod log_dirs;
 pub mod outcome;
 pub mod placement;
 pub mod progress;

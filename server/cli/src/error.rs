@@ -220,6 +220,8 @@ pub enum CommandError {
          brokers run. The reassignment continues by itself; --cancel cancels it"
     )]
     ReassignmentStalled { summary: String, seconds: f64 },
+    #[error("the plan {path} cannot be used: {reason}")]
+    InvalidPlan { path: PathBuf, reason: String },
     #[error(
         "nothing has moved for {seconds} s: {why}. The controller keeps trying; run this again, with a \
          longer --timeout if need be"

@@ -12,5 +12,6 @@ mod monitoring;
 mod node;
 mod outages;
 mod quorum;
+mod reassignments;
 mod secrets;
 mod security;

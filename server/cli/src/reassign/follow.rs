@@ -29,9 +29,7 @@ pub(super) async fn follow(
     cluster: &Connection,
     ours: &BTreeSet<Partition>,
 ) -> Result<(), CommandError> {
-    let mut last = String::new();
-    let mut moved = Instant::now();
-    let mut reported_at = None::<Instant>;
+    let mut watch = Watch::start();
 
     loop {
         let mut ongoing = reassignments::list(cluster, &PartitionFilter::default()).await?;
@@ -42,24 +40,43 @@ pub(super) async fn follow(
         }
 
         measure(cluster, &cluster.metadata(None).await?, &mut ongoing).await;
-        let state = format!("{ongoing:?}");
-        let summary = progress::summary(&ongoing);
+        watch.pause(cluster, format!("{ongoing:?}"), progress::summary(&ongoing)).await?;
+    }
+}
 
-        if state != last {
-            (last, moved) = (state, Instant::now());
+/// Reports the progress of a wait, and ends one without any.
+pub(super) struct Watch {
+    last: String,
+    moved: Instant,
+    reported_at: Option<Instant>,
+}
+
+impl Watch {
+    pub(super) fn start() -> Watch {
+        Watch { last: String::new(), moved: Instant::now(), reported_at: None }
+    }
+
+    /// Sleeps until the next check. Fails if `state` has been the same for the whole timeout.
+    pub(super) async fn pause(
+        &mut self,
+        cluster: &Connection,
+        state: String,
+        summary: String,
+    ) -> Result<(), CommandError> {
+        if state != self.last {
+            self.last = state;
+            self.moved = Instant::now();
+        }
+        if self.moved.elapsed() > cluster.timeout {
+            let seconds = cluster.timeout.as_secs_f64();
+            return Err(CommandError::ReassignmentStalled { summary, seconds });
         }
 
-        if moved.elapsed() > cluster.timeout {
-            return Err(CommandError::ReassignmentStalled {
-                summary,
-                seconds: cluster.timeout.as_secs_f64(),
-            });
-        }
-
-        if reported_at.is_none_or(|at| at.elapsed() > REPORT_INTERVAL) {
+        if self.reported_at.is_none_or(|at| at.elapsed() > REPORT_INTERVAL) {
             eprintln!("{summary}");
-            reported_at = Some(Instant::now());
+            self.reported_at = Some(Instant::now());
         }
         tokio::time::sleep(PAUSE).await;
+        Ok(())
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn summary(ongoing: &BTreeMap<Partition, Reassignment>) -> String {
 }
 
 /// Formats a share, such as `37 % of 12 MiB`.
-fn share(copied: Option<(i64, i64)>) -> String {
+pub(super) fn share(copied: Option<(i64, i64)>) -> String {
     match copied {
         Some((copied, whole)) if whole > 0 => {
             let percent = i128::from(copied) * 100 / i128::from(whole);
