@@ -6,8 +6,8 @@ import re
 import time
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
-from quipu_test import QuipuError
+from confluent_kafka import KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
+from quipu_test import QuipuError, QuipuWarning
 from tools import BINARY, PATIENCE_S, attempt, leaders, member, send, sh, until
 
 pytestmark = pytest.mark.quipu(topics={"t": 1, "u": 4})
@@ -131,6 +131,84 @@ def test_error_strikes_only_its_client_and_stores_nothing(quipu):
     assert send(quipu.bootstrap, [1], retries=0, client_id="b") == [None]
     assert send(quipu.bootstrap, [2, 3, 4], retries=0, client_id="a") == ["NOT_ENOUGH_REPLICAS"] * 2 + [None]
     assert count(quipu) == 2
+
+
+@pytest.mark.parametrize("sent_before", [0, 50])
+@pytest.mark.parametrize(
+    "code",
+    [
+        "NOT_ENOUGH_REPLICAS",
+        "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+        "NOT_LEADER_OR_FOLLOWER",
+        "REQUEST_TIMED_OUT",
+        "KAFKA_STORAGE_ERROR",
+        "UNKNOWN_TOPIC_OR_PARTITION",
+    ],
+)
+def test_retriable_error_costs_an_idempotent_producer_nothing(quipu, code, sent_before):
+    configs = {"enable.idempotence": True, "batch.num.messages": 5, "linger.ms": 0, "retry.backoff.ms": 10}
+    producer = Producer({"bootstrap.servers": quipu.bootstrap} | configs)
+    errors = []
+
+    def write(numbers):
+        for number in numbers:
+            producer.produce("t", key=str(number), on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(PATIENCE_S) == 0
+
+    write(range(sent_before))
+    quipu.delay("clients", "brokers", 5)
+    quipu.error(code, api="Produce")
+    write(range(sent_before, 100))
+
+    quipu.audit("t")
+    assert (errors, count(quipu), quipu.waiting()) == ([None] * 100, 100, [])
+
+
+@pytest.mark.parametrize(
+    ("fault", "arguments"),
+    [
+        ("error", {"code": "NOT_LEADER_OR_FOLLOWER", "topic": "t", "client": "worker"}),
+        ("error", {"code": "NOT_LEADER_OR_FOLLOWER", "api": "fetch"}),
+        ("error", {"code": "REQUEST_TIMED_OUT", "api": "commit", "topic": "t"}),
+        ("lose_answer", {"api": "commit"}),
+        ("expire_member", {"group": "g"}),
+        ("rebalance", {"group": "g"}),
+    ],
+)
+def test_share_consumer_meets_a_fault_and_gets_all_records(quipu, fault, arguments):
+    seen = set()
+
+    def send_and_see(key):
+        send(quipu.bootstrap, [key])
+        seen.update(message.key() for message in worker.poll(0.05))
+        return str(key).encode() in seen
+
+    with ShareConsumer({"bootstrap.servers": quipu.bootstrap, "group.id": "g", "client.id": "worker"}) as worker:
+        worker.subscribe(["t"])
+        until(lambda: send_and_see(0))
+
+        getattr(quipu, fault)(**arguments)
+        send(quipu.bootstrap, [1])
+        until(lambda: send_and_see(2) and b"1" in seen and not quipu.waiting())
+
+
+def test_fault_that_never_strikes_is_a_warning(quipu):
+    quipu.error("NOT_ENOUGH_REPLICAS", client="nobody")
+    quipu.heal()
+    quipu.lose_answer(count=5)
+    quipu.lose_answer("commit")
+    send(quipu.bootstrap, [1], retries=0, message_timeout_ms=2000)
+
+    with pytest.warns(QuipuWarning) as caught:
+        quipu.stop()
+    assert ["nobody" in str(it.message) for it in caught] == [True, False]
+    assert "OffsetCommit" in str(caught[1].message)
+
+
+def test_audit_that_cannot_judge_all_is_a_warning(quipu):
+    send(quipu.bootstrap, ["a", "b"])
+    with pytest.warns(QuipuWarning, match="not judged"):
+        quipu.audit("t", allow=["unjudged"])
 
 
 def test_error_of_a_fetch_hides_no_record(quipu):

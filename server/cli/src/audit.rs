@@ -20,6 +20,7 @@ use self::ids::IdSource;
 use crate::error::CommandError;
 use crate::names::TopicName;
 use crate::remote::{Format, Remote, complain_once, put};
+use crate::warning::tell;
 
 /// The exit code of an audit that has found something, as of `quipu cluster health`.
 const FOUND: u8 = 3;
@@ -78,7 +79,12 @@ impl AuditArgs {
         let has_failed = findings.found.keys().any(|kind| !self.allow.contains(kind));
         match self.remote.format {
             Format::Json => put(report::json(&self.topic, &findings, has_failed)),
-            Format::Text => put(report::text(&self.topic, self.against.as_deref(), &findings)),
+            Format::Text => {
+                put(report::text(&self.topic, self.against.as_deref(), &findings, has_failed))
+            }
+        }
+        if !has_failed && findings.found.contains_key(&Kind::Unjudged) {
+            tell("note: the audit passes, but not all of it could be judged");
         }
         Ok(if has_failed { ExitCode::from(FOUND) } else { ExitCode::SUCCESS })
     }

@@ -23,11 +23,13 @@ const REPLICAS: u16 = 3;
 const HTTP_LISTEN: &str = "quipu.http.listen";
 
 /// The defaults of a cluster for tests: groups do not wait, and only faults move a partition.
-const FOR_TESTS: [&str; 8] = [
+const FOR_TESTS: [&str; 10] = [
     "group.initial.rebalance.delay.ms=0",
     "group.streams.initial.rebalance.delay.ms=0",
     "group.consumer.min.heartbeat.interval.ms=100",
     "group.consumer.heartbeat.interval.ms=500",
+    "group.share.min.heartbeat.interval.ms=100",
+    "group.share.heartbeat.interval.ms=500",
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
     "share.coordinator.state.topic.num.partitions=3",

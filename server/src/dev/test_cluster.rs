@@ -88,6 +88,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
 
     let outcome = supervisor.live(signals, purpose).await;
     injector.disks.release();
+    injector.warn_of_missed();
     drop(temporary);
     journal.close();
     outcome

@@ -42,7 +42,7 @@ export interface AuditOptions {
   header?: string;
   field?: string;
   against?: string;
-  allow?: ("duplicates" | "gaps" | "lost" | "unexpected" | "reordered" | "without-id" | "unread")[];
+  allow?: ("duplicates" | "gaps" | "lost" | "unexpected" | "reordered" | "without-id" | "unread" | "unjudged")[];
 }
 
 /** Running brokers. They end with `stop`, or with this process. */
@@ -59,9 +59,9 @@ export interface Cluster {
   waiting(): Promise<string[]>;
   /** The end of the brokers' log, and the faults. */
   report(): Promise<string>;
-  /** Rejects if `quipu audit` finds something. */
+  /** Rejects if `quipu audit` finds something. The notes of one that passes are a warning. */
   audit(topic: string, options?: AuditOptions): Promise<void>;
-  /** Ends the brokers, and removes their data. */
+  /** Ends the brokers, and removes their data. Warns of each fault that has never struck. */
   stop(): Promise<void>;
 }
 

@@ -60,6 +60,9 @@ async function startCluster({ brokers = 3, topics = {}, configs = {}, ...unknown
     audit: (topic, options = {}) => audit(ready, topic, options),
     async stop() {
       handles.forEach((handle) => handle.ref());
+      const missed = await call(ready, "GET").then((answer) => answer.never_struck ?? [], () => []);
+      missed.forEach((fault) => process.emitWarning(`a fault has never struck: ${fault}`, "QuipuWarning"));
+
       child.kill();
       await closed;
     },
@@ -88,7 +91,7 @@ async function withCluster(options, test) {
  * @param {Ready} ready
  * @param {string} method
  * @param {string} [body]
- * @returns {Promise<{done: string, history: string[], waiting: string[], report: string}>}
+ * @returns {Promise<{done: string, history: string[], waiting: string[], never_struck?: string[], report: string}>}
  */
 async function call(ready, method, body) {
   const headers = { authorization: `Bearer ${ready.faults_token}` };
@@ -118,7 +121,15 @@ function audit(ready, topic, { header, field, against, allow = [] }) {
   ];
 
   return new Promise((resolve, reject) => {
-    execFile(binary(), words, (error, found, why) => (error ? reject(new Error(found || why || error.message)) : resolve()));
+    execFile(binary(), words, (error, found, notes) => {
+      if (error) {
+        return reject(new Error(found + notes || error.message));
+      }
+      if (notes) {
+        process.emitWarning(found + notes, "QuipuWarning");
+      }
+      resolve();
+    });
   });
 }
 

@@ -19,7 +19,12 @@ const KINDS: [(Kind, &str); 8] = [
     (Kind::Unjudged, "unjudged"),
 ];
 
-pub(super) fn text(topic: &str, input: Option<&str>, findings: &Findings) -> String {
+pub(super) fn text(
+    topic: &str,
+    input: Option<&str>,
+    findings: &Findings,
+    has_failed: bool,
+) -> String {
     let against = input.map(|input| format!(", against {input}")).unwrap_or_default();
     let mut out = format!(
         "{topic}: {} with {}{against}",
@@ -40,7 +45,7 @@ pub(super) fn text(topic: &str, input: Option<&str>, findings: &Findings) -> Str
     if !findings.judged.contains(&Kind::Reordered) {
         out += "\nGaps and reordering were not judged: not all ids end in a number. --against compares with an input.";
     }
-    if findings.found.contains_key(&Kind::Unjudged) {
+    if has_failed && findings.found.contains_key(&Kind::Unjudged) {
         out += "\nWhat cannot be judged does not pass: give each record an id of its own, or add --allow unjudged.";
     }
     out

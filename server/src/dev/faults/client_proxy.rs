@@ -6,6 +6,7 @@
 //! client ◄─ link ◄─ rules ◄────────────────┴─ frames ◄─ broker
 //! ```
 
+use std::cell::RefCell;
 use std::io;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::Instant;
 
+use super::connection_state::ConnectionState;
 use super::fault::End;
 use super::request_rules::Verdict;
 use super::traffic::Traffic;
@@ -55,7 +57,7 @@ pub(super) async fn serve(
     let (request_sender, requests) = channel(FRAMES);
     let (answer_sender, answers) = channel(FRAMES);
     let (expect, expected) = channel(FRAMES);
-    let proxy = ClientProxy { broker, traffic };
+    let proxy = ClientProxy { broker, traffic, state: RefCell::default() };
 
     let readers =
         try_join(read_frames(from_client, request_sender), read_frames(from_broker, answer_sender));
@@ -90,6 +92,7 @@ async fn read_frames(from: impl AsyncRead + Unpin, frames: Sender<Frame>) -> io:
 struct ClientProxy<'a> {
     broker: u16,
     traffic: &'a Traffic,
+    state: RefCell<ConnectionState>,
 }
 
 impl ClientProxy<'_> {
@@ -110,7 +113,9 @@ impl ClientProxy<'_> {
 
             self.cross(&header, arrived).await;
             let has_answer = !matches!(&request, Request::Produce(produce) if produce.acks == 0);
-            match self.traffic.rules.judge_request(&header, &request) {
+            let verdict =
+                self.traffic.rules.judge_request(&header, &request, &mut self.state.borrow_mut());
+            match verdict {
                 Verdict::Pass => {
                     if has_answer {
                         let _ = expect.send(Expected::Answer(header, request)).await;
@@ -148,7 +153,13 @@ impl ClientProxy<'_> {
                 Expected::Answer(header, request) => {
                     let (arrived, frame) = next_answer(&mut answers).await?;
                     let body = frame.slice(PREFIX_BYTES..);
-                    match self.traffic.rules.judge_answer(&header, &request, &body) {
+                    let verdict = self.traffic.rules.judge_answer(
+                        &header,
+                        &request,
+                        &body,
+                        &self.state.borrow(),
+                    );
+                    match verdict {
                         Verdict::Pass => (Some(header), (arrived, frame)),
                         Verdict::Answer(other) => (Some(header), (arrived, other)),
                         Verdict::Close => return Ok(()),

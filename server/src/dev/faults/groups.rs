@@ -1,4 +1,4 @@
-//! Makes consumer groups rebalance, and removes their members.
+//! Makes consumer groups and share groups rebalance, and removes their members.
 
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ use quipu_core::wire::messages::consumer_protocol::ConsumerProtocolSubscription;
 use quipu_core::wire::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use quipu_core::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use quipu_core::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use quipu_core::wire::messages::share_group_describe::{self, ShareGroupDescribeRequest};
+use quipu_core::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use quipu_core::wire::messages::sync_group::SyncGroupRequest;
 use quipu_core::wire::{ErrorCode, Request, Response};
 use tokio::task::spawn_local;
@@ -34,6 +36,7 @@ const HEARTBEAT_PAUSE: Duration = Duration::from_millis(50);
 enum Group {
     Classic(DescribedGroup),
     Consumer(Vec<Member>),
+    Share(Vec<share_group_describe::Member>),
 }
 
 /// Lets a member join, and returns once the rebalance has begun. The member leaves when it has its
@@ -48,6 +51,10 @@ pub(super) async fn rebalance(
         Group::Classic(group) => spawn_local(visit_classic_group(visitor, group)),
         Group::Consumer(members) => {
             spawn_local(visit_consumer_group(visitor, id.to_owned(), members))
+        }
+        Group::Share(mut members) => {
+            let topics = members.swap_remove(0).subscribed_topic_names;
+            spawn_local(visit_share_group(visitor, id.to_owned(), topics))
         }
     };
 
@@ -66,7 +73,8 @@ pub(super) async fn expire_members(
     id: &str,
     client: Option<&str>,
 ) -> Result<usize, FaultError> {
-    let all = describe(cluster, id).await?.members();
+    let group = describe(cluster, id).await?;
+    let all = group.members();
     let chosen = all.iter().filter(|(_, of)| client.is_none_or(|client| of == client));
     let chosen: Vec<String> = chosen.map(|(member, _)| member.clone()).collect();
 
@@ -78,6 +86,12 @@ pub(super) async fn expire_members(
     }
 
     let count = chosen.len();
+    if let Group::Share(_) = group {
+        for member in &chosen {
+            share_heartbeat(cluster, id, member, None).await?;
+        }
+        return Ok(count);
+    }
     leave(cluster, id, chosen).await.map(|()| count)
 }
 
@@ -93,6 +107,9 @@ impl Group {
             Group::Consumer(members) => {
                 members.iter().map(|it| (it.member_id.clone(), it.client_id.clone())).collect()
             }
+            Group::Share(members) => {
+                members.iter().map(|it| (it.member_id.clone(), it.client_id.clone())).collect()
+            }
         }
     }
 }
@@ -104,6 +121,13 @@ async fn describe(cluster: &Connection, id: &str) -> Result<Group, FaultError> {
         && let Some(group) = answer.groups.pop().filter(|group| !group.members.is_empty())
     {
         return Ok(Group::Consumer(group.members));
+    }
+
+    let request = ShareGroupDescribeRequest { group_ids: vec![id.into()], ..Default::default() };
+    if let Response::ShareGroupDescribe(mut answer) = call(cluster, id, request).await?
+        && let Some(group) = answer.groups.pop().filter(|group| !group.members.is_empty())
+    {
+        return Ok(Group::Share(group.members));
     }
 
     let request = DescribeGroupsRequest { groups: vec![id.into()], ..Default::default() };
@@ -179,8 +203,7 @@ async fn visit_consumer_group(
     id: String,
     members: Vec<Member>,
 ) -> Result<(), FaultError> {
-    let member_id =
-        format!("{CLIENT_ID}-{:x}", u128::from_le_bytes(entropy().map_err(|_| unexpected(&id))?));
+    let member_id = new_member_id(&id)?;
     let mut heartbeat = ConsumerGroupHeartbeatRequest {
         group_id: id.clone(),
         member_id: member_id.clone(),
@@ -209,6 +232,45 @@ async fn visit_consumer_group(
         heartbeat.member_epoch = answer.member_epoch;
         sleep(HEARTBEAT_PAUSE).await;
     }
+}
+
+/// Stays for two heartbeats of the others, so that they learn of the new assignment.
+async fn visit_share_group(
+    cluster: Connection,
+    id: String,
+    topics: Vec<String>,
+) -> Result<(), FaultError> {
+    let member = new_member_id(&id)?;
+
+    sleep(2 * share_heartbeat(&cluster, &id, &member, Some(topics)).await?).await;
+    share_heartbeat(&cluster, &id, &member, None).await.map(drop)
+}
+
+/// Joins with topics, or else leaves. Returns the group's heartbeat interval.
+async fn share_heartbeat(
+    cluster: &Connection,
+    id: &str,
+    member: &str,
+    topics: Option<Vec<String>>,
+) -> Result<Duration, FaultError> {
+    let request = ShareGroupHeartbeatRequest {
+        group_id: id.into(),
+        member_id: member.into(),
+        member_epoch: if topics.is_some() { 0 } else { -1 },
+        rack_id: None,
+        subscribed_topic_names: topics,
+    };
+    let Response::ShareGroupHeartbeat(answer) = call(cluster, id, request).await? else {
+        return Err(unexpected(id));
+    };
+
+    BrokerError::check(answer.error_code, answer.error_message.as_deref())?;
+    Ok(Duration::from_millis(answer.heartbeat_interval_ms.unsigned_abs().into()))
+}
+
+fn new_member_id(group: &str) -> Result<String, FaultError> {
+    let random = entropy().map_err(|_| unexpected(group))?;
+    Ok(format!("{CLIENT_ID}-{:x}", u128::from_le_bytes(random)))
 }
 
 async fn leave(cluster: &Connection, id: &str, members: Vec<String>) -> Result<(), FaultError> {

@@ -142,6 +142,7 @@ impl Routes {
         let Injector { journal, traffic, .. } = &*self.injector;
         let history = journal.faults();
         let waiting = traffic.rules.waiting();
+        let never_struck = traffic.rules.never_struck();
 
         let section = |title: &str, lines: &[String]| match lines {
             [] => format!("{title}: none\n"),
@@ -149,7 +150,8 @@ impl Routes {
         };
         let text = section("The last lines of the brokers' log", &journal.lines())
             + &section("Faults", &history)
-            + &section("Faults that wait for requests", &waiting);
-        json!({"history": history, "waiting": waiting, "report": text})
+            + &section("Faults that wait for requests", &waiting)
+            + &section("Faults that have never struck", &never_struck);
+        json!({"history": history, "waiting": waiting, "never_struck": never_struck, "report": text})
     }
 }

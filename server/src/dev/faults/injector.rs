@@ -74,6 +74,13 @@ impl Injector {
         Ok(done)
     }
 
+    /// Warns of the faults that no request has met.
+    pub(in crate::dev) fn warn_of_missed(&self) {
+        for rule in self.traffic.rules.never_struck() {
+            self.journal.log(&format!("warning: a fault has never struck: {rule}"));
+        }
+    }
+
     async fn cause_single(&self, fault: Fault) -> Result<String, FaultError> {
         let was = |broker: u16, what: &str| format!("broker {broker} was {what}");
 
@@ -197,7 +204,8 @@ impl Injector {
         }
 
         let apis = api.map(|api| apis_named(api, topic.is_some())).transpose()?.unwrap_or_default();
-        let mut rule = Rule { error, apis, topic: None, client, left: count.unwrap_or(1) };
+        let left = count.unwrap_or(1);
+        let mut rule = Rule { error, apis, topic: None, client, left, is_awaited: true };
         if let Some(name) = topic {
             let id = topics::find(&self.survivors().await?.connect(), &name).await?.topic_id;
             rule.topic = Some((name, id));
@@ -320,7 +328,12 @@ impl Injector {
 
         for number in 0.. {
             let step = mix::step(seed, number, &self.targets().await);
-            note("a fault", self.cause_single(step.fault).await);
+            let is_rule = matches!(step.fault, Fault::LoseAnswer { .. } | Fault::Error { .. });
+            let caused = self.cause_single(step.fault).await;
+            if is_rule && caused.is_ok() {
+                self.traffic.rules.await_no_longer();
+            }
+            note("a fault", caused);
 
             let goes_on = goes_on_after(step.lasts).await;
             note("healing", self.heal().await);

@@ -4,6 +4,7 @@
 
 mod client_proxy;
 pub(super) mod command;
+mod connection_state;
 mod disks;
 pub(super) mod error;
 mod fault;

@@ -12,6 +12,7 @@ use quipu_core::wire::messages::fetch::PartitionData;
 use quipu_core::wire::{ApiKey, ErrorCode, Out, Request, RequestHeader, Response};
 use quipu_core::wire::{decode_response, encode_response};
 
+use super::connection_state::{ConnectionState, acknowledges};
 use super::error::FaultError;
 use crate::dev::journal::Journal;
 
@@ -25,9 +26,11 @@ const BACKGROUND: [ApiKey; 4] = [
     ApiKey::PushTelemetry,
 ];
 /// The APIs for which a rule may name a topic.
-const ABOUT_TOPICS: [ApiKey; 13] = [
+const ABOUT_TOPICS: [ApiKey; 15] = [
     ApiKey::Produce,
     ApiKey::Fetch,
+    ApiKey::ShareFetch,
+    ApiKey::ShareAcknowledge,
     ApiKey::Metadata,
     ApiKey::ListOffsets,
     ApiKey::OffsetCommit,
@@ -56,6 +59,8 @@ pub(super) struct Rule {
     pub(super) topic: Option<(String, TopicId)>,
     pub(super) client: Option<String>,
     pub(super) left: u32,
+    /// Whether a test relies on it, and it has not struck yet. No test relies on those of a mix.
+    pub(super) is_awaited: bool,
 }
 
 /// What a proxy does with a frame.
@@ -69,12 +74,14 @@ pub(super) enum Verdict {
 /// The rules, the oldest first.
 pub(super) struct RequestRules {
     rules: RefCell<Vec<Rule>>,
+    /// The awaited rules that were ended.
+    missed: RefCell<Vec<String>>,
     journal: Rc<Journal>,
 }
 
 impl RequestRules {
     pub(super) fn new(journal: Rc<Journal>) -> RequestRules {
-        RequestRules { rules: RefCell::default(), journal }
+        RequestRules { rules: RefCell::default(), missed: RefCell::default(), journal }
     }
 
     pub(super) fn add(&self, rule: Rule) -> Result<(), FaultError> {
@@ -90,7 +97,21 @@ impl RequestRules {
     }
 
     pub(super) fn clear(&self) {
+        self.missed.replace(self.never_struck());
         self.rules.borrow_mut().clear();
+    }
+
+    /// Describes the rules that have not struck at all, also those that were ended.
+    pub(super) fn never_struck(&self) -> Vec<String> {
+        let mut all = self.missed.borrow().clone();
+        all.extend(self.rules.borrow().iter().filter(|rule| rule.is_awaited).map(Rule::to_string));
+        all.truncate(MAX_RULES);
+        all
+    }
+
+    /// Notes that no test relies on the newest rule.
+    pub(super) fn await_no_longer(&self) {
+        self.rules.borrow_mut().last_mut().into_iter().for_each(|rule| rule.is_awaited = false);
     }
 
     /// Describes the rules that have not struck as often as they may.
@@ -99,12 +120,30 @@ impl RequestRules {
     }
 
     /// Decides on a request before the broker sees it.
-    pub(super) fn judge_request(&self, header: &RequestHeader, request: &Request) -> Verdict {
-        self.strike(header, |rule| {
-            let code = rule.error.filter(|code| !is_put_into_answer(header.api_key, *code))?;
-            let refused =
-                || refusal(request, code, "A fault of `quipu dev` has caused this error.");
-            rule.is_about(request).then(|| answer(header, &refused()))
+    pub(super) fn judge_request(
+        &self,
+        header: &RequestHeader,
+        request: &Request,
+        state: &mut ConnectionState,
+    ) -> Verdict {
+        let behind_refused = state.received(request);
+        let mut refuse = |code, rule: Option<&Rule>| {
+            if rule.is_some_and(|rule| !rule.is_about(request, state)) {
+                return None;
+            }
+
+            state.refuse(request, code);
+            let whole = || refusal(request, code, "A fault of `quipu dev` has caused this error.");
+            Some(answer(header, &state.share_refusal(request, code).unwrap_or_else(whole)))
+        };
+
+        behind_refused.and_then(|code| refuse(code, None)).unwrap_or_else(|| {
+            self.strike(header, request, |rule| {
+                refuse(
+                    rule.error.filter(|code| !is_put_into_answer(header.api_key, *code))?,
+                    Some(rule),
+                )
+            })
         })
     }
 
@@ -114,11 +153,12 @@ impl RequestRules {
         header: &RequestHeader,
         request: &Request,
         frame: &Bytes,
+        state: &ConnectionState,
     ) -> Verdict {
         let decoded = || Some(decode_response(header.api_key, header.version, frame).ok()?.1);
 
-        self.strike(header, |rule| match rule.error {
-            None => (rule.is_about(request) && has_succeeded(request, &decoded()?))
+        self.strike(header, request, |rule| match rule.error {
+            None => (rule.is_about(request, state) && has_succeeded(request, &decoded()?))
                 .then_some(Verdict::Close),
             Some(code) if is_put_into_answer(header.api_key, code) => {
                 let mut response = decoded()?;
@@ -129,9 +169,14 @@ impl RequestRules {
     }
 
     /// Applies the oldest rule for this API and client that gives a verdict.
-    fn strike(&self, header: &RequestHeader, judge: impl Fn(&Rule) -> Option<Verdict>) -> Verdict {
+    fn strike(
+        &self,
+        header: &RequestHeader,
+        request: &Request,
+        mut judge: impl FnMut(&Rule) -> Option<Verdict>,
+    ) -> Verdict {
         let mut rules = self.rules.borrow_mut();
-        let mut matching = rules.iter_mut().filter(|rule| rule.matches(header));
+        let mut matching = rules.iter_mut().filter(|rule| rule.matches(header, request));
         let Some((verdict, rule)) = matching.find_map(|rule| Some((judge(rule)?, rule))) else {
             return Verdict::Pass;
         };
@@ -144,22 +189,31 @@ impl RequestRules {
             .fault(&format!("struck: {} of client {client:?} {fate}", header.api_key.name()));
 
         rule.left -= 1;
+        rule.is_awaited = false;
         rules.retain(|rule| rule.left > 0);
         verdict
     }
 }
 
 impl Rule {
-    fn matches(&self, header: &RequestHeader) -> bool {
+    fn matches(&self, header: &RequestHeader, request: &Request) -> bool {
+        // Share consumers fetch and commit with other APIs, and may do both in one request.
+        let is_meant = |api: &ApiKey| match api {
+            ApiKey::Fetch => matches!(header.api_key, ApiKey::Fetch | ApiKey::ShareFetch),
+            ApiKey::ShareAcknowledge => acknowledges(request),
+            api => *api == header.api_key,
+        };
         let is_of_api = match self.apis[..] {
             [] => !BACKGROUND.contains(&header.api_key),
-            _ => self.apis.contains(&header.api_key),
+            _ => self.apis.iter().any(is_meant),
         };
         is_of_api && (self.client.is_none() || self.client == header.client_id)
     }
 
-    fn is_about(&self, request: &Request) -> bool {
-        self.topic.as_ref().is_none_or(|(name, id)| names_topic(request, name, *id))
+    fn is_about(&self, request: &Request, state: &ConnectionState) -> bool {
+        self.topic
+            .as_ref()
+            .is_none_or(|(name, id)| names_topic(request, name, *id) || state.shares(request, *id))
     }
 
     /// Gives the rule's topics in an answer an error. Returns false if it has none of them.
@@ -227,7 +281,7 @@ pub(super) fn apis_named(name: &str, is_about_a_topic: bool) -> Result<Vec<ApiKe
     if bare.eq_ignore_ascii_case("commit") {
         let of_transactions =
             if is_about_a_topic { ApiKey::TxnOffsetCommit } else { ApiKey::EndTxn };
-        return Ok(vec![ApiKey::OffsetCommit, of_transactions]);
+        return Ok(vec![ApiKey::OffsetCommit, of_transactions, ApiKey::ShareAcknowledge]);
     }
 
     match ApiKey::ALL.iter().find(|api| api.name().eq_ignore_ascii_case(&bare)) {
@@ -276,6 +330,10 @@ fn has_succeeded(request: &Request, response: &Response) -> bool {
             r.topics.iter().flat_map(|it| &it.partitions).any(|it| it.error_code.is_none())
         }
         (Request::EndTxn(asked), Response::EndTxn(r)) => asked.committed && r.error_code.is_none(),
+        (_, Response::ShareFetch(r)) => r.error_code.is_none(),
+        (_, Response::ShareAcknowledge(r)) => {
+            r.responses.iter().flat_map(|it| &it.partitions).any(|it| it.error_code.is_none())
+        }
         _ => true,
     }
 }

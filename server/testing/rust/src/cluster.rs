@@ -1,6 +1,6 @@
 //! Starts and stops a cluster, and runs the commands that act on it.
 
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -9,6 +9,8 @@ use serde_json::Value;
 use crate::fault::Fault;
 
 const BINARY: &str = env!("BUILT_QUIPU");
+/// The title of the report's last section, if that has any lines.
+const NEVER_STRUCK: &str = "\nFaults that have never struck:\n";
 
 /// Running brokers. They end when this is dropped, or with the process.
 #[derive(Debug)]
@@ -91,6 +93,10 @@ impl Cluster {
         command.env("QUIPU_FAULTS_TOKEN", self.field("faults_token"));
 
         let output = command.output()?;
+        if output.status.success() {
+            warn(&String::from_utf8_lossy(&output.stderr));
+        }
+
         let text =
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim_end().to_owned();
         if output.status.success() { Ok(text) } else { Err(io::Error::other(text)) }
@@ -103,11 +109,21 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        let report = self.report().unwrap_or_else(|why| why.to_string());
         if std::thread::panicking() {
-            eprintln!("{}", self.report().unwrap_or_else(|why| why.to_string()));
+            eprintln!("{report}");
+        } else if let Some((_, faults)) = report.rsplit_once(NEVER_STRUCK) {
+            for fault in faults.lines() {
+                warn(&format!("warning: a fault has never struck: {}\n", fault.trim()));
+            }
         }
 
         let _ = kill_process(Pid::from_child(&self.process), Signal::TERM);
         let _ = self.process.wait();
     }
+}
+
+/// The test harness would hide what `eprintln!` prints for a test that passes.
+fn warn(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
 }

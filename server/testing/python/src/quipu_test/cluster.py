@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import importlib.metadata
 import json
 import os
 import subprocess
 import sys
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -22,6 +24,10 @@ AUDIT_FOUND = 3
 
 class QuipuError(Exception):
     """A cluster does not start, or refuses a fault."""
+
+
+class QuipuWarning(UserWarning):
+    """A test has passed, but may not have shown what it is meant to."""
 
 
 def binary() -> str:
@@ -68,10 +74,18 @@ class Cluster:
         self.stop()
 
     def stop(self) -> None:
-        """Ends the brokers, and removes their data."""
-        if self._process.returncode is None:
-            self._process.terminate()
-            self._process.communicate(timeout=STOP_TIMEOUT_S)
+        """Ends the brokers, and removes their data. Warns of each fault that has never struck."""
+        if self._process.returncode is not None:
+            return
+
+        missed: list[str] = []
+        with contextlib.suppress(QuipuError):
+            missed = self._call("GET").get("never_struck", [])
+        self._process.terminate()
+        self._process.communicate(timeout=STOP_TIMEOUT_S)
+
+        for fault in missed:
+            warnings.warn(f"a fault has never struck: {fault}", QuipuWarning, stacklevel=2)
 
     def kill(self, broker: int) -> str:
         """Ends a broker with kill -9."""
@@ -167,7 +181,10 @@ class Cluster:
         against: str | None = None,
         allow: Sequence[str] = (),
     ) -> None:
-        """Fails the test if `quipu audit` finds something. Without a header or a JSON field, the ids are the keys."""
+        """Fails the test if `quipu audit` finds something. Without a header or a JSON field, the ids are the keys.
+
+        The notes of an audit that passes are a warning.
+        """
         __tracebackhide__ = True
         flags = {"id-header": header, "id-field": field, "against": against, "allow": ",".join(allow)}
         command = [binary(), "audit", f"--topic={topic}", f"--bootstrap={self.bootstrap}"]
@@ -176,9 +193,11 @@ class Cluster:
 
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode == AUDIT_FOUND:
-            raise AssertionError(done.stdout)
+            raise AssertionError(done.stdout + done.stderr)
         if done.returncode != 0:
             raise QuipuError(done.stderr)
+        if done.stderr:
+            warnings.warn(done.stdout + done.stderr, QuipuWarning, stacklevel=2)
 
     def _fault(self, name: str, **fields: object) -> str:
         return str(self._call("POST", json.dumps({"fault": name, **fields}))["done"])
