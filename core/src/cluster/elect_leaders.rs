@@ -21,7 +21,10 @@ pub fn elect(
     election: Election,
 ) -> Result<MetadataRecord, ApiError> {
     let Some(place) = view.find(topic, partition) else {
-        let why = format!("There is no partition {partition} of topic '{}'.", quoted(topic));
+        let why = match view.image.topic(topic) {
+            Some(_) => format!("No such partition as {}-{partition}", quoted(topic)),
+            None => format!("No such topic as {}", quoted(topic)),
+        };
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
 
@@ -42,7 +45,7 @@ pub fn elect(
     record.ok_or_else(|| match election {
         Election::Preferred => (
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-            "The preferred leader is not available, or not in sync.".into(),
+            "The preferred leader was not available. It is down, or not in sync.".into(),
         ),
         Election::Online | Election::Unclean | Election::Chosen(_) => (
             ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,

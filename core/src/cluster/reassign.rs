@@ -136,8 +136,9 @@ fn set_out(
     let originals = state.original_replicas();
     if !factor_may_change && wanted.len() != originals.len() {
         let why = format!(
-            "The replication factor is {}, and the request does not allow to change it.",
-            originals.len()
+            "The replication factor is changed from {} to {}",
+            originals.len(),
+            wanted.len()
         );
         return Err((ErrorCode::INVALID_REPLICATION_FACTOR, why));
     }

@@ -34,6 +34,10 @@ pub(super) fn create(
     topic: NewTopic,
     id: TopicId,
 ) -> Result<MetadataRecord, ApiError> {
+    if topic.name == topic_names::CLUSTER_METADATA {
+        let why = format!("Creation of internal topic {} is prohibited.", topic.name);
+        return Err((ErrorCode::INVALID_REQUEST, why));
+    }
     if let Some(why) = topic_names::refuse(&topic.name) {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }

@@ -35,7 +35,8 @@ pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
 /// description of a topology.
 pub(super) fn heartbeat_refused(key: ApiKey, code: ErrorCode, why: &str) -> Response {
     let mut response = Response::empty(key);
-    let error = (code, Some(why.to_owned()));
+    // Clients have their own text for each code.
+    let error = (code, (why != code.message()).then(|| why.to_owned()));
     match &mut response {
         Response::ConsumerGroupHeartbeat(r) => (r.error_code, r.error_message) = error,
         Response::ShareGroupHeartbeat(r) => (r.error_code, r.error_message) = error,

@@ -12,6 +12,7 @@ use super::offsets;
 use super::records::Id;
 use super::state::Group;
 use super::timers::Alarm;
+use crate::config::group_protocols::ConsumerConfig;
 use crate::config::group_protocols::GroupOverrides;
 use crate::coordinator::{Answer, Coordinator, Decision, ShardLogs, Shards, TopicView};
 use crate::ids::ConnId;
@@ -87,6 +88,11 @@ impl Groups {
     /// Sets how long offsets outlive their group's last member.
     pub fn retain_offsets(&mut self, ms: i64) {
         self.config.offsets_retention_ms = ms;
+    }
+
+    /// Sets the defaults of groups, some of which can be altered while the broker runs.
+    pub fn set_defaults(&mut self, config: &ConsumerConfig) {
+        self.config.consumer.defs = Arc::clone(&config.defs);
     }
 
     /// Sets the configs of single groups.

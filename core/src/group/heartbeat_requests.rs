@@ -14,6 +14,7 @@ use crate::caller::ReplyTo;
 use crate::config::group_protocols::Protocol;
 use crate::coordinator::{Answer, Decision, GroupTopics};
 use crate::quoted::quoted;
+use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ErrorCode, Request, Response, messages as m};
 
 /// Describes each group of a request. The three responses have types of their own, with the same
@@ -28,8 +29,7 @@ macro_rules! each {
                     m::$message::DescribedGroup { group_id, authorized_operations, ..described }
                 }
                 Err(error_code) => {
-                    let why =
-                        format!("There is no {} group '{}'.", $protocol.name(), quoted(&group_id));
+                    let why = format!("Group {} not found.", quoted(&group_id));
                     let error_message =
                         (error_code == ErrorCode::GROUP_ID_NOT_FOUND).then_some(why);
                     m::$message::DescribedGroup {
@@ -45,6 +45,35 @@ macro_rules! each {
 }
 
 impl Groups {
+    /// Returns the response to a heartbeat that no coordinator would accept.
+    pub(super) fn refuse_heartbeat(
+        &self,
+        request: &Request,
+        version_flags: VersionFlags,
+    ) -> Option<Response> {
+        let (protocol, member_id) = match request {
+            Request::ConsumerGroupHeartbeat(r) => (Protocol::Consumer, &r.member_id),
+            Request::ShareGroupHeartbeat(r) => (Protocol::Share, &r.member_id),
+            Request::StreamsGroupHeartbeat(r) => (Protocol::Streams, &r.member_id),
+            _ => return None,
+        };
+        let refused = |code, why: &str| Some(heartbeat_refused(request.key(), code, why));
+
+        if !self.config.consumer.is_enabled[protocol as usize] {
+            let why = format!(
+                "The {} protocol is off; add it to group.coordinator.rebalance.protocols.",
+                protocol.name()
+            );
+            refused(ErrorCode::UNSUPPORTED_VERSION, &why)
+        } else if member_id.is_empty() && version_flags.heartbeat_needs_member_id {
+            refused(ErrorCode::INVALID_REQUEST, "MemberId can't be empty.")
+        } else if group_of(request).is_empty() {
+            refused(ErrorCode::INVALID_REQUEST, "GroupId can't be empty.")
+        } else {
+            None
+        }
+    }
+
     /// Handles one of the three heartbeats, or the description of a topology, in a shard that is
     /// led here.
     pub(super) fn heartbeat_by_kind(

@@ -42,6 +42,12 @@ impl Groups {
         let to = to.into();
         let mut out = Decision::default();
         let origin = Origin { now, to, from, version_flags, topics };
+
+        if let Some(response) = self.refuse_heartbeat(&request, version_flags) {
+            out.replies.push(Answer { to, response, after: Vec::new() });
+            return self.shards.decided(out);
+        }
+
         match request {
             Request::DescribeGroups(r) => self.describe(origin, r, &mut out),
             Request::ConsumerGroupDescribe(_)
@@ -250,6 +256,12 @@ impl Groups {
         let group = groups.get(request.group_id.as_str());
         let full = groups.len() >= context.config.max_groups_per_shard;
         let verdict = standing.and_then(|_| match group {
+            Some(group)
+                if origin.version_flags.commit_lacks_member_epoch
+                    && group.consumer.has_own_member(&request.member_id) =>
+            {
+                Err(ErrorCode::UNSUPPORTED_VERSION)
+            }
             Some(group) if group.consumer.is_active() => {
                 let checked = group.consumer.check_commit(&request, in_transaction, origin.topics);
                 checked.map_err(|code| match in_transaction {

@@ -111,13 +111,39 @@ impl InFlight {
         free.or((self.has_begun() && self.open < rules.most_locks).then_some(self.end))
     }
 
-    /// Returns the first free record that has failed more than once, and has only one delivery
-    /// left.
-    pub(crate) fn last_chance(&self, rules: &ShareRules) -> Option<i64> {
-        let is_due = |run: &Run| {
-            run.lock == Lock::Free && run.deliveries >= (rules.delivery_limit - 1).max(2)
+    /// Returns the first free record that has failed more than once, and has used half of its
+    /// deliveries.
+    pub(crate) fn first_suspect(&self, rules: &ShareRules) -> Option<i64> {
+        self.first_free_after(suspect_after(rules)).map(|(from, _)| from)
+    }
+
+    /// Reserves the first suspect and records behind it, of a batch with these offsets. Each
+    /// further failure halves their number, and a record comes alone for its last delivery (Kafka:
+    /// `SharePartition.acquireSubsetBatchRecords`). Returns how many are reserved.
+    pub(crate) fn reserve_suspects(
+        &mut self,
+        request: u64,
+        batch: Range<i64>,
+        most: i64,
+        rules: &ShareRules,
+    ) -> i64 {
+        let Some((from, deliveries)) = self.first_free_after(suspect_after(rules)) else {
+            return 0;
         };
-        self.runs.iter().find(|(_, run)| is_due(run)).map(|(from, _)| *from)
+        let last_chance = self.first_free_after((rules.delivery_limit - 1).max(2));
+        let below = last_chance.map_or(batch.end, |(at, _)| at.clamp(from + 1, batch.end));
+
+        let halvings = (deliveries - suspect_after(rules) + 1).min(62);
+        let share = ((batch.end - batch.start) >> halvings).max(1);
+        self.reserve(request, from..below, share.min(most), rules)
+    }
+
+    /// Returns the first free record with at least so many deliveries, and their number.
+    fn first_free_after(&self, deliveries: i16) -> Option<(i64, i16)> {
+        let mut free = self.runs.iter().filter(|(_, run)| run.lock == Lock::Free);
+
+        free.find(|(_, run)| run.deliveries >= deliveries)
+            .map(|(from, run)| (*from, run.deliveries))
     }
 
     /// Returns whether records wait for their dead letters.
@@ -357,6 +383,11 @@ pub(crate) fn are_valid(batches: &[AcknowledgementBatch], may_renew: bool) -> bo
 
     batches.iter().all(is_valid)
         && batches.windows(2).all(|two| two[0].last_offset < two[1].first_offset)
+}
+
+/// Returns after how many deliveries a record is suspected of making its members fail.
+fn suspect_after(rules: &ShareRules) -> i16 {
+    (rules.delivery_limit - rules.delivery_limit / 2).max(2)
 }
 
 fn push_joined(spans: &mut Vec<Span>, from: i64, run: &Run) {

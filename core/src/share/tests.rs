@@ -341,3 +341,21 @@ fn letter_says_why_it_has_no_copy() {
 
     assert_eq!(copies(&letters_for(&[], 2_000)), ["the record was del"; 3]);
 }
+
+#[test]
+fn each_further_failure_halves_a_delivery() {
+    let defaults = ConsumerConfig::new(&Settings::new()).share_rules(None);
+    let rules = &ShareRules { delivery_limit: 8, ..defaults };
+    let mut all = InFlight::new(&Progress { open: Vec::new(), end: 0 }, 0);
+
+    let sizes = [(); 8].map(|()| {
+        let size = match all.first_suspect(rules) {
+            Some(_) => all.reserve_suspects(1, 0..64, i64::MAX, rules),
+            None => all.reserve(1, 0..64, i64::MAX, rules),
+        };
+        all.deliver(1, SessionId(1), Instant(9));
+        all.unlock(rules, |_, _| true);
+        size
+    });
+    assert_eq!(sizes, [64, 64, 64, 64, 32, 16, 8, 1]);
+}

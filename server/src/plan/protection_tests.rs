@@ -71,7 +71,9 @@ fn missing_protection_is_refused_from_every_source() {
 fn only_stores_of_listeners_are_stored_dynamically() {
     let names = broker_configs()
         .map(|def| def.name)
-        .filter(|name| name.starts_with("ssl.") || name.starts_with("sasl."));
+        .filter(|name| name.starts_with("ssl.") || name.starts_with("sasl."))
+        // It protects nothing.
+        .filter(|name| *name != "sasl.kerberos.min.time.before.relogin");
 
     for name in names {
         for prefix in ["", "listener.name.in.", "listener.name.in.scram-sha-512."] {

@@ -1,6 +1,8 @@
 //! Configs as DescribeConfigs shows them: the value, its source, and the values that would apply
 //! without it.
 
+use std::collections::BTreeMap;
+
 use super::broker::{BrokerConfig, node_id};
 use super::broker_table::{broker_configs, broker_def};
 use super::definition::{ConfigDef, Kind};
@@ -63,6 +65,38 @@ pub fn describe_some_of_broker(
     let shown =
         broker_configs().filter(|def| is_wanted(def.name) && (is_shown(def) || is_set(def)));
     shown.map(|def| broker_entry(broker.settings(), def)).collect()
+}
+
+/// Describes the configs of a group that has set `own`. The broker's config of the same name, with
+/// the prefix `group.`, gives the default.
+pub fn describe_group(
+    broker: &BrokerConfig,
+    own: Option<&BTreeMap<String, String>>,
+) -> Vec<ConfigEntry> {
+    let config = &broker.groups.consumer;
+    let described = config.defs.iter().map(|(&name, def)| {
+        let set = own.and_then(|own| own.get(name));
+        let mut synonyms =
+            Vec::from_iter(set.map(|value| (name, Some(value.clone()), Source::Group)));
+
+        let of_broker = broker_def(&format!("group.{name}"));
+        synonyms.extend(
+            of_broker.into_iter().flat_map(|def| broker_entry(broker.settings(), def).synonyms),
+        );
+
+        ConfigEntry {
+            name,
+            value: Some(config.text(own, name).to_owned()),
+            source: synonyms.first().map_or(Source::Default, |(.., source)| *source),
+            read_only: false,
+            sensitive: false,
+            synonyms,
+            kind: def.kind(),
+            doc: of_broker.map_or("", |def| def.doc),
+        }
+    });
+
+    described.collect()
 }
 
 fn topic_entry(
@@ -246,5 +280,19 @@ mod tests {
         );
         let unset = describe_topic(&broker(), &TopicOverrides::new());
         assert!(unset.iter().all(|e| e.name != "internal.segment.bytes"));
+    }
+
+    #[test]
+    fn broker_config_is_the_default_of_groups() {
+        let mut settings = Settings::new();
+        settings.set("group.consumer.assignment.interval.ms", "2000").unwrap();
+        let entries = super::describe_group(&BrokerConfig::new(settings), None);
+
+        let interval = find(&entries, "consumer.assignment.interval.ms");
+        assert_eq!(
+            (interval.value.as_deref(), interval.source),
+            (Some("2000"), Source::StaticBroker)
+        );
+        assert_eq!(interval.synonyms[0].0, "group.consumer.assignment.interval.ms");
     }
 }

@@ -40,7 +40,10 @@ pub type GroupOverrides = BTreeMap<String, BTreeMap<String, String>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerConfig {
     /// The configs that one group can set.
-    pub defs: BTreeMap<&'static str, GroupDef>,
+    pub defs: Arc<BTreeMap<&'static str, GroupDef>>,
+    /// Whether `group.coordinator.rebalance.protocols` lists each protocol. Share groups are always
+    /// on, as in Kafka.
+    pub is_enabled: [bool; 3],
     /// `group.consumer.max.size`, and the same for the other protocols.
     pub max_size: [usize; 3],
     /// `group.consumer.assignors`, the default first.
@@ -76,8 +79,12 @@ impl ConsumerConfig {
 
         let assignors = s.text("group.consumer.assignors");
         let policy = s.text("group.consumer.migration.policy").to_lowercase();
+        let enabled = s.text("group.coordinator.rebalance.protocols").to_lowercase();
+
         ConsumerConfig {
-            defs: group_defs(s),
+            defs: Arc::new(group_defs(s)),
+            is_enabled: Protocol::ALL
+                .map(|of| of == Protocol::Share || words(&enabled).any(|word| word == of.name())),
             max_size: Protocol::ALL.map(|of| {
                 s.number::<i32>(&format!("group.{}.max.size", of.name())).max(1) as usize
             }),

@@ -92,14 +92,18 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
         )
     };
 
+    let interval = |name| {
+        let allowed = of_broker(name, ".min.")..=of_broker(name, ".max.");
+        (name, numbers(of_broker(name, "."), allowed))
+    };
     let up_to = |name, most| (name, numbers(of_broker(name, "."), 0..=most));
     let text = |default: &str, allowed| GroupDef { default: default.into(), allowed };
     let offset_interval = "streams.task.offset.interval.ms";
 
     let others = [
-        ("consumer.assignment.interval.ms", numbers(1_000, 0..=15_000)),
-        ("share.assignment.interval.ms", numbers(1_000, 0..=15_000)),
-        ("streams.assignment.interval.ms", numbers(1_000, 0..=15_000)),
+        interval("consumer.assignment.interval.ms"),
+        interval("share.assignment.interval.ms"),
+        interval("streams.assignment.interval.ms"),
         (
             "share.auto.offset.reset",
             GroupDef { default: "latest".into(), allowed: Allowed::Resets },

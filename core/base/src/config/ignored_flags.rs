@@ -5,16 +5,13 @@
 use super::definition::{ConfigDef, ConfigEffect};
 
 /// Configs without effect that Kafka alters while a broker runs (`DynamicBrokerConfig`). They are
-/// accepted so that scripts which tune them keep working. Security configs are not among them,
-/// because accepting one would not make anything safer.
+/// accepted so that scripts which tune them keep working. Configs that protect something are not
+/// among them, because accepting one would not make anything safer.
 const ALTERED: &[&str] = &[
     "background.threads",
     "compression.lz4.level",
     "follower.fetch.last.tiered.offset.enable",
-    "group.consumer.assignment.interval.ms",
     "group.coordinator.cached.buffer.max.bytes",
-    "group.share.assignment.interval.ms",
-    "group.streams.assignment.interval.ms",
     "log.cleaner.io.buffer.load.factor",
     "log.cleaner.threads",
     "log.flush.interval.messages",
@@ -31,6 +28,7 @@ const ALTERED: &[&str] = &[
     "remote.log.manager.expiration.thread.pool.size",
     "remote.log.manager.fetch.max.bytes.per.second",
     "remote.log.manager.follower.thread.pool.size",
+    "sasl.kerberos.min.time.before.relogin",
     "share.coordinator.cached.buffer.max.bytes",
     "transaction.partition.verification.enable",
 ];

@@ -21,17 +21,14 @@ pub fn first_at_or_after(
 }
 
 /// Returns the first record that has the largest timestamp of the batch, according to the header
-/// (Kafka: `DefaultRecordBatch.offsetOfMaxTimestamp`). With LogAppendTime this is the last record
-/// of the batch. Returns `None` if the batch has no timestamps, or if compaction has removed the
+/// (Kafka: `DefaultRecordBatch.offsetOfMaxTimestamp`). With LogAppendTime all records have it.
+/// Returns `None` if the batch has no timestamps, or if compaction has removed the
 /// record.
 pub fn of_max_timestamp(batch: &Batch) -> Result<Option<(Offset, Timestamp)>, RecordError> {
     let header = batch.header();
     let max = header.max_timestamp;
     if max.0 < 0 || header.count == 0 {
         return Ok(None);
-    }
-    if header.is_log_append_time() {
-        return Ok(Some((header.last_offset(), max)));
     }
 
     find(batch, |_, timestamp| timestamp == max)
@@ -43,10 +40,6 @@ pub fn of_max_timestamp_from(
     batch: &Batch,
     from: Offset,
 ) -> Result<Option<(Offset, Timestamp)>, RecordError> {
-    if batch.header().is_log_append_time() {
-        return of_max_timestamp(batch);
-    }
-
     let mut best: Option<(Offset, Timestamp)> = None;
     find(batch, |offset, timestamp| {
         if offset >= from && timestamp > best.map_or(Timestamp(-1), |(_, time)| time) {
@@ -149,6 +142,10 @@ mod tests {
         let b = b.with_header(header);
         assert_eq!(first(&b, 900, 0), Some((100, 1000)));
         assert_eq!(first(&b, 900, 101), Some((101, 1000)));
-        assert_eq!(of_max_timestamp(&b).unwrap(), Some((Offset(101), Timestamp(1000))));
+        assert_eq!(of_max_timestamp(&b).unwrap(), Some((Offset(100), Timestamp(1000))));
+        assert_eq!(
+            of_max_timestamp_from(&b, Offset(101)).unwrap(),
+            Some((Offset(101), Timestamp(1000)))
+        );
     }
 }

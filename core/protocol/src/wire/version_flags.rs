@@ -37,9 +37,8 @@ pub struct VersionFlags {
     /// (KIP-516). In older versions topics are named by name, and an unknown name gets
     /// UNKNOWN_TOPIC_OR_PARTITION.
     pub fetch_topic_ids: bool,
-    /// Fetch 10: the client supports zstd. In older versions, a topic whose `compression.type` is
-    /// zstd gets UNSUPPORTED_COMPRESSION_TYPE (KIP-110). Only the config counts: like Kafka, the
-    /// broker sends batches that producers compressed with zstd to every client.
+    /// Fetch 10: the client supports zstd (KIP-110). Like Kafka, the broker sends batches to
+    /// every client as they are stored.
     pub fetch_zstd: bool,
     /// Fetch 11: the client sends its rack, and may fetch from a follower if the leader tells it to
     /// (KIP-392). In older versions clients fetch only from the leader.
@@ -65,6 +64,12 @@ pub struct VersionFlags {
     /// OffsetCommit 9 and TxnOffsetCommit 6: an unknown group gets GROUP_ID_NOT_FOUND. In older
     /// versions it gets ILLEGAL_GENERATION.
     pub commit_tells_missing_group: bool,
+    /// OffsetCommit 0 to 8: the request has a generation and no member epoch, so a member of the
+    /// consumer protocol gets UNSUPPORTED_VERSION.
+    pub commit_lacks_member_epoch: bool,
+    /// ConsumerGroupHeartbeat 1: the member makes its own id (KIP-1082). In version 0 it joins
+    /// without one.
+    pub heartbeat_needs_member_id: bool,
     /// OffsetFetch 2: the response has a field for an error of the group. Version 1 has none: the
     /// client sees the error only on partitions, so the response must list every requested
     /// partition (KAFKA-19439).
@@ -127,6 +132,8 @@ impl VersionFlags {
             sync_names_protocol: from(ApiKey::SyncGroup, 5),
             commit_tells_missing_group: from(ApiKey::OffsetCommit, 9)
                 || from(ApiKey::TxnOffsetCommit, 6),
+            commit_lacks_member_epoch: key == ApiKey::OffsetCommit && version < 9,
+            heartbeat_needs_member_id: from(ApiKey::ConsumerGroupHeartbeat, 1),
             fetch_offsets_tells_group_error: from(ApiKey::OffsetFetch, 2),
             offsets_topic_ids: from(ApiKey::OffsetCommit, 10)
                 || from(ApiKey::OffsetFetch, 10)

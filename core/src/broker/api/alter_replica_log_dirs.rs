@@ -66,7 +66,7 @@ fn find_replica(
     topic: &str,
     index: i32,
 ) -> Result<LogId, ErrorCode> {
-    let log = metadata.log_of(topic, index).map_err(|_| ErrorCode::REPLICA_NOT_AVAILABLE)?;
+    let log = metadata.log_of(topic, index)?;
     let replica = logs.partitions.get(&log).ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
 
     if replica.offline.is_some() { Err(ErrorCode::KAFKA_STORAGE_ERROR) } else { Ok(log) }

@@ -18,7 +18,7 @@ use crate::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 
-pub(crate) const TWICE: &str = "A request may name each user only once.";
+const TWICE: &str = "A request may name each user only once.";
 
 /// Handles AlterUserScramCredentials.
 pub(crate) fn handle(

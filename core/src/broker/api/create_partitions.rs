@@ -9,7 +9,6 @@ use crate::broker::request_context::RequestContext;
 use crate::cluster::api_error::ApiError;
 use crate::cluster::creation_limits::Additions;
 use crate::cluster::topic_names;
-use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
@@ -59,7 +58,7 @@ fn decide_growth(
     let unknown = || {
         (
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            format!("There is no topic '{}'.", quoted(&asked.name)),
+            "This server does not host this topic-partition.".to_owned(),
         )
     };
 

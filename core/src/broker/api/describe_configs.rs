@@ -15,7 +15,7 @@ use crate::cluster::image::Configs;
 use crate::cluster::records::ConfigOwner;
 use crate::config::broker_table::broker_def;
 use crate::config::client_metrics;
-use crate::config::describe::{describe_some_of_broker, describe_some_of_topic};
+use crate::config::describe::{describe_group, describe_some_of_broker, describe_some_of_topic};
 use crate::config::listener_security::split_store_config;
 use crate::config::{BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker};
 use crate::group::{Groups, HISTORY};
@@ -124,7 +124,7 @@ fn describe_resource(
     show: Details,
 ) -> DescribeConfigsResult {
     let described = match asked.resource_type {
-        GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked),
+        GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked, show),
         BROKER_LOGGER => describe_loggers(&parts.metadata, &asked.resource_name),
         CLIENT_METRICS => describe_subscription(&parts.metadata, &asked.resource_name, show),
         _ => described(parts, step, &asked, show),
@@ -283,40 +283,26 @@ fn describe_group_configs(
     metadata: &Metadata,
     groups: &Groups,
     asked: &DescribeConfigsResource,
+    show: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
     let id = &asked.resource_name;
     let own = metadata.image().group_configs().get(id);
-    let entry = |name: &str, value, kind: Kind| DescribeConfigsResourceResult {
-        name: name.into(),
-        value: Some(value),
-        read_only: name == HISTORY,
-        config_source: if own.is_some_and(|own| own.contains_key(name)) {
-            Source::Group
-        } else {
-            Source::Default
-        }
-        .code(),
-        config_type: kind.code(),
-        documentation: None,
-        ..Default::default()
-    };
-
-    let config = &metadata.config().groups.consumer;
-    let mut all: Vec<_> = config
-        .defs
-        .iter()
-        .map(|(name, def)| entry(name, config.text(own, name).to_owned(), def.kind()))
-        .collect();
+    let entries = describe_group(metadata.config(), own).into_iter();
+    let mut all: Vec<_> = entries.map(|entry| described_config(entry, show)).collect();
 
     if asked.configuration_keys.iter().flatten().any(|name| name == HISTORY) {
         let events = groups
             .history(id)
             .map_err(|code| (code, "Only the coordinator has the history.".into()))?;
-        all.push(entry(
-            HISTORY,
-            events.iter().map(|(at, event)| format!("{} {event}\n", at.0)).collect(),
-            Kind::String,
-        ));
+        all.push(DescribeConfigsResourceResult {
+            name: HISTORY.into(),
+            value: Some(events.iter().map(|(at, event)| format!("{} {event}\n", at.0)).collect()),
+            read_only: true,
+            config_source: Source::Default.code(),
+            config_type: Kind::String.code(),
+            documentation: None,
+            ..Default::default()
+        });
     }
 
     Ok(all)

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::api::alter_user_scram_credentials::TWICE;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::repeated_names;
 use crate::broker::request_context::RequestContext;
+use crate::quoted::quoted;
 use crate::security::scram::Scram;
 use crate::security::state::SecurityState;
 use crate::wire::ErrorCode;
@@ -13,6 +13,8 @@ use crate::wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest as Describe,
     DescribeUserScramCredentialsResponse as Described, DescribeUserScramCredentialsResult,
 };
+
+const TWICE: &str = "Cannot describe SCRAM credentials for the same user twice in a single request";
 
 /// Handles DescribeUserScramCredentials.
 pub(crate) fn handle(context: RequestContext, metadata: &Metadata, request: Describe) {
@@ -50,7 +52,7 @@ fn describe(state: &SecurityState, request: &Describe) -> Described {
         DescribeUserScramCredentialsResult {
             user: user.clone(),
             error_code,
-            error_message: why.map(Into::into),
+            error_message: why.map(|why| format!("{why}: {}", quoted(user))),
             credential_infos,
         }
     });

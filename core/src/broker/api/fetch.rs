@@ -9,7 +9,7 @@ use crate::broker::reply::reply;
 use crate::broker::request_context::RequestContext;
 use crate::broker::step_context::StepContext;
 use crate::broker::waiting::delayed_fetches;
-use crate::broker::waiting::fetch_sessions::{Room, TopicNaming};
+use crate::broker::waiting::fetch_sessions::{Fetcher, Room, TopicNaming};
 use crate::broker::waiting::state::DelayedRequests;
 use crate::wire::ErrorCode;
 use crate::wire::messages::fetch::{FetchRequest, FetchResponse};
@@ -22,9 +22,9 @@ pub(crate) fn handle(
     waiting: &mut DelayedRequests,
     mut request: FetchRequest,
 ) {
-    if let Some(parked) =
-        waiting.fetches.sessions.waiting(context.to.connection(), request.session_id)
-    {
+    let from = Fetcher { conn: context.to.connection(), user: context.client.user.as_deref() };
+
+    if let Some(parked) = waiting.fetches.sessions.waiting(from, request.session_id) {
         // The client no longer waits for the parked fetch of this session. The new request
         // follows after it.
         delayed_fetches::answer_fetch_now(metadata, logs, waiting, context.step, parked);
@@ -36,13 +36,7 @@ pub(crate) fn handle(
     let naming =
         if context.version_flags.fetch_topic_ids { TopicNaming::ById } else { TopicNaming::ByName };
     let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
-        waiting.fetches.sessions.take_up(
-            context.step.now.mono,
-            context.to.connection(),
-            &mut request,
-            naming,
-            room,
-        )
+        waiting.fetches.sessions.take_up(context.step.now, from, &mut request, naming, room)
     });
     refuse_evicted_fetch(metadata, logs, waiting, context.step);
 

@@ -43,8 +43,8 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// The timestamps that are answered even if the high watermark is not known.
 const BEHIND_THE_END: [i64; 4] = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
 
-/// The replica id with which a tool asks any replica, also a follower, for its log end offset
-/// (Kafka: `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
+/// The replica id with which a tool asks any replica, also a follower, for the start or the end
+/// of its log (Kafka: `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const DEBUGGING_REPLICA: i32 = -2;
 
 const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
@@ -81,8 +81,10 @@ pub(crate) fn handle(
                 !twice.is_empty() && twice.contains(&(topic.name.clone(), asked.partition_index));
             let result = if again {
                 Err(ErrorCode::INVALID_REQUEST)
-            } else if request.replica_id == DEBUGGING_REPLICA && asked.timestamp == LATEST {
-                log_end(metadata, logs, &topic.name, asked)
+            } else if request.replica_id == DEBUGGING_REPLICA
+                && [EARLIEST, LATEST].contains(&asked.timestamp)
+            {
+                own_start_or_end(metadata, logs, &topic.name, asked)
             } else {
                 list_one(metadata, logs, &topic.name, asked, context.version_flags, isolation_level)
             };
@@ -168,8 +170,8 @@ fn answer_part(
     }
 }
 
-/// Returns the end of this broker's log, with the records that are not committed yet.
-fn log_end(
+/// Returns the start of this broker's log, or its end with the records that are not committed yet.
+fn own_start_or_end(
     metadata: &Metadata,
     logs: &Logs,
     topic: &str,
@@ -179,8 +181,9 @@ fn log_end(
     let partition = logs.readable(metadata, log).map_err(|(code, _)| code)?;
     leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
 
-    let offset = partition.log.end().0;
-    Ok((log, Answer::Now { timestamp: -1, offset, epoch: partition.epoch.0 }))
+    let offset =
+        if asked.timestamp == LATEST { partition.log.end() } else { partition.log.start() };
+    Ok((log, Answer::Now { timestamp: -1, offset: offset.0, epoch: partition.epoch.0 }))
 }
 
 fn list_one(

@@ -48,7 +48,9 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
     let mut additions = topic_creation::additions(&parts.metadata, &parts.logs);
     let topics = if asks_for_all(&request, context.version_flags) {
         let topics = parts.metadata.image().topics();
-        topics.map(|t| topic_entry(&parts.metadata, &parts.logs, t, options)).collect()
+        topics
+            .map(|t| topic_entry(&parts.metadata, &parts.logs, t, options.topic_operations))
+            .collect()
     } else if let Some(refused) = refuse_ids(&request, context.version_flags) {
         refused
     } else {
@@ -84,8 +86,8 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
     }
 
     forwarding::ask_for_topics(metadata, metadata_log, forwards, context.step);
-    // Topics that are being created are answered with LEADER_NOT_AVAILABLE, once they exist:
-    // the next request finds them.
+    // The response waits for the topics that are decided here. Those that the controller is asked
+    // for get LEADER_NOT_AVAILABLE, and the next request finds them.
     decide::decide_and_answer(
         context,
         metadata,
@@ -94,6 +96,22 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
         additions.into_records(),
         response.into(),
     );
+}
+
+/// Describes the topics in a response that has waited for their creation.
+pub(crate) fn add_created_topics(
+    metadata: &Metadata,
+    logs: &Logs,
+    response: &mut MetadataResponse,
+) {
+    for entry in &mut response.topics {
+        let is_awaited = entry.error_code == ErrorCode::LEADER_NOT_AVAILABLE;
+        let created = entry.name.as_deref().and_then(|name| metadata.image().topic(name));
+
+        if let Some(topic) = created.filter(|_| is_awaited) {
+            *entry = topic_entry(metadata, logs, topic, entry.topic_authorized_operations);
+        }
+    }
 }
 
 /// Returns the metadata of a partition, as clients get it.
@@ -138,7 +156,7 @@ fn topic_entry(
     metadata: &Metadata,
     logs: &Logs,
     topic: &Topic,
-    options: Options,
+    topic_authorized_operations: i32,
 ) -> MetadataResponseTopic {
     MetadataResponseTopic {
         name: Some(topic.name.clone()),
@@ -147,7 +165,7 @@ fn topic_entry(
         partitions: (0..topic.partitions.len())
             .map(|index| partition_entry(metadata, logs, topic, index))
             .collect(),
-        topic_authorized_operations: options.topic_operations,
+        topic_authorized_operations,
         ..Default::default()
     }
 }
@@ -187,12 +205,14 @@ fn asked_topic(
     let image = parts.metadata.image();
     let Some(name) = asked.name.as_deref().filter(|_| asked.topic_id.is_zero()) else {
         return match image.topic_by_id(asked.topic_id) {
-            Some(topic) => topic_entry(&parts.metadata, &parts.logs, topic, options),
+            Some(topic) => {
+                topic_entry(&parts.metadata, &parts.logs, topic, options.topic_operations)
+            }
             None => no_topic(None, asked.topic_id, ErrorCode::UNKNOWN_TOPIC_ID),
         };
     };
     if let Some(topic) = image.topic(name) {
-        return topic_entry(&parts.metadata, &parts.logs, topic, options);
+        return topic_entry(&parts.metadata, &parts.logs, topic, options.topic_operations);
     }
 
     let code = if topic_names::refuse(name).is_some() {

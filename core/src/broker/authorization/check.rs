@@ -77,10 +77,10 @@ impl<'a> Check<'a> {
 
         let kind = if is_whole { RefusedKind::Transactional } else { RefusedKind::Denied };
         for topic in &mut produce.topics {
-            if is_whole
-                || self
-                    .denies_part(operation, (resource, &topic.name, topic.id.unwrap_or_default()))
-            {
+            let part = (resource, topic.name.as_str(), topic.id.unwrap_or_default());
+            let names_no_topic = topic.id.is_some_and(|id| id.is_zero());
+
+            if is_whole || !names_no_topic && self.denies_part(operation, part) {
                 let refused = Refused::batch(kind, advice(operation, resource));
                 topic.partitions.iter_mut().for_each(|(_, batch)| *batch = Err(refused.clone()));
             }

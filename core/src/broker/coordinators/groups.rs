@@ -100,6 +100,7 @@ fn decide(
 
         coordinators.groups.limit_records((limit as usize * factor).min(LARGEST_RECORD));
     }
+    coordinators.groups.set_defaults(&metadata.config().groups.consumer);
     coordinators.groups.configure(metadata.image().group_configs());
 
     let topics = TopicsFor { metadata, client: context.client };

@@ -220,6 +220,7 @@ pub(crate) fn shard_loaded(parts: &mut Parts, step: &mut StepContext, log: LogId
 
     let Some(topic) = state_topic(logs, log) else { return };
     logs.failing.end(log, Access::Load);
+    coordinators.groups.set_defaults(&metadata.config().groups.consumer);
     coordinators.groups.configure(metadata.image().group_configs());
 
     let coordinator = coordinators.of(topic);

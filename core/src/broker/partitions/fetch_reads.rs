@@ -17,7 +17,6 @@ use crate::broker::waiting::state::DelayedRequests;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, LogRange, Offset, TopicId};
 use crate::log::{Log, Slice};
 use crate::mix::mix;
-use crate::record::check::CompressionType;
 use crate::replica::Role;
 use crate::wire::ErrorCode;
 use crate::wire::messages::fetch::{
@@ -67,7 +66,6 @@ pub(crate) struct RequestedPartition<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Reader<'a> {
     committed: bool,
-    knows_zstd: bool,
     min_bytes: usize,
     /// The client's rack. `None` for a client that reads from leaders only.
     rack: Option<&'a str>,
@@ -77,7 +75,6 @@ impl Reader<'_> {
     pub(crate) fn of(request: &FetchRequest, version_flags: VersionFlags) -> Reader<'_> {
         Reader {
             committed: request.isolation_level == READ_COMMITTED,
-            knows_zstd: version_flags.fetch_zstd,
             min_bytes: request.min_bytes.max(0) as usize,
             rack: version_flags.fetch_followers.then_some(request.rack_id.as_str()),
         }
@@ -411,13 +408,7 @@ fn found<'a>(
         logs.usable(metadata, log)
     };
 
-    let compression = metadata.topic_config(log.topic).compression;
-    match found.map_err(|(code, _)| code)? {
-        _ if matches!(compression, CompressionType::Zstd { .. }) && !reader.knows_zstd => {
-            Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
-        }
-        partition => Ok(partition),
-    }
+    found.map_err(|(code, _)| code)
 }
 
 /// Returns the aborted transactions among records that are held in memory.

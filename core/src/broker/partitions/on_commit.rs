@@ -1,12 +1,15 @@
 //! A new high watermark: it answers the requests that wait for it, and applies committed metadata.
 
+use crate::broker::api;
 use crate::broker::coordinators::{share_state, transactions};
 use crate::broker::interface::Note;
 use crate::broker::metadata::apply_metadata;
 use crate::broker::parts::Parts;
 use crate::broker::step_context::StepContext;
+use crate::broker::waiting::delayed_answers::Pending;
 use crate::broker::waiting::{completion, delayed_fetches};
 use crate::ids::LogId;
+use crate::wire::Response;
 
 /// Handles a new high watermark.
 pub(crate) fn committed(parts: &mut Parts, step: &mut StepContext, log: LogId) {
@@ -21,6 +24,12 @@ pub(crate) fn committed(parts: &mut Parts, step: &mut StepContext, log: LogId) {
 
     parts.coordinators.shard_committed(&parts.logs, log, high);
     while let Some(part) = parts.logs.partitions.get_mut(&log).and_then(|p| p.waiters.pop(high)) {
+        if log == LogId::METADATA
+            && let Some(Pending { response: Response::Metadata(response), .. }) =
+                parts.waiting.answers.get_mut(part.answer)
+        {
+            api::metadata::add_created_topics(&parts.metadata, &parts.logs, response);
+        }
         completion::part_is_done(&parts.metadata, &mut parts.waiting, step, part);
     }
 

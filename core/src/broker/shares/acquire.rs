@@ -63,7 +63,7 @@ impl Piece {
 impl Taking<'_> {
     fn take(&mut self, records: &mut InFlight, piece: &Piece, mut at: i64) {
         let first = piece.batches.partition_point(|batch| batch.header().next_offset().0 <= at);
-        let last_chance = records.last_chance(&self.rules).unwrap_or(i64::MAX);
+        let suspect = records.first_suspect(&self.rules).unwrap_or(i64::MAX);
         for batch in &piece.batches[first..] {
             if self.wants.records <= 0 || self.wants.has_some && batch.size() > self.wants.bytes {
                 self.wants.records = 0;
@@ -79,18 +79,13 @@ impl Taking<'_> {
             at = next;
 
             let most = if self.wants.is_strict { self.wants.records } else { i64::MAX };
-            let mut taken = records.reserve(
-                self.number,
-                from..last_chance.clamp(from, next),
-                most,
-                &self.rules,
-            );
+            let mut taken =
+                records.reserve(self.number, from..suspect.clamp(from, next), most, &self.rules);
 
-            // Such a record comes alone. If it makes its member crash, it must not take other
-            // records with it.
-            if (from..next).contains(&last_chance) && taken == 0 && !self.wants.has_some {
-                (taken, self.wants.records) =
-                    (records.reserve(self.number, last_chance..next, 1, &self.rules), 0);
+            // If a suspect makes its member crash, it must not take other records with it.
+            if (from..next).contains(&suspect) && taken == 0 && !self.wants.has_some {
+                taken = records.reserve_suspects(self.number, base..next, most, &self.rules);
+                self.wants.records = 0;
             }
 
             if taken > 0 {
@@ -100,7 +95,7 @@ impl Taking<'_> {
                 *self.wants = Wants { records, bytes, has_some: true, ..*self.wants };
             }
 
-            if last_chance < next {
+            if suspect < next {
                 return;
             }
         }

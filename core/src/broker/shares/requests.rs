@@ -202,10 +202,15 @@ fn acknowledge(
     let ShareRequest { session, from, .. } = &shares.requests[&number];
     let session = *session;
     let from = Arc::clone(from);
-    if !are_valid(batches, renews && rules.renews) {
-        let why = "Acknowledgements must be in order and of known types. Renewals need \
-                   share.renew.acknowledge.enable.";
-        return Err((ErrorCode::INVALID_REQUEST, why));
+    if !are_valid(batches, renews) {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "Acknowledgements must be in order and of known types.",
+        ));
+    }
+    if !are_valid(batches, rules.renews) {
+        let why = "Renewals need share.renew.acknowledge.enable=true in the group's configs.";
+        return Err((ErrorCode::INVALID_RECORD_STATE, why));
     }
 
     acquire::check_share_log(metadata, logs, step, &from, key.0)

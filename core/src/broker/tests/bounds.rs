@@ -73,7 +73,6 @@ fn next_metadata_request_creates_the_remaining_topics() {
         let Response::Metadata(r) = rig.ask(request) else { panic!() };
         r.topics.iter().map(|t| t.error_code).collect::<Vec<_>>()
     };
-    assert_eq!(ask(&mut rig), [ErrorCode::LEADER_NOT_AVAILABLE, ErrorCode::LEADER_NOT_AVAILABLE]);
     assert_eq!(ask(&mut rig), [ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE]);
     assert_eq!(ask(&mut rig), [ErrorCode::NONE, ErrorCode::NONE]);
 }

@@ -195,13 +195,25 @@ fn partitions_take_turns_in_small_responses() {
 }
 
 #[test]
-fn session_belongs_to_its_connection() {
-    let mut reader = Reader::new(&[("max.incremental.fetch.session.cache.slots", "1")], 2);
-    let id = reader.ask((0, 0), &[(0, 0)]).session_id;
+fn session_outlives_its_connection() {
+    let mut reader = Reader::new(&[], 2);
+    let id = reader.ask((0, 0), &[(0, 0), (1, 0)]).session_id;
+    reader.rig.step(Input::Gone { conn: ConnId(7) });
+
     reader.conn = ConnId(8);
-    assert_eq!(reader.ask((id, 1), &[]).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
-    let other = reader.ask((id, 0), &[(0, 0), (1, 0)]);
+    let again = reader.ask((id, 1), &[]);
+    assert_eq!((again.session_id, told(&again).len()), (id, 2), "a response may have been lost");
+}
+
+#[test]
+fn session_without_a_connection_is_evicted_at_once() {
+    let mut reader = Reader::new(&[("max.incremental.fetch.session.cache.slots", "1")], 2);
+    reader.ask((0, 0), &[(0, 0)]);
+
+    reader.conn = ConnId(8);
+    let other = reader.ask((0, 0), &[(0, 0), (1, 0)]);
     assert_eq!((other.session_id, told(&other).len()), (0, 2), "there is no room, and all is said");
+
     reader.rig.step(Input::Gone { conn: ConnId(7) });
     assert!(reader.ask((0, 0), &[(0, 0)]).session_id > 0);
 }

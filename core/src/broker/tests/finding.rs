@@ -182,7 +182,7 @@ fn offsets_topic_gets_its_own_configs() {
         let mut rig = Rig::new(&[("num.partitions", "3"), ("offsets.topic.num.partitions", "7")]);
         if made_by_metadata {
             let first = metadata(&mut rig, named(&["__consumer_offsets"]));
-            assert_eq!(first.topics[0].error_code, ErrorCode::LEADER_NOT_AVAILABLE);
+            assert_eq!(first.topics[0].error_code, ErrorCode::NONE);
         } else {
             rig.ask(groups(&["g"], 0));
         }
@@ -199,9 +199,11 @@ fn topic_requested_by_several_clients_is_created_once() {
     rig.prompt = false;
     let waiting = [rig.send(named(&["t"])), rig.send(named(&["t"]))];
     rig.complete(&[]);
-    for to in waiting {
+    for (to, expected) in
+        waiting.into_iter().zip([ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE])
+    {
         let Response::Metadata(told) = rig.answer(to) else { panic!() };
-        assert_eq!(told.topics[0].error_code, ErrorCode::LEADER_NOT_AVAILABLE, "look again");
+        assert_eq!(told.topics[0].error_code, expected);
     }
     rig.prompt = true;
     let found = metadata(&mut rig, named(&["t"]));

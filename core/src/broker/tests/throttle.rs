@@ -257,11 +257,10 @@ fn throttles_are_described_and_invalid_ones_refused() {
         let Response::DescribeConfigs(told) = ask(&mut trio, 0, request) else {
             panic!("not an answer")
         };
-        let config = &told.results[0].configs[0];
-        (config.value.clone(), config.config_source, config.read_only)
+        let config = told.results[0].configs.first()?;
+        Some((config.value.clone(), config.config_source, config.read_only))
     };
-    assert_eq!(shown((BROKER, "1"), rate), (Some("5000".into()), 2, false));
-    assert_eq!(shown((TOPIC, "big"), name), (Some("0:1".into()), 1, false));
-    let without = Some(i64::MAX.to_string());
-    assert_eq!(shown((BROKER, "1"), "leader.replication.throttled.rate"), (without, 5, false));
+    assert_eq!(shown((BROKER, "1"), rate), Some((Some("5000".into()), 2, false)));
+    assert_eq!(shown((TOPIC, "big"), name), Some((Some("0:1".into()), 1, false)));
+    assert_eq!(shown((BROKER, "1"), "leader.replication.throttled.rate"), None, "it is not set");
 }

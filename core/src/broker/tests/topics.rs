@@ -44,10 +44,7 @@ fn topic_is_created_automatically_if_allowed() {
         metadata(&mut rig, named(&["a"], false)).topics[0].error_code,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
-    assert_eq!(
-        metadata(&mut rig, named(&["a"], true)).topics[0].error_code,
-        ErrorCode::LEADER_NOT_AVAILABLE
-    );
+    assert_eq!(metadata(&mut rig, named(&["a"], true)).topics[0].partitions.len(), 1);
     let found = metadata(&mut rig, named(&["a"], true));
     assert_eq!(
         (found.topics[0].error_code, found.topics[0].partitions[0].leader_id),

@@ -141,7 +141,7 @@ fn replica_stays_in_the_only_log_directory() {
         told.results[0].partitions[0].error_code
     };
     assert_eq!(moved("/data", 0), ErrorCode::NONE);
-    assert_eq!(moved("/data", 1), ErrorCode::REPLICA_NOT_AVAILABLE);
+    assert_eq!(moved("/data", 1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(moved("/other", 0), ErrorCode::LOG_DIR_NOT_FOUND);
 }
 

@@ -97,19 +97,13 @@ fn zstd(value: &str) -> Batch {
 }
 
 #[test]
-fn zstd_topic_needs_fetch_10() {
+fn zstd_topic_is_read_with_fetch_9() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[("compression.type", "zstd")]);
     rig.produce("t", 1, zstd("a"));
+
     let request = rig.fetch_from("t", 0);
-    let refused = fetched(rig.ask_in(9, request.clone()));
-    assert_eq!(refused.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
-    assert_eq!((refused.high_watermark, refused.records), (-1, Some(Records::default())));
-    assert!(has_records(&fetched(rig.ask_in(10, request.clone()))));
-    let mut nowhere = request;
-    nowhere.topics[0].partitions[0].partition = 7;
-    let code = fetched(rig.ask_in(9, nowhere)).error_code;
-    assert_eq!(code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "what does not exist has no type");
+    assert!(has_records(&fetched(rig.ask_in(9, request))));
 }
 
 #[test]

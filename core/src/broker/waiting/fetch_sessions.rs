@@ -1,9 +1,9 @@
 //! Fetch sessions (KIP-227): a client names its partitions once. After that, requests and responses
 //! contain only changes.
 //!
-//! A session belongs to the connection on which it was created, and ends with it. A client without
-//! a session, because there is no room or because its connection broke, names all partitions again.
-//! Clients do so when they are told that a session is unknown.
+//! A session belongs to the principal that created it: nobody else can use it, end it or learn that
+//! it exists. It outlives its connection, but is then the first to be evicted. A client without a
+//! session names all partitions again. Clients do so when they are told that a session is unknown.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use crate::broker::waiting::fetch_id::FetchId;
 use crate::ids::{ConnId, TopicId};
-use crate::time::Instant;
+use crate::mix::mix;
+use crate::time::{Instant, Now};
 use crate::wire::ErrorCode;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
 
@@ -37,15 +38,21 @@ pub(crate) enum TopicNaming {
 
 /// The id of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SessionId {
-    conn: ConnId,
-    id: i32,
+pub(crate) struct SessionId(i32);
+
+/// The sender of a fetch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fetcher<'a> {
+    pub(crate) conn: ConnId,
+    /// The authenticated user, if there is one.
+    pub(crate) user: Option<&'a str>,
 }
 
 /// All fetch sessions.
 #[derive(Debug, Default)]
 pub(crate) struct FetchSessions {
-    last: i32,
+    /// The number of ids that were drawn.
+    drawn: u64,
     sessions: BTreeMap<SessionId, Session>,
     /// The number of partitions in all sessions.
     partitions: usize,
@@ -56,6 +63,9 @@ pub(crate) struct FetchSessions {
 /// The fetch session of one client.
 #[derive(Debug)]
 pub(crate) struct Session {
+    user: Option<String>,
+    /// The connection of the last fetch, while it is open.
+    conn: Option<ConnId>,
     /// The session epoch of the next fetch.
     epoch: i32,
     naming: TopicNaming,
@@ -177,49 +187,71 @@ impl FetchSessions {
     /// Returns the error code on which the client names all partitions again.
     pub(crate) fn take_up(
         &mut self,
-        now: Instant,
-        conn: ConnId,
+        now: Now,
+        from: Fetcher<'_>,
         request: &mut FetchRequest,
         naming: TopicNaming,
         room: Room,
     ) -> Result<Option<SessionId>, ErrorCode> {
-        let named = SessionId { conn, id: request.session_id };
+        let named = self.find(from, request.session_id);
+
+        // The client wants no session, or a new one: the session that it names ends.
+        if let (Some(id), -1 | 0) = (named, request.session_epoch) {
+            self.end(id);
+        }
+
         match request.session_epoch {
-            // The client wants no session, or a new one: the session that it names ends.
-            -1 => {
-                self.end(named);
-                Ok(None)
+            -1 => Ok(None),
+            0 => Ok(self.begin(now, from, request, naming, room)),
+            _ => {
+                let id = named.ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+                self.go_on(now.mono, id, from.conn, request, naming, room)
             }
-            0 => {
-                self.end(named);
-                Ok(self.begin(now, conn, request, naming, room))
+        }
+    }
+
+    /// Returns the session with this id, if it belongs to the sender.
+    fn find(&self, from: Fetcher<'_>, id: i32) -> Option<SessionId> {
+        let session = self.sessions.get(&SessionId(id))?;
+        (session.user.as_deref() == from.user).then_some(SessionId(id))
+    }
+
+    /// Draws an id that is free. After a restart, a client must not meet another's session under
+    /// the id that it remembers.
+    fn draw_id(&mut self, now: Now) -> SessionId {
+        loop {
+            self.drawn += 1;
+            let id = SessionId(mix(mix(now.wall.0 as u64) ^ self.drawn) as i32 & i32::MAX);
+
+            if id.0 != 0 && !self.sessions.contains_key(&id) {
+                return id;
             }
-            epoch => self.go_on(now, named, request, naming, epoch, room),
         }
     }
 
     fn begin(
         &mut self,
-        now: Instant,
-        conn: ConnId,
+        now: Now,
+        from: Fetcher<'_>,
         request: &mut FetchRequest,
         naming: TopicNaming,
         room: Room,
     ) -> Option<SessionId> {
         let count = request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
-        if count == 0 || !self.make_room(now, count, room) {
+        if count == 0 || !self.make_room(now.mono, count, room) {
             return None;
         }
 
-        self.last = if self.last == i32::MAX { 1 } else { self.last + 1 };
-        let id = SessionId { conn, id: self.last };
+        let id = self.draw_id(now);
         let mut session = Session {
+            user: from.user.map(str::to_owned),
+            conn: Some(from.conn),
             epoch: 1,
             naming,
             partitions: BTreeMap::new(),
             served: None,
-            begun: now,
-            used: now,
+            begun: now.mono,
+            used: now.mono,
             parked: None,
         };
 
@@ -229,14 +261,18 @@ impl FetchSessions {
         Some(id)
     }
 
-    /// Returns whether there is room for a session with `count` partitions. Evicts a session that
-    /// was not used for a long time, or an old one with fewer partitions (Kafka:
-    /// `FetchSessionCache.tryEvict`).
+    /// Returns whether there is room for a session with `count` partitions. Evicts the sessions
+    /// without a connection; then one that was not used for a long time, or an old one with fewer
+    /// partitions (Kafka: `FetchSessionCache.tryEvict`).
     fn make_room(&mut self, now: Instant, count: usize, room: Room) -> bool {
         let fits = |all: &FetchSessions| {
             all.sessions.len() < room.slots
                 && all.partitions.saturating_add(count) <= room.partitions
         };
+        if !fits(self) {
+            let closed = self.sessions.extract_if(.., |_, session| session.conn.is_none());
+            self.partitions -= closed.map(|(_, session)| session.partitions.len()).sum::<usize>();
+        }
         if fits(self) || room.slots == 0 {
             return room.slots > 0;
         }
@@ -264,11 +300,12 @@ impl FetchSessions {
         &mut self,
         now: Instant,
         id: SessionId,
+        conn: ConnId,
         request: &mut FetchRequest,
         naming: TopicNaming,
-        epoch: i32,
         room: Room,
     ) -> Result<Option<SessionId>, ErrorCode> {
+        let epoch = request.session_epoch;
         let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.epoch != epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
@@ -279,6 +316,11 @@ impl FetchSessions {
 
         session.epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
         session.used = now;
+        if session.conn.replace(conn) != Some(conn) {
+            // The last response may have been lost with its connection.
+            session.partitions.values_mut().for_each(|known| known.last_sent = LastSent::Nothing);
+        }
+
         let more = session.amend(request);
         self.partitions = self.partitions.saturating_add_signed(more);
 
@@ -298,9 +340,9 @@ impl FetchSessions {
         self.sessions.get(&id)
     }
 
-    /// Returns the parked fetch of a session on this connection.
-    pub(crate) fn waiting(&self, conn: ConnId, id: i32) -> Option<FetchId> {
-        self.sessions.get(&SessionId { conn, id })?.parked
+    /// Returns the parked fetch of a session of this sender.
+    pub(crate) fn waiting(&self, from: Fetcher<'_>, id: i32) -> Option<FetchId> {
+        self.sessions[&self.find(from, id)?].parked
     }
 
     /// Takes the parked fetch whose session [`FetchSessions::take_up`] has evicted. Its partitions
@@ -338,19 +380,54 @@ impl FetchSessions {
             }
         }
 
-        id.id
+        id.0
     }
 
-    /// Ends the sessions of a closed connection.
+    /// Notes that a connection is closed. The sessions are at most
+    /// `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn gone(&mut self, conn: ConnId) {
-        let all = SessionId { conn, id: i32::MIN }..=SessionId { conn, id: i32::MAX };
-        let ids: Vec<SessionId> = self.sessions.range(all).map(|(id, _)| *id).collect();
-        ids.into_iter().for_each(|id| self.end(id));
+        for session in self.sessions.values_mut() {
+            session.conn.take_if(|own| *own == conn);
+        }
     }
 
     fn end(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.remove(&id) {
             self.partitions -= session.partitions.len();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::Timestamp;
+    use crate::wire::messages::fetch::FetchTopic;
+
+    fn fetch(
+        sessions: &mut FetchSessions,
+        user: &str,
+        session_id: i32,
+        session_epoch: i32,
+    ) -> Result<Option<SessionId>, ErrorCode> {
+        let topic =
+            FetchTopic { partitions: vec![FetchPartition::default()], ..Default::default() };
+        let mut request =
+            FetchRequest { session_id, session_epoch, topics: vec![topic], ..Default::default() };
+        let now = Now { mono: Instant::default(), wall: Timestamp(1) };
+        let from = Fetcher { conn: ConnId(1), user: Some(user) };
+        let room = Room { slots: 10, partitions: 10 };
+
+        sessions.take_up(now, from, &mut request, TopicNaming::ByName, room)
+    }
+
+    #[test]
+    fn session_belongs_to_its_principal() {
+        let sessions = &mut FetchSessions::default();
+        let id = fetch(sessions, "alice", 0, 0).unwrap().unwrap();
+
+        assert_eq!(fetch(sessions, "bob", id.0, 1), Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+        assert_eq!(fetch(sessions, "bob", id.0, -1), Ok(None));
+        assert_eq!(fetch(sessions, "alice", id.0, 1), Ok(Some(id)));
     }
 }

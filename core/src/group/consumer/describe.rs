@@ -65,7 +65,8 @@ impl ConsumerGroup {
             client_host: metadata.client_host,
             subscribed_topic_names: metadata.topics.into_iter().collect(),
             subscribed_topic_regex: Some(metadata.regex.unwrap_or_default()),
-            assignment: described(&assignment.assigned),
+            // A member has its partitions until it has given them up.
+            assignment: described(&assignment.all().copied().collect()),
             target_assignment: described(self.target_of(id)),
             member_type: metadata.classic.is_none().into(),
         }

@@ -13,6 +13,7 @@ use crate::group::context::ShardContext;
 use crate::group::history::History;
 use crate::group::state::Group;
 use crate::group::streams::topology::Process;
+use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest as Heartbeat,
@@ -55,10 +56,13 @@ fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), Refusal> {
             "TopicPartitions must be empty in a join."
         }
         () if r.server_assignor.as_ref().is_some_and(|name| !assignors.contains(name)) => {
-            return Err((
-                ErrorCode::UNSUPPORTED_ASSIGNOR,
-                format!("Set group.remote.assignor to one of: {}.", assignors.join(", ")),
-            ));
+            let why = format!(
+                "ServerAssignor {} is not supported. Supported assignors: {}. Set \
+                 group.remote.assignor to one of them.",
+                quoted(r.server_assignor.as_deref().unwrap_or_default()),
+                assignors.join(", ")
+            );
+            return Err((ErrorCode::UNSUPPORTED_ASSIGNOR, why));
         }
         () => return Ok(()),
     };

@@ -12,6 +12,11 @@ impl ConsumerGroup {
         if self.kind == Kind::Share { Err(ErrorCode::GROUP_ID_NOT_FOUND) } else { Ok(()) }
     }
 
+    /// Returns whether the group has this member, and it does not use the classic protocol.
+    pub(crate) fn has_own_member(&self, id: &str) -> bool {
+        self.members.get(id).is_some_and(|member| member.metadata.classic.is_none())
+    }
+
     /// Checks who commits offsets. An older epoch is enough for partitions that the member has held
     /// since then (KIP-1251).
     pub(crate) fn check_commit(

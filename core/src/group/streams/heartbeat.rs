@@ -34,10 +34,10 @@ const CREATION_MS: i32 = 500;
 /// Takes out of a request what only a join has.
 fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), Refusal> {
     let joins = r.member_epoch == JOINS;
-    if r.member_id.is_empty() || r.topology.is_some() != joins || joins && r.process_id.is_none() {
+    if r.member_id.is_empty() || r.topology.is_some() != joins {
         return Err((
             ErrorCode::INVALID_REQUEST,
-            "MemberId is needed. A join needs ProcessId, and only a join has a Topology.".into(),
+            "MemberId is needed. A join needs a Topology, and only a join has one.".into(),
         ));
     }
 
@@ -50,8 +50,9 @@ fn take_join(r: &mut Heartbeat) -> Result<(Option<Topology>, Option<Process>), R
 
     let endpoint = r.user_endpoint.take().map(|at| (at.host, at.port));
     let tags = by_key(r.client_tags.take().unwrap_or_default());
-    let process = r.process_id.take().filter(|_| joins).map(|id| Process { id, endpoint, tags });
-    Ok((sent, process))
+    let id = r.process_id.take().unwrap_or_default();
+
+    Ok((sent, joins.then_some(Process { id, endpoint, tags })))
 }
 
 /// Returns the heartbeat of a consumer that says the same.
@@ -266,19 +267,7 @@ impl ConsumerGroup {
         let streams = &mut target.streams;
         let all = answer.status.insert(Vec::new());
 
-        if let Some(mut problem) = streams.layout.problem.clone() {
-            // The client gives up on missing source topics after two intervals.
-            answer.heartbeat_interval_ms = usual_ms;
-            match (problem.status_code, &streams.creation_error) {
-                (MISSING_INTERNAL_TOPICS, Some(why)) => problem.status_detail.extend([" ", why]),
-                (MISSING_INTERNAL_TOPICS, None) => {
-                    answer.heartbeat_interval_ms = usual_ms.min(CREATION_MS)
-                }
-                _ => {}
-            }
-
-            all.push(problem);
-        } else if now < target.not_before
+        if now < target.not_before
             && target.is_outdated
             && !target.partitions.contains_key(&answer.member_id)
         {
@@ -286,8 +275,23 @@ impl ConsumerGroup {
                 (target.not_before.since(now).as_millis() + 1).min(usual_ms as u128) as i32;
             all.push(Status {
                 status_code: ASSIGNMENT_DELAYED,
-                status_detail: "The group waits for more members.".into(),
+                status_detail: "Assignment delayed due to the configured initial rebalance delay."
+                    .into(),
             });
+        }
+
+        if let Some(mut problem) = streams.layout.problem.clone() {
+            // The client gives up on missing source topics after two intervals.
+            answer.heartbeat_interval_ms = usual_ms;
+            match (problem.status_code, &streams.creation_error) {
+                (MISSING_INTERNAL_TOPICS, Some(why)) => problem.status_detail.extend(["; ", why]),
+                (MISSING_INTERNAL_TOPICS, None) => {
+                    answer.heartbeat_interval_ms = usual_ms.min(CREATION_MS)
+                }
+                _ => {}
+            }
+
+            all.push(problem);
         }
 
         let shutdown = |by| Status {

@@ -173,7 +173,7 @@ impl Layout {
         match listed(self.missing.iter().map(|topic| topic.name.clone())) {
             names if names.is_empty() => Ok(()),
             names => {
-                Err((MISSING_INTERNAL_TOPICS, format!("Internal topics {names} are missing.")))
+                Err((MISSING_INTERNAL_TOPICS, format!("Internal topics are missing: {names}")))
             }
         }
     }

@@ -2,8 +2,12 @@
 
 use super::{World, topic_id};
 use crate::caller::{Caller, Client};
+use crate::config::Settings;
+use crate::config::group_protocols::ConsumerConfig;
+use crate::group::GroupConfig;
 use crate::group::consumer::records::{Partitions, by_topic};
 use crate::ids::ConnId;
+use crate::wire::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse as Answer,
     TopicPartitions,
@@ -197,6 +201,52 @@ fn old_member_epoch_in_a_transaction_is_stale_from_version_6_on() {
             w.groups.handle(w.now, to, &Client::default(), version_flags, asked, &w.topics);
 
         let Response::TxnOffsetCommit(answer) = &decision.replies[0].response else { panic!() };
+        assert_eq!(answer.topics[0].partitions[0].error_code, expected);
+    }
+}
+
+#[test]
+fn member_is_described_with_the_partitions_that_it_has_not_released() {
+    let mut w = revoking();
+    let request =
+        ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
+    let number = w.ask(request);
+
+    let Response::ConsumerGroupDescribe(answer) = w.answer(number) else { panic!() };
+    let member = &answer.groups[0].members[0];
+    assert_eq!(member.assignment.topic_partitions[0].partitions, [0, 1, 2, 3]);
+    assert_eq!(member.target_assignment.topic_partitions[0].partitions, [2, 3]);
+}
+
+#[test]
+fn heartbeat_needs_its_ids() {
+    let mut w = World::quick();
+    assert_eq!(w.told(Beat { group_id: String::new(), ..beat("a", 0, &[]) }), "INVALID_REQUEST");
+
+    for (version, expected) in [(1, ErrorCode::INVALID_REQUEST), (0, ErrorCode::NONE)] {
+        let number = w.ask_in(version, beat("", 0, &[]));
+        let Response::ConsumerGroupHeartbeat(answer) = w.answer(number) else { panic!() };
+        assert_eq!(answer.error_code, expected);
+    }
+}
+
+#[test]
+fn protocol_that_is_off_is_refused() {
+    let mut settings = Settings::new();
+    settings.set("group.coordinator.rebalance.protocols", "classic,streams").unwrap();
+    let mut w =
+        World::new(GroupConfig { consumer: ConsumerConfig::new(&settings), ..Default::default() });
+
+    assert_eq!(w.told(beat("a", 0, &[])), "UNSUPPORTED_VERSION");
+}
+
+#[test]
+fn member_commits_only_with_its_epoch() {
+    let mut w = revoking();
+
+    for (version, expected) in [(8, ErrorCode::UNSUPPORTED_VERSION), (9, ErrorCode::NONE)] {
+        let number = w.ask_in(version, super::commit("g", "a", 2));
+        let Response::OffsetCommit(answer) = w.answer(number) else { panic!() };
         assert_eq!(answer.topics[0].partitions[0].error_code, expected);
     }
 }

@@ -18,6 +18,8 @@ use crate::wire::messages::streams_group_topology_description_update::{
 };
 use crate::wire::{ErrorCode, Request, Response};
 
+const DELAYED: &str = "Assignment delayed due to the configured initial rebalance delay.";
+
 /// Returns a join. Subtopology 1 repartitions `t`, and subtopology 0 joins that with `u`.
 fn join(change: impl FnOnce(&mut [Subtopology])) -> Beat {
     let part = |id: &str, source: &str| Subtopology {
@@ -80,7 +82,7 @@ fn topology_that_cannot_run_says_why() {
         (|p| p[0].copartition_groups.clear(), "store has 3 partitions, but needs 4"),
         (|p| p[0].repartition_source_topics[0].partitions = 5, "but moved has 5, u has 2"),
         (|p| p[1].source_topics.push("v".into()), "Source topics v are missing"),
-        (|p| p[0].state_changelog_topics.clear(), "Internal topics moved are missing"),
+        (|p| p[0].state_changelog_topics.clear(), "Internal topics are missing: moved"),
         (|p| p[0].copartition_groups[0].source_topics.push(-1), "refers to no source topic"),
         (|p| p[1].source_topics.push("u".into()), "of its own"),
         (|p| p[1].source_topic_regex.push(".*".into()), "group.protocol=classic"),
@@ -98,7 +100,7 @@ fn topology_and_protocol_change_only_while_the_group_is_empty() {
     let mut w = World::quick();
     let other = || join(|p| p[0].state_changelog_topics.clear());
     w.topics.0.extend([("store".into(), 2), ("moved".into(), 2)]);
-    assert_eq!(told(&mut w, join(|_| {})), "The group waits for more members.");
+    assert_eq!(told(&mut w, join(|_| {})), DELAYED);
     w.fail_over();
     assert_eq!(
         (&*told(&mut w, beat(1)), w.commit("g", "a", 2)),
@@ -110,10 +112,7 @@ fn topology_and_protocol_change_only_while_the_group_is_empty() {
         ErrorCode::GROUP_ID_NOT_FOUND
     );
     assert!(told(&mut w, Beat { shutdown_application: true, ..beat(2) }).contains("shut down"));
-    assert_eq!(
-        [beat(-1), other(), beat(-1)].map(|b| told(&mut w, b)),
-        ["[]", "The group waits for more members.", "[]"]
-    );
+    assert_eq!([beat(-1), other(), beat(-1)].map(|b| told(&mut w, b)), ["[]", DELAYED, "[]"]);
     assert_eq!(
         (w.consume(full("c", 0, &Default::default())).error_code, w.fetched("g")),
         (ErrorCode::NONE, 7)
@@ -327,4 +326,11 @@ fn description_of_the_topology_is_asked_for_until_a_member_sends_it() {
     assert!(!is_asked(&mut w));
     assert_eq!(described(&mut w, true).topology_description, Some(description(2)));
     assert_eq!(described(&mut w, false).topology_description, None);
+}
+
+#[test]
+fn join_needs_no_process_id() {
+    let request = Beat { process_id: None, ..join(|_| {}) };
+
+    assert_eq!(told(&mut World::quick(), request), told(&mut World::quick(), join(|_| {})));
 }

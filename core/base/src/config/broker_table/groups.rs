@@ -7,7 +7,7 @@ use crate::config::definition::{ConfigDef, def, unset};
 /// Classic groups and committed offsets.
 pub(super) const CLASSIC: &[ConfigDef] = &[
     def("group.min.session.timeout.ms", Int, "6000")
-        .at_least(1)
+        .at_least(0)
         .doc("The shortest session a member may ask for."),
     def("group.max.session.timeout.ms", Int, "1800000")
         .at_least(1)
@@ -15,6 +15,10 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
     def("group.initial.rebalance.delay.ms", Int, "3000")
         .at_least(0)
         .doc("How long an empty group waits for more members before its first generation."),
+    def("group.coordinator.rebalance.protocols", List, "classic,consumer,streams")
+        .valid(Valid::ListOf(&["classic", "consumer", "share", "streams"]))
+        .at_start()
+        .doc("The protocols that groups may use. Classic groups and share groups are always on."),
     def("group.max.size", Int, "2147483647").at_least(1).doc("The most members of one group."),
     def("offsets.topic.num.partitions", Int, "50")
         .at_least(1)
@@ -48,6 +52,15 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
 
 /// Streams groups (KIP-1071).
 pub(super) const STREAMS: &[ConfigDef] = &[
+    def("group.streams.assignment.interval.ms", Int, "1000")
+        .at_least(0)
+        .doc("The least time between two assignments of a group."),
+    def("group.streams.min.assignment.interval.ms", Int, "0")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.streams.max.assignment.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
     def("group.streams.acceptable.recovery.lag", Long, "10000")
         .at_least(0)
         .at_start()
@@ -96,6 +109,15 @@ pub(super) const STREAMS: &[ConfigDef] = &[
 
 /// Share groups and their coordinator (KIP-932).
 pub(super) const SHARE: &[ConfigDef] = &[
+    def("group.share.assignment.interval.ms", Int, "1000")
+        .at_least(0)
+        .doc("The least time between two assignments of a group."),
+    def("group.share.min.assignment.interval.ms", Int, "0")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.share.max.assignment.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
     def("group.share.delivery.count.limit", Int, "5")
         .at_start()
         .doc("How often a record is delivered before it is given up."),
@@ -165,6 +187,15 @@ pub(super) const SHARE: &[ConfigDef] = &[
 
 /// Groups with the consumer protocol (KIP-848).
 pub(super) const CONSUMER: &[ConfigDef] = &[
+    def("group.consumer.assignment.interval.ms", Int, "1000")
+        .at_least(0)
+        .doc("The least time between two assignments of a group."),
+    def("group.consumer.min.assignment.interval.ms", Int, "0")
+        .at_start()
+        .doc("The least that a group may set."),
+    def("group.consumer.max.assignment.interval.ms", Int, "15000")
+        .at_start()
+        .doc("The most that a group may set."),
     def("group.consumer.assignors", List, "uniform,range")
         .at_start()
         .doc("Any of uniform and range; the first is the default."),

@@ -90,11 +90,11 @@ pub(super) const REPLICAS: &[ConfigDef] = &[
     def("replica.socket.timeout.ms", Int, "3000").at_least(1).at_start().doc(
         "How long a follower waits for its leader's answer before it asks for everything anew.",
     ),
-    def("leader.replication.throttled.rate", Long, FOREVER).at_least(0).doc(
+    def("leader.replication.throttled.rate", Long, FOREVER).at_least(0).hidden().doc(
         "Bytes a second that leaders here send to throttled replicas that are not in sync \
          (KIP-73).",
     ),
-    def("follower.replication.throttled.rate", Long, FOREVER).at_least(0).doc(
+    def("follower.replication.throttled.rate", Long, FOREVER).at_least(0).hidden().doc(
         "Bytes a second that throttled replicas here take while they are not in sync (KIP-73).",
     ),
     def("auto.leader.rebalance.enable", Boolean, "true")

@@ -93,28 +93,37 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
     (
         "it bounds a config of groups that no simulated client sets",
         &[
+            "group.consumer.max.assignment.interval.ms",
             "group.consumer.max.heartbeat.interval.ms",
             "group.consumer.max.session.timeout.ms",
+            "group.consumer.min.assignment.interval.ms",
             "group.consumer.min.heartbeat.interval.ms",
             "group.consumer.min.session.timeout.ms",
+            "group.share.max.assignment.interval.ms",
             "group.share.max.delivery.count.limit",
             "group.share.max.heartbeat.interval.ms",
             "group.share.max.partition.max.record.locks",
             "group.share.max.record.lock.duration.ms",
             "group.share.max.session.timeout.ms",
+            "group.share.min.assignment.interval.ms",
             "group.share.min.delivery.count.limit",
             "group.share.min.heartbeat.interval.ms",
             "group.share.min.partition.max.record.locks",
             "group.share.min.record.lock.duration.ms",
             "group.share.min.session.timeout.ms",
+            "group.streams.max.assignment.interval.ms",
             "group.streams.max.heartbeat.interval.ms",
             "group.streams.max.session.timeout.ms",
             "group.streams.max.standby.replicas",
+            "group.streams.min.assignment.interval.ms",
             "group.streams.min.heartbeat.interval.ms",
             "group.streams.min.session.timeout.ms",
         ],
     ),
-    ("no simulated client expects a refusal by it", &["max.decompressed.message.bytes"]),
+    (
+        "no simulated client expects a refusal by it",
+        &["group.coordinator.rebalance.protocols", "max.decompressed.message.bytes"],
+    ),
     (
         "simulated members neither describe their topologies nor report task offsets or tags",
         &[
@@ -130,7 +139,13 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
     ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
     (
         "the claims assume its default",
-        &["group.share.delivery.count.limit", "quipu.clock.max.offset.ms"],
+        &[
+            "group.consumer.assignment.interval.ms",
+            "group.share.assignment.interval.ms",
+            "group.share.delivery.count.limit",
+            "group.streams.assignment.interval.ms",
+            "quipu.clock.max.offset.ms",
+        ],
     ),
 ];
 
