@@ -13,7 +13,7 @@ import sys
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-PORTABLE = ["test_topics", "test_records", "test_schemas", "test_groups", "test_transactions"]
+PORTABLE = ["test_topics", "test_records", "test_searches", "test_schemas", "test_groups", "test_transactions"]
 OF_QUIPU = ["test_balancer", "test_replicas", "test_logins", "test_guards", "test_replay"]
 
 

@@ -1,5 +1,7 @@
 """Groups of all kinds: their members, their lag, and moving their offsets."""
 
+import time
+
 import fixtures
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 from playwright.sync_api import expect
@@ -48,6 +50,31 @@ class Groups(SharedClusterTest):
         visitor.open("replicas", search=topic)
         expect(visitor.page.locator(f'[data-partition="{topic}-0"] .reader')).to_contain_text(["1000", "1000"])
         visitor.sees("1004")
+
+    def test_lag_in_time_links_to_the_next_record(self):
+        visitor = self.visitor
+        topic = self.cluster.topic()
+        group = f"late {MARKUP}"
+        three_hours_ago = int(time.time() - 3 * 3600 - 60) * 1000
+        self.cluster.produce(topic, [{"value": f"{n} {MARKUP}", "timestamp": three_hours_ago} for n in range(6)])
+        self.addCleanup(self.join(group, topic, "classic").close)
+
+        visitor.open("group", group=group)
+        visitor.sees("Lag in time")
+        visitor.follow("3 h", within=visitor.row(topic))
+        expect(visitor.card("Value")).to_contain_text(f"4 {MARKUP}")
+
+    def test_group_that_is_stuck_at_its_first_record_has_no_lag_of_zero(self):
+        visitor = self.visitor
+        topic = self.cluster.topic(partitions=2)
+        group = f"stuck in {topic}"
+        self.cluster.produce(topic, [{"value": "a", "partition": int(n >= 4)} for n in range(704)])
+        self.addCleanup(self.join(group, topic, "classic").close)
+
+        visitor.open("groups", search=group)
+        expect(visitor.row(group)).to_contain_text("0 + 700 without an offset")
+        visitor.follow(group)
+        visitor.sees(f"The group has no offset for {topic}-1")
 
     def test_share_group_is_listed_with_its_member(self):
         topic = self.cluster.topic()

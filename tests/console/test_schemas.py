@@ -85,6 +85,19 @@ class Schemas(SharedClusterTest):
         expected = {"order_id": LARGEST, "address": {"city": MARKUP}, "at": "2026-11-22T01:30:05Z"}
         self.check(ProtobufSerializer(order, self.registry), value, "Protobuf", expected)
 
+    def test_events_show_their_type(self):
+        names = ["OrderPaid", "OrderCancelled"]
+        branches = [{"type": "record", "name": name, "fields": [{"name": "order", "type": "long"}]} for name in names]
+        schema = {"type": "record", "name": "Event", "fields": [{"name": "event", "type": branches}]}
+        known = fixtures.registry().register("events", {"schema": json.dumps(schema)})["id"]
+        topic = self.cluster.topic()
+        self.cluster.produce(topic, [b"\0" + known.to_bytes(4, "big") + bytes([2 * branch, 14]) for branch in (0, 1)])
+
+        self.visitor.open("records", topic=topic, search="OrderCancelled")
+        self.visitor.sees(f"Avro, schema {known}, Event")
+        ((_, offset, _, value),) = self.visitor.records()
+        self.assertEqual((offset, json.loads(value)), (1, {"event": {"OrderCancelled": {"order": 7}}}))
+
     def test_json_schema(self):
         schema = json.dumps({"title": "Order", "type": "object", "properties": {"id": {"type": "integer"}}})
         self.check(JSONSerializer(schema, self.registry), {"id": LARGEST}, "JSON Schema", {"id": LARGEST})

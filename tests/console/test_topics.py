@@ -139,3 +139,21 @@ class Topics(SharedClusterTest):
         visitor.sees("Time (UTC+05:30)")
         visitor.submit("Show", {"Start": "time", "Offset or time": "2023-11-15 03:43:20"})
         visitor.sees("2023-11-15 03:43:20.000")
+
+    def test_table_sorts_by_a_column(self):
+        visitor = self.visitor
+        for number, records in (9, 3), (10, 1_200), (11, 40):
+            self.cluster.produce(self.cluster.topic(name=f"sorted-{number}"), ["a"] * records)
+
+        def names():
+            return visitor.page.locator("tbody tr").get_by_role("link", name="sorted-").all_inner_texts()
+
+        visitor.open("topics", search="sorted-")
+        visitor.sees("1,200")
+        visitor.follow("Sort by Records")
+        self.assertEqual(names(), ["sorted-10", "sorted-11", "sorted-9"])
+        expect(visitor.page.locator("th[aria-sort=descending]")).to_have_text("Records")
+
+        visitor.follow("Sort by Records")
+        self.assertEqual(names(), ["sorted-9", "sorted-11", "sorted-10"])
+        self.assertEqual(visitor.open("topics", search="sorted-", sort=MARKUP), 200)

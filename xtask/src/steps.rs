@@ -72,7 +72,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/test-cluster/run.py --binary SERVER"),
     )
     .holds(&[Maven, Pytest])
-    .counts(52),
+    .counts(72),
     waits(
         "packages",
         "each package is installed, and a compose file runs",
@@ -89,7 +89,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .needs(&["server", "simulator"])
     .holds(&[Interfaces, Processors])
     .requires(requirements::chromium)
-    .counts(30),
+    .counts(41),
     waits(
         "tiering",
         "tiers and restores, with MinIO",
@@ -240,7 +240,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     )
     .holds(&[Interfaces, Maven, Processors])
     .requires(requirements::chromium)
-    .counts(20),
+    .counts(31),
     waits(
         "tiering-large",
         "5 GB through 500 MB of local retention, under faults",

@@ -10,11 +10,12 @@ use quipu_protocol::wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
 
-use super::offsets::{END, Offsets, queries};
+use super::offsets::{END, START, queries};
 use super::share_groups::{self, SHARE, STREAMS};
 use crate::connection::Connection;
 use crate::error::{AdminError, BrokerError, Missing, is_denial};
 use crate::group_offsets;
+use crate::lag::{LogRanges, Positions, TotalLag};
 use crate::offsets::list_offsets;
 
 /// The state of a consumer group.
@@ -24,14 +25,13 @@ pub struct GroupView {
     pub group: DescribedGroup,
     /// The committed offsets.
     pub committed: BTreeMap<TopicPartition, i64>,
-    /// The end offsets of all partitions that are committed or assigned.
-    ends: Offsets,
+    /// All partitions of the topics that are committed or assigned.
+    logs: LogRanges,
     /// The topics that members read and the user may not describe.
     denied_topics: Vec<String>,
     /// The readers of each partition, as indexes into the members.
     readers: BTreeMap<TopicPartition, Vec<usize>>,
-    /// The lags of a share group, which may have finished records beyond its start offsets.
-    lags: BTreeMap<TopicPartition, i64>,
+    positions: Positions,
 }
 
 /// The state that DescribeGroups returns for a group that does not exist.
@@ -52,17 +52,11 @@ impl GroupView {
             described = share_groups::describe(cluster, group).await?.unwrap_or(described);
         }
 
-        let mut committed = group_offsets::of_group(cluster, group).await?;
-        let mut lags = BTreeMap::new();
-        if described.protocol_type == SHARE {
-            for topic in share_groups::share_offsets(cluster, group).await? {
-                for part in topic.partitions.iter().filter(|part| part.start_offset >= 0) {
-                    let of = TopicPartition::new(topic.topic_name.as_str(), part.partition_index);
-                    lags.extend((part.lag >= 0).then(|| (of.clone(), part.lag)));
-                    committed.insert(of, part.start_offset);
-                }
-            }
-        }
+        let positions = match &*described.protocol_type {
+            SHARE => Positions::of_share_group(cluster, group).await?,
+            _ => Positions::of_committed(group_offsets::of_group(cluster, group).await?),
+        };
+        let committed = positions.offsets.clone();
 
         if described.group_state == DEAD && committed.is_empty() {
             return Ok(None);
@@ -71,8 +65,9 @@ impl GroupView {
         let readers = readers(&described);
         let topics: BTreeSet<String> =
             committed.keys().chain(readers.keys()).map(|of| of.topic.to_string()).collect();
-        let (ends, denied_topics) = ends(cluster, &topics.into_iter().collect::<Vec<_>>()).await?;
-        Ok(Some(GroupView { group: described, committed, ends, denied_topics, readers, lags }))
+        let (logs, denied_topics) =
+            log_ranges(cluster, &topics.into_iter().collect::<Vec<_>>()).await?;
+        Ok(Some(GroupView { group: described, committed, logs, denied_topics, readers, positions }))
     }
 
     /// Returns whether the group has no members, so that its offsets may be moved.
@@ -87,28 +82,36 @@ impl GroupView {
 
     /// Returns the high watermark of a partition, if its leader has reported it.
     pub fn end(&self, of: &TopicPartition) -> Option<i64> {
-        self.ends.get(of).and_then(|found| found.ok())
+        self.logs.get(of).map(|log| log.end)
     }
 
     /// Returns the number of records that the group has yet to process in a partition.
     pub fn lag(&self, of: &TopicPartition) -> Option<i64> {
-        self.lags
-            .get(of)
-            .copied()
-            .or_else(|| Some((self.end(of)? - self.committed.get(of)?).max(0)))
+        self.positions.lag(of, &self.logs)
     }
 
     /// Returns the sum of the lags in all partitions with a committed offset. `None` if there is no
     /// such partition, or the lag in one of them is not known.
     pub fn total_lag(&self) -> Option<i64> {
-        let total: Option<i64> = self.committed.keys().map(|of| self.lag(of)).sum();
-        total.filter(|_| !self.committed.is_empty())
+        self.lags().map(|total| total.records)
     }
 
-    /// Returns the partitions of the group's topics that have had records, but count in no lag
+    /// Returns that sum, and the records that it leaves out.
+    pub fn lags(&self) -> Option<TotalLag> {
+        self.positions.total(None, &self.logs)
+    }
+
+    /// Returns the offsets that the group has yet to read in a partition. Without an offset of the
+    /// group, these are all.
+    pub fn unread(&self, of: &TopicPartition) -> Option<std::ops::Range<i64>> {
+        let log = self.logs.get(of)?;
+        Some(self.committed.get(of).map_or(log.start, |offset| log.start.max(*offset))..log.end)
+    }
+
+    /// Returns the partitions of the group's topics that have records, but count in no lag
     /// because the group has no offset for them.
     pub fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.ends.keys().filter(|of| self.end(of) > Some(0) && !self.committed.contains_key(of))
+        self.positions.without_offset(&self.logs).map(|(of, _)| of)
     }
 
     /// Returns the partitions whose lag is unknown because no leader has reported their end.
@@ -183,17 +186,25 @@ fn readers(group: &DescribedGroup) -> BTreeMap<TopicPartition, Vec<usize>> {
     readers
 }
 
-/// Returns the end offsets of these topics, and the topics that the user may not describe.
-async fn ends(
+/// Returns the offsets that these topics have, and the topics that the user may not describe.
+async fn log_ranges(
     cluster: &Connection,
     topics: &[String],
-) -> Result<(Offsets, Vec<String>), AdminError> {
+) -> Result<(LogRanges, Vec<String>), AdminError> {
     if topics.is_empty() {
         return Ok(Default::default());
     }
 
     let r = cluster.metadata(Some(topics)).await?;
-    let all: Vec<_> = r.topics.iter().flat_map(|t| queries(t, END).0).collect();
+    let [starts, ends]: [Vec<_>; 2] =
+        [START, END].map(|at| r.topics.iter().flat_map(|topic| queries(topic, at).0).collect());
+    let (starts, ends) =
+        tokio::try_join!(list_offsets(cluster, &starts), list_offsets(cluster, &ends))?;
+
+    let logs = ends.into_iter().filter_map(|(of, end)| {
+        let range = starts.get(&of)?.ok()?..end.ok()?;
+        Some((of, range))
+    });
     let denied = r.topics.into_iter().filter(|t| is_denial(t.error_code)).filter_map(|t| t.name);
-    Ok((list_offsets(cluster, &all).await?, denied.collect()))
+    Ok((logs.collect(), denied.collect()))
 }

@@ -7,6 +7,7 @@ use std::future::Future;
 
 use clap::Args;
 use quipu_admin::connection::Connection;
+use quipu_admin::filter::Filter;
 use quipu_admin::offsets::{END, START, offsets_at, queries};
 use quipu_admin::text::named;
 use quipu_admin::{group_offsets, topics};
@@ -74,6 +75,10 @@ pub(crate) struct ConsumeArgs {
     /// if that fails
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "committed"])]
     share: Option<String>,
+    /// Write only the records whose JSON meets a condition, such as 'status = "failed" and total > 100';
+    /// $key, $value and $header.NAME are fields too
+    #[arg(long, value_name = "CONDITION", conflicts_with = "share")]
+    filter: Option<Filter>,
     /// Stop after this many records
     #[arg(short, long, alias = "max-messages", value_name = "N")]
     count: Option<u64>,
@@ -163,6 +168,7 @@ impl ConsumeArgs {
         });
         let settings = ReadingSettings {
             print,
+            filter: self.filter.clone(),
             count: self.count,
             exit_at_end: self.exit_at_end || self.until.is_some(),
             until: self.until,

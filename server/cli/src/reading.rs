@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
+use quipu_admin::filter::{Candidate, Filter};
 use quipu_admin::text::named;
 use quipu_client::{Command, Event, Fetched, Outcome, Start, TopicPartition};
 use quipu_protocol::ids::Offset;
@@ -19,6 +20,7 @@ use crate::remote::{self, complain_once};
 use crate::signals::Signals;
 use crate::stdout_closed::unread;
 use crate::table::printable;
+use crate::warning::warn;
 
 /// How long a group may take to assign partitions, beyond the command's timeout. It waits for a
 /// dead member's session to end, and for a busy member up to `max.poll.interval.ms`.
@@ -33,6 +35,8 @@ pub(crate) type Print =
 /// What a consumer writes, and when it stops.
 pub(crate) struct ReadingSettings {
     pub(crate) print: Print,
+    /// Other records count as processed, but are not written.
+    pub(crate) filter: Option<Filter>,
     pub(crate) count: Option<u64>,
     pub(crate) exit_at_end: bool,
     /// A partition is read up to its first record with this timestamp or a later one.
@@ -281,6 +285,9 @@ impl Reading {
             if self.settings.count == Some(self.written) {
                 return Some(offset);
             }
+            if !self.is_wanted(of, fetched) {
+                continue;
+            }
 
             if let Err(why) = (self.settings.print)(&mut self.out, of, fetched, self.written + 1) {
                 self.wrong.push(CommandError::Deserialize {
@@ -295,6 +302,22 @@ impl Reading {
         }
 
         None
+    }
+
+    fn is_wanted(&mut self, of: &TopicPartition, fetched: &Fetched) -> bool {
+        let Some(filter) = &self.settings.filter else { return true };
+        let record = &fetched.record;
+        let candidate =
+            Candidate::new(record.key.as_deref(), record.value.as_deref(), &record.headers);
+        let is_wanted = filter.matches(&candidate);
+
+        if candidate.lacks_json() && self.said.insert("not JSON".into()) {
+            let offset = record.offset;
+            warn(format_args!(
+                "{of}, offset {offset}: --filter finds no fields in this and other records that are not JSON"
+            ));
+        }
+        is_wanted
     }
 
     fn at_end(&self) -> Then {

@@ -1,6 +1,7 @@
 //! The way of every request: the checks, the session, and then a page or a form.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use crate::http::guards;
 use crate::http::params::Params;
 use crate::http::responses::{self, Response};
 use crate::options::{Access, ConsoleOptions, HttpUrl, Logins};
-use crate::pages::{downloads, login, table as pages};
+use crate::pages::{downloads, export, login, table as pages};
 use crate::sessions::{Session, Sessions, is_same, secret};
 use crate::view::form::Form;
 use crate::view::message::prose;
@@ -40,6 +41,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUESTS_AT_ONCE: usize = 32;
 /// The most requests that read records at once.
 const READERS_AT_ONCE: usize = 2;
+/// The most exports at once. Each holds a page of records while its browser reads.
+const EXPORTS_AT_ONCE: usize = 2;
 /// How often sessions that nobody uses are looked for.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -60,6 +63,7 @@ pub(crate) struct Console {
     decoder: Decoder,
     requests: Semaphore,
     readers: Semaphore,
+    exports: Arc<Semaphore>,
 }
 
 /// A request that has passed the guards.
@@ -85,6 +89,7 @@ impl Console {
             login_token: secret(),
             requests: Semaphore::new(REQUESTS_AT_ONCE),
             readers: Semaphore::new(READERS_AT_ONCE),
+            exports: Arc::new(Semaphore::new(EXPORTS_AT_ONCE)),
         });
 
         if console.shared.is_none() {
@@ -205,17 +210,47 @@ impl Console {
         responses::with(responses::redirect(to), SET_COOKIE, &cookie)
     }
 
-    async fn serve(&self, session: &Rc<Session>, asked: &Asked<'_>) -> Response {
-        let visit = Visit {
+    fn visit<'a>(&'a self, session: &'a Session, params: &'a Params, zone: Zone) -> Visit<'a> {
+        Visit {
             cluster: &session.cluster,
-            params: &asked.params,
-            zone: zone(asked.headers),
+            params,
+            zone,
             token: &session.token,
             is_read_only: self.options.is_read_only,
             decoder: &self.decoder,
             readers: &self.readers,
             processes: self.options.processes.as_ref(),
+        }
+    }
+
+    /// Begins a file that a task of its own goes on writing.
+    async fn export(
+        self: &Rc<Self>,
+        session: &Rc<Session>,
+        visit: &Visit<'_>,
+    ) -> Result<Response, ConsoleError> {
+        let topic = export::check(visit).await?;
+        let busy = |_| {
+            ConsoleError::Failed("Two exports are running. Try again when one has ended.".into())
         };
+        let permit = self.exports.clone().try_acquire_owned().map_err(busy)?;
+
+        let name = format!("{}-decoded.jsonl", visit.params.name("topic")?);
+        let (response, out) = responses::streamed_download(&name);
+        let console = self.clone();
+        let session = session.clone();
+        let params = visit.params.clone();
+        let zone = visit.zone;
+
+        spawn_local(async move {
+            export::write(&console.visit(&session, &params, zone), &topic, out).await;
+            drop(permit);
+        });
+        Ok(response)
+    }
+
+    async fn serve(self: &Rc<Self>, session: &Rc<Session>, asked: &Asked<'_>) -> Response {
+        let visit = self.visit(session, &asked.params, zone(asked.headers));
 
         if let Some(action) = actions::find(asked.route) {
             return self.act(action, session, &visit, asked).await;
@@ -225,6 +260,14 @@ impl Console {
             ("logout", _, true) if check_token(&asked.params, &session.token).is_ok() => {
                 self.sessions.end(session);
                 return self.with_cookie("overview", asked, "", "; Max-Age=0");
+            }
+            ("download", _, false) if asked.params.text("part") == "search" => {
+                match self.export(session, &visit).await {
+                    Ok(file) => return file,
+                    Err(error) => {
+                        ("topics", Page { refresh: None, ..Page::of_error("Export", &error) })
+                    }
+                }
             }
             ("download", _, false) => match downloads::download(&visit).await {
                 Ok(file) => return file,

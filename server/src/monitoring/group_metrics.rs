@@ -1,6 +1,7 @@
 //! The offsets and the lag of the groups that this broker coordinates, with the names of
 //! kafka_exporter.
 
+use quipu_admin::lag::records_behind;
 use quipu_core::group::GroupOffsets;
 use quipu_core::ids::Offset;
 
@@ -15,10 +16,9 @@ pub(super) fn write(page: &mut Page, groups: &[GroupOffsets], ranges: &Ranges<'_
     let members = groups.iter().map(|group| (label("consumergroup", &group.id), group.members));
     page.gauge("kafka_consumergroup_members", "Members of a group.").each(members);
 
-    // Deleted records are no lag: the group will never read them.
     let lag = |(topic, index, offset): &Committed| {
         let range = ranges[&(topic.as_str(), *index)].as_ref()?;
-        Some((range.end - offset.0.max(range.start)).max(0))
+        Some(records_behind(offset.0, range))
     };
     write_offsets(
         page,

@@ -317,3 +317,18 @@ fn dry_run_promises_nothing_that_is_refused() {
         assert!(said.contains(reason), "{line}: {said}");
     }
 }
+
+#[test]
+fn filter_prints_only_matching_records() {
+    let broker = Broker::start();
+    broker.said(&words("topic create t"));
+    broker.said_with(&words("produce t"), "{\"n\":1}\nplain\n{\"n\":2}\n{\"n\":3}\n");
+
+    let (records, notes) = both(&broker, "consume t -e --filter n>1");
+    assert_eq!(records, "{\"n\":2}\n{\"n\":3}\n");
+    assert!(notes.contains("offset 1: --filter finds no fields"), "{notes}");
+
+    assert_eq!(both(&broker, "consume t --count 1 --filter n>1").0, "{\"n\":2}\n");
+    let wrong = broker.run_with(&words("consume t -e --filter n>"), "");
+    assert!(String::from_utf8_lossy(&wrong.stderr).contains("expected a value"));
+}

@@ -4,6 +4,7 @@
 mod acls;
 mod balancer;
 mod brokers;
+mod dead_letters;
 mod groups;
 mod offset_plan;
 pub(crate) mod outcome;

@@ -15,7 +15,7 @@ use crate::view::text::shown;
 use crate::visit::Visit;
 
 /// The size limit of a request. The broker's own limit is usually lower, and its error names it.
-const REQUEST_BYTES: usize = 32 << 20;
+pub(super) const REQUEST_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Copy)]
 enum Encoding {

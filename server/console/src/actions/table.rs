@@ -4,7 +4,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::actions::outcome::Submitted;
 use crate::actions::{
-    acls, balancer, brokers, groups, produce, quotas, record_deletion, topics, transactions, users,
+    acls, balancer, brokers, dead_letters, groups, produce, quotas, record_deletion, topics,
+    transactions, users,
 };
 use crate::error::ConsoleError;
 use crate::view::form::Form;
@@ -42,6 +43,7 @@ const ACTIONS: &[Action] = actions! {
     "confirm-deletion" in "topics": record_deletion::confirm_form => record_deletion::delete,
     "produce" in "topics": produce::form => produce::produce,
     "send-again" in "topics": produce::again_form => produce::send_again,
+    "send-all-again" in "topics": dead_letters::form => dead_letters::send,
     "reset-offsets" in "groups": groups::reset_form => groups::preview,
     "confirm-reset" in "groups": groups::confirm_form => groups::reset,
     "delete-group" in "groups": groups::delete_form => groups::delete,

@@ -14,12 +14,20 @@ fn mechanisms() -> [(&'static str, Scram); 2] {
     Scram::ALL.map(|scram| (scram.name(), scram))
 }
 
+/// The console does not know which mechanisms the listeners have, so a new password is for both.
+fn new_mechanisms() -> [(&'static str, Option<Scram>); 3] {
+    let [one, other] = mechanisms().map(|(name, scram)| (name, Some(scram)));
+    [("both", None), one, other]
+}
+
 pub(super) async fn password_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
     Ok(Form::new("Set a password".into(), Some(Link::security()), "Save")
         .intro("A user who does not exist is created. The password of one who does is replaced.")
         .fields([
             Field::text("user", "User"),
-            Field::choice("mechanism", "Mechanism", &mechanisms()),
+            Field::choice("mechanism", "Mechanism", &new_mechanisms()).help(
+                "A user can log in only at a listener that has the mechanism of the password.",
+            ),
             Field::password("password", "Password"),
             Field::password("again", "The password again"),
         ]))
@@ -28,15 +36,21 @@ pub(super) async fn password_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
 pub(super) async fn set_password(visit: &Visit<'_>) -> Submitted {
     let params = visit.params;
     let user = params.required("user")?;
-    let scram = params.choice("mechanism", &mechanisms())?;
+    let only = params.choice("mechanism", &new_mechanisms())?;
     let password = params.posted("password").unwrap_or_default();
     if params.posted("again") != Some(password) {
         return Err(ConsoleError::invalid("password", "The passwords differ. Enter both again."));
     }
 
     let connection = visit.cluster.client.for_change().await;
-    users::set_password(&connection, user, scram, password, *ITERATIONS.start()).await?;
-    done_in_security(format!("Set the password of {} for {}.", shown(user), scram.name())).await
+    let chosen = only.map_or(Scram::ALL.to_vec(), |scram| vec![scram]);
+    for scram in &chosen {
+        users::set_password(&connection, user, *scram, password, *ITERATIONS.start()).await?;
+    }
+
+    let names: Vec<&str> = chosen.iter().map(|scram| scram.name()).collect();
+    done_in_security(format!("Set the password of {} for {}.", shown(user), names.join(" and ")))
+        .await
 }
 
 pub(super) async fn delete_form(visit: &Visit<'_>) -> Result<Form, ConsoleError> {

@@ -8,12 +8,13 @@ use futures::future::join_all;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::group_offsets::{self, Committed};
-use quipu_admin::offsets::END;
+use quipu_admin::lag::{LogRanges, Positions, TotalLag};
+use quipu_admin::offsets::{END, START};
 use quipu_admin::pace::{GROUPS_AT_ONCE, Pace};
-use quipu_admin::share_groups::{SHARE, share_offsets};
+use quipu_admin::share_groups::SHARE;
 use quipu_client::TopicPartition;
 
-use crate::cluster::catalog::{Catalog, partition_of};
+use crate::cluster::catalog::Catalog;
 use crate::cluster::client::Client;
 use crate::cluster::offsets::{self, MAX_MEASURED, Placed};
 use crate::error::ConsoleError;
@@ -47,18 +48,10 @@ pub(crate) struct Readers {
 }
 
 /// How far a group is behind.
-#[derive(Default)]
 pub(crate) struct Lag {
-    /// The lag of each partition with an offset. It is `None` if the end of the log is not known.
-    pub(crate) partitions: BTreeMap<TopicPartition, Option<i64>>,
-}
-
-/// The offsets of a group. A share group may have finished records beyond them, so its coordinator
-/// reports its lag.
-#[derive(Default)]
-pub(crate) struct Positions {
-    pub(crate) offsets: Committed,
-    lags: BTreeMap<TopicPartition, i64>,
+    positions: Positions,
+    /// The partitions of its topics.
+    logs: LogRanges,
 }
 
 impl GroupList {
@@ -126,16 +119,12 @@ impl Readers {
 
 impl Lag {
     /// Returns the sum, or `None` if the group has no offsets or a part of it is not known.
-    pub(crate) fn total(&self, topic: Option<&str>) -> Option<i64> {
-        let counts = |of: &TopicPartition| topic.is_none_or(|topic| *of.topic == *topic);
-        let mut lags = self.partitions.iter().filter(|(of, _)| counts(of)).map(|(_, lag)| *lag);
-
-        let first = lags.next()??;
-        lags.try_fold(first, |sum, lag| Some(sum.saturating_add(lag?)))
+    pub(crate) fn total(&self, topic: Option<&str>) -> Option<TotalLag> {
+        self.positions.total(topic, &self.logs)
     }
 
     pub(crate) fn topics(&self) -> Vec<&str> {
-        let mut topics: Vec<&str> = self.partitions.keys().map(|of| &*of.topic).collect();
+        let mut topics: Vec<&str> = self.positions.offsets.keys().map(|of| &*of.topic).collect();
         topics.dedup();
         topics
     }
@@ -159,12 +148,12 @@ pub(crate) async fn positions(
 
     let of_group = async |group: &Group| {
         if group.kind == SHARE {
-            return of_share_group(connection, &group.id).await;
+            return Ok(Positions::of_share_group(connection, &group.id).await?);
         }
 
         let answer = answers[&group.coordinator].as_ref().map_err(ConsoleError::clone)?;
         let offsets = answer.get(&*group.id).cloned().unwrap_or(Ok(Committed::new()));
-        Ok(Positions { offsets: offsets.map_err(AdminError::from)?, lags: BTreeMap::new() })
+        Ok(Positions::of_committed(offsets.map_err(AdminError::from)?))
     };
     join_all(groups.iter().map(|group| of_group(group))).await
 }
@@ -176,37 +165,29 @@ pub(crate) async fn lags(
     groups: &[&Group],
 ) -> Vec<Result<Lag, ConsoleError>> {
     let positions = positions(&client.quick, groups).await;
-    let mut placed: BTreeSet<Placed> = BTreeSet::new();
-    for of in positions.iter().flatten().flat_map(|group| group.offsets.keys()) {
-        let partition = catalog.topic(&of.topic).and_then(|it| partition_of(it, of.partition));
-        if let Some(partition) = partition.filter(|it| it.leader_id >= 0)
-            && placed.len() < MAX_MEASURED
-        {
-            placed.insert((of.clone(), partition.leader_id));
+    let topics_of = |group: &Positions| -> BTreeSet<Arc<str>> {
+        group.offsets.keys().map(|of| of.topic.clone()).collect()
+    };
+
+    // A topic is measured whole, or a partition without an offset would go unnoticed.
+    let topics: BTreeSet<Arc<str>> = positions.iter().flatten().flat_map(topics_of).collect();
+    let mut placed: Vec<Placed> = Vec::new();
+    for topic in topics.iter().filter_map(|name| catalog.topic(name)) {
+        if placed.len() + topic.partitions.len() <= MAX_MEASURED {
+            placed.extend(offsets::at_leaders(topic, &topic.partitions));
         }
     }
 
-    let ends = offsets::known(&client.quick, &Vec::from_iter(placed), END).await;
-    let lag = |group: Positions| {
-        let partitions = group.offsets.iter().map(|(of, offset)| {
-            let to_end = ends.get(of).map(|end| end.saturating_sub(*offset).max(0));
-            (of.clone(), group.lags.get(of).copied().or(to_end))
+    let known = |timestamp| offsets::known(&client.quick, &placed, timestamp);
+    let (starts, ends) = tokio::join!(known(START), known(END));
+    let lag = |positions: Positions| {
+        let own = topics_of(&positions).into_iter().flat_map(|topic| {
+            let of = |partition| TopicPartition::new(topic.clone(), partition);
+            ends.range(of(0)..=of(i32::MAX))
         });
-        Lag { partitions: partitions.collect() }
+        let logs = own.filter_map(|(of, end)| Some((of.clone(), *starts.get(of)?..*end)));
+        Lag { logs: logs.collect(), positions }
     };
 
     positions.into_iter().map(|group| group.map(lag)).collect()
-}
-
-async fn of_share_group(connection: &Connection, id: &str) -> Result<Positions, ConsoleError> {
-    let mut positions = Positions::default();
-    for topic in share_offsets(connection, id).await? {
-        for part in topic.partitions.iter().filter(|part| part.start_offset >= 0) {
-            let of = TopicPartition::new(topic.topic_name.as_str(), part.partition_index);
-            positions.lags.extend((part.lag >= 0).then(|| (of.clone(), part.lag)));
-            positions.offsets.insert(of, part.start_offset);
-        }
-    }
-
-    Ok(positions)
 }

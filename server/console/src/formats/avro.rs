@@ -1,4 +1,5 @@
-//! Reads Avro's binary encoding, and writes JSON. A union is written as its value alone.
+//! Reads Avro's binary encoding, and writes JSON. A union is written as its value alone, unless
+//! that would not tell which of several named types it is.
 
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
@@ -57,9 +58,7 @@ impl<'a> Reader<'a> {
                 self.long().map(|count| self.time(count, *unit_nanos, layout))?
             }
             Type::Enum(symbols) => self.one_of(symbols).map(|it| self.write(it.as_str()))?,
-            Type::Union(branches) => {
-                self.one_of(branches).and_then(|it| self.value(it, depth + 1))?
-            }
+            Type::Union(branches) => self.union(branches, depth + 1)?,
             Type::Record(fields) => self.record(fields, depth + 1)?,
             Type::Array(items) => self.blocks(['[', ']'], |this| this.value(items, depth + 1))?,
             Type::Map(values) => self.blocks(['{', '}'], |this| {
@@ -73,6 +72,27 @@ impl<'a> Reader<'a> {
             }
         }
 
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &'a [Type], depth: usize) -> Result<(), AvroError> {
+        let branch = self.one_of(branches)?;
+        let mut others = branches
+            .iter()
+            .filter(|it| !std::ptr::eq(*it, branch))
+            .filter_map(Type::name)
+            .peekable();
+        let (Type::Named { full_name, .. }, Some(name), Some(_)) =
+            (branch, branch.name(), others.peek())
+        else {
+            return self.value(branch, depth);
+        };
+
+        self.out.push('{');
+        self.write(if others.any(|other| other == name) { full_name } else { name });
+        self.out.push(':');
+        self.value(branch, depth)?;
+        self.out.push('}');
         Ok(())
     }
 
@@ -217,6 +237,8 @@ mod tests {
     fn values_are_exact() {
         let largest = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
         let cents = r#"{"type": "bytes", "logicalType": "decimal", "scale": 2}"#;
+        let events = r#"["null", {"type": "record", "name": "a.Paid", "fields": []},
+            {"type": "record", "name": "a.Cancelled", "fields": []}]"#;
         let map = r#"{"type": "map", "values": "int"}"#;
 
         for (schema, bytes, json) in [
@@ -234,6 +256,8 @@ mod tests {
             ),
             (map, &[1, 6, 2, b'a', 1, 2, 2, b'b', 4, 0], r#"{"a":-1,"b":2}"#),
             (LIST, &[2, 0], r#"{"next":{"next":null}}"#),
+            (events, &[0], "null"),
+            (events, &[4], r#"{"Cancelled":{}}"#),
         ] {
             assert_eq!(read(schema, bytes).as_deref(), Ok(json), "{schema}");
         }

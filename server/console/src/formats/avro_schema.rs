@@ -75,6 +75,14 @@ impl AvroSchema {
     }
 }
 
+impl Type {
+    /// Returns the name of a record, an enum or a fixed type, without its namespace.
+    pub(super) fn name(&self) -> Option<&str> {
+        let Type::Named { name, .. } = self else { return None };
+        name.rsplit('.').next()
+    }
+}
+
 fn parse_type(json: &Value, namespace: &str, names: &mut Names) -> Result<Type, AvroSchemaError> {
     match json {
         Value::String(name) => Ok(simple(name, namespace)),

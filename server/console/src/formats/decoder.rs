@@ -8,11 +8,14 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use quipu_base::topic_names::is_internal;
+use quipu_protocol::record::Record;
 
 use crate::formats::avro_schema::AvroSchema;
 use crate::formats::protobuf::ProtobufSchema;
-use crate::formats::{avro, json, protobuf, registry};
+use crate::formats::{avro, internal_topics, json, numbers, protobuf, registry};
 use crate::options::SchemaRegistry;
+use crate::view::text::shown;
 
 /// The most schemas that are kept.
 const SCHEMAS: usize = 256;
@@ -30,8 +33,14 @@ const LIKELY_IDS: u32 = 1 << 24;
 const HEX_BYTES: usize = 16 << 10;
 
 /// The formats that a visitor can choose.
-pub(crate) const FORMATS: [(&str, Format); 4] =
-    [("auto", Format::Auto), ("text", Format::Text), ("JSON", Format::Json), ("hex", Format::Hex)];
+pub(crate) const FORMATS: [(&str, Format); 6] = [
+    ("auto", Format::Auto),
+    ("text", Format::Text),
+    ("JSON", Format::Json),
+    ("integer", Format::Integer),
+    ("float", Format::Float),
+    ("hex", Format::Hex),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -39,6 +48,8 @@ pub(crate) enum Format {
     Auto,
     Text,
     Json,
+    Integer,
+    Float,
     Hex,
 }
 
@@ -49,6 +60,8 @@ pub(crate) struct Decoded<'a> {
     pub(crate) format: Format,
     /// How it was decoded, such as `Avro, schema 7`.
     pub(crate) decoder: String,
+    /// The name of its record or message in its schema.
+    pub(crate) type_name: Option<String>,
     /// Why it is not shown as it should be.
     pub(crate) problem: Option<String>,
 }
@@ -101,6 +114,50 @@ impl Decoder {
         schemas.extend(loaded);
     }
 
+    /// Decodes the key and the value of a record, if it has them.
+    pub(crate) fn decode_record<'a>(
+        &self,
+        topic: &str,
+        record: &'a Record,
+        format: Format,
+    ) -> [Option<Decoded<'a>>; 2] {
+        let [key, value] = [&record.key, &record.value].map(Option::as_deref);
+        let internal = key
+            .filter(|_| format == Format::Auto)
+            .and_then(|key| internal_topics::decode(topic, key, value));
+
+        let Some(internal) = internal else {
+            return [key, value].map(|bytes| Some(self.decode(bytes?, format)));
+        };
+        let named =
+            |json| Decoded { decoder: internal.name.into(), ..Decoded::new(json, Format::Json) };
+        [
+            Some(named(internal.key)),
+            internal.value.map(named).or_else(|| Some(self.decode(value?, Format::Hex))),
+        ]
+    }
+
+    /// Does the same for those whose text is not just their bytes. Most records have none, which is
+    /// quick to tell.
+    pub(crate) fn decode_for_search<'a>(
+        &self,
+        topic: &str,
+        record: &'a Record,
+        format: Format,
+    ) -> [Option<Decoded<'a>>; 2] {
+        let format =
+            if matches!(format, Format::Integer | Format::Float) { format } else { Format::Auto };
+        let may_differ = |bytes: &[u8]| bytes.len() <= size_of::<i64>() || bytes[0] == 0;
+
+        if is_internal(topic) {
+            return self.decode_record(topic, record, format);
+        }
+        [&record.key, &record.value].map(|bytes| {
+            let decoded = self.decode(bytes.as_deref().filter(|bytes| may_differ(bytes))?, format);
+            Some(decoded).filter(|it| it.format != Format::Hex || it.problem.is_some())
+        })
+    }
+
     pub(crate) fn decode<'a>(&self, bytes: &'a [u8], format: Format) -> Decoded<'a> {
         match (format, std::str::from_utf8(bytes)) {
             (Format::Auto, _) => match self.with_schema(bytes) {
@@ -108,6 +165,17 @@ impl Decoder {
                 Some(Err(problem)) => Decoded { problem: Some(problem), ..guessed(bytes) },
                 None => guessed(bytes),
             },
+            (Format::Integer | Format::Float, _) => {
+                let number = if format == Format::Float {
+                    numbers::float(bytes)
+                } else {
+                    numbers::integer(bytes)
+                };
+                number.map_or_else(
+                    || guessed(bytes).despite("it has not the size of such a number".into()),
+                    Decoded::number,
+                )
+            }
             (Format::Hex, _) => Decoded::new(hex(bytes), Format::Hex),
             (Format::Text, Ok(text)) => Decoded::new(text, Format::Text),
             (Format::Json, Ok(text)) => match json::check(text) {
@@ -120,13 +188,17 @@ impl Decoder {
     }
 
     /// Decodes bytes with their schema. Returns `None` if they name none.
-    pub(crate) fn with_schema(&self, bytes: &[u8]) -> Option<Result<Decoded<'static>, String>> {
+    fn with_schema(&self, bytes: &[u8]) -> Option<Result<Decoded<'static>, String>> {
         let id = schema_id(bytes)?;
         let known = self.schemas.borrow().get(&id).map(|known| known.schema.clone());
 
         let decoded = match known {
             // Other binary formats often begin with a zero, too.
-            None if self.registry.is_none() && id >= LIKELY_IDS => return None,
+            None if self.registry.is_none()
+                && (id >= LIKELY_IDS || numbers::guess(bytes).is_some()) =>
+            {
+                return None;
+            }
             None if self.registry.is_none() => {
                 Err("no schema registry was named at the start".into())
             }
@@ -140,26 +212,39 @@ impl Decoder {
 
 impl Schema {
     fn decode(&self, bytes: &[u8], id: u32) -> Result<Decoded<'static>, String> {
-        let (name, text) = match self {
-            Schema::Avro(schema) => ("Avro", avro::decode(schema, bytes).map_err(to_text)),
+        let (name, type_name, text) = match self {
+            Schema::Avro(schema) => (
+                "Avro",
+                schema.root.name().map(str::to_owned),
+                avro::decode(schema, bytes).map_err(to_text),
+            ),
             Schema::Protobuf(schema) => {
-                ("Protobuf", protobuf::decode(schema, bytes).map_err(to_text))
+                let message = protobuf::message_name(schema, bytes);
+                ("Protobuf", message, protobuf::decode(schema, bytes).map_err(to_text))
             }
             Schema::Json => {
                 let text = String::from_utf8(bytes.to_vec()).map_err(to_text)?;
-                ("JSON Schema", json::check(&text).map(|()| text).map_err(to_text))
+                ("JSON Schema", None, json::check(&text).map(|()| text).map_err(to_text))
             }
         };
 
         let text = text.map_err(|why| format!("{name}: {why}"))?;
-        Ok(Decoded { decoder: format!("{name}, schema {id}"), ..Decoded::new(text, Format::Json) })
+        let of_type = type_name.as_deref().map(|it| format!(", {}", shown(it))).unwrap_or_default();
+        let decoder = format!("{name}, schema {id}{of_type}");
+        Ok(Decoded { decoder, type_name, ..Decoded::new(text, Format::Json) })
     }
 }
 
 impl<'a> Decoded<'a> {
     fn new(text: impl Into<Cow<'a, str>>, format: Format) -> Decoded<'a> {
         let name = FORMATS.iter().find(|(_, it)| *it == format).map_or("", |(name, _)| name);
-        Decoded { text: text.into(), format, decoder: name.into(), problem: None }
+        Decoded { text: text.into(), format, decoder: name.into(), type_name: None, problem: None }
+    }
+
+    fn number(number: numbers::Number) -> Decoded<'a> {
+        let (text, name) = number;
+        let format = if text.parse::<i64>().is_ok() { Format::Integer } else { Format::Float };
+        Decoded { decoder: name.into(), ..Decoded::new(text, format) }
     }
 
     fn despite(self, problem: String) -> Decoded<'a> {
@@ -196,7 +281,10 @@ fn guessed(bytes: &[u8]) -> Decoded<'_> {
             Decoded::new(text, Format::Json)
         }
         Ok(text) if !text.contains(is_binary) => Decoded::new(text, Format::Text),
-        _ => Decoded::new(hex(bytes), Format::Hex),
+        _ => match numbers::guess(bytes).map(Decoded::number) {
+            Some(number) => Decoded { decoder: format!("probably {}", number.decoder), ..number },
+            None => Decoded::new(hex(bytes), Format::Hex),
+        },
     }
 }
 

@@ -4,7 +4,9 @@
 mod avro;
 mod avro_schema;
 pub(crate) mod decoder;
+mod internal_topics;
 pub(crate) mod json;
+pub(crate) mod numbers;
 mod protobuf;
 mod protobuf_imports;
 mod protobuf_size;

@@ -114,6 +114,12 @@ pub(super) fn decode(schema: &ProtobufSchema, bytes: &[u8]) -> Result<String, Pr
     }
 }
 
+/// Returns the full name of the message that these bytes say they are.
+pub(super) fn message_name(schema: &ProtobufSchema, mut bytes: &[u8]) -> Option<String> {
+    let message = take_descriptor(&schema.file, schema.text.as_deref(), &mut bytes).ok()?;
+    Some(message.full_name().to_owned())
+}
+
 fn decode_with(
     file: &FileDescriptor,
     text: Option<&str>,

@@ -12,7 +12,7 @@ use crate::view::text::shown;
 const MAX_PARAMS: usize = 64;
 
 /// The parameters in the URL and in the form of a request.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Params {
     query: Vec<(String, String)>,
     form: Vec<(String, String)>,

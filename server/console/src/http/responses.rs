@@ -1,11 +1,21 @@
 //! Responses. Each has the headers that keep a browser from running, framing or guessing anything.
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::StatusCode;
-use hyper::header::{self, HeaderName, HeaderValue};
+use std::io;
 
-pub(crate) type Response = hyper::Response<Full<Bytes>>;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
+use http_body_util::{Either, Full, StreamBody};
+use hyper::StatusCode;
+use hyper::body::Frame;
+use hyper::header::{self, HeaderName, HeaderValue};
+use tokio::sync::mpsc;
+
+pub(crate) type Response =
+    hyper::Response<Either<Full<Bytes>, StreamBody<BoxStream<'static, Chunk>>>>;
+
+/// A piece of a file. An error breaks the connection, so that no browser takes the file for whole.
+type Chunk = io::Result<Frame<Bytes>>;
+pub(crate) type Chunks = mpsc::Sender<Chunk>;
 
 const POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'self'; \
                       frame-ancestors 'none'; object-src 'none'";
@@ -42,6 +52,22 @@ pub(crate) fn download(name: &str, content: Bytes) -> Response {
     with(file, header::CONTENT_DISPOSITION, &format!("attachment; filename=\"{name}\""))
 }
 
+/// Returns such a file before its content is known, and where that goes.
+pub(crate) fn streamed_download(name: &str) -> (Response, Chunks) {
+    let (sender, mut receiver) = mpsc::channel(1);
+    let chunks = stream::poll_fn(move |context| receiver.poll_recv(context)).boxed();
+
+    (download(name, Bytes::new()).map(|_| Either::Right(StreamBody::new(chunks))), sender)
+}
+
+pub(crate) fn chunk(bytes: Bytes) -> Chunk {
+    Ok(Frame::data(bytes))
+}
+
+pub(crate) fn broken() -> Chunk {
+    Err(io::ErrorKind::ConnectionAborted.into())
+}
+
 pub(crate) fn redirect(to: &str) -> Response {
     with(text(StatusCode::SEE_OTHER, "See Other"), header::LOCATION, to)
 }
@@ -63,6 +89,6 @@ fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
         .header(header::REFERRER_POLICY, "same-origin")
         .header(header::CACHE_CONTROL, "no-store")
         .header("cross-origin-resource-policy", "same-origin")
-        .body(Full::new(body))
+        .body(Either::Left(Full::new(body)))
         .expect("the headers are valid")
 }

@@ -93,10 +93,11 @@ fn brokers(visit: &Visit<'_>, status: &BalancerStatus) -> Html {
         ]
     };
 
-    let pager = Pager::new(visit.params, "balancer", "brokers", status.brokers.len(), PAGE_ROWS);
+    let pager =
+        Pager::sorting(visit.params, "balancer", "brokers", status.brokers.len(), PAGE_ROWS);
     let columns = ["Broker", "State", "Rack", "#Replicas", "#Preferred leader", "#Disk", "Size"];
-    let table = Table::html(&columns, pager.of(&status.brokers).iter().map(row));
-    Card::new("Brokers", pager.below(table)).note("with the moves in progress").html()
+    let table = pager.table(&columns, pager.of(&status.brokers).iter().map(row));
+    Card::new("Brokers", table).note("with the moves in progress").html()
 }
 
 fn moves(visit: &Visit<'_>, status: &BalancerStatus) -> Html {
@@ -120,8 +121,8 @@ fn moves(visit: &Visit<'_>, status: &BalancerStatus) -> Html {
         ]
     };
 
-    let pager = Pager::new(visit.params, "balancer", "page", status.moves.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "balancer", "page", status.moves.len(), PAGE_ROWS);
     let columns = ["Topic", "#Partition", "State", "From", "To", "#Copies", "Reason"];
-    let table = Table::html(&columns, pager.of(&status.moves).iter().map(row));
-    Card::new("Moves", pager.below(table)).note(counted(status.remaining.moves, "move")).html()
+    let table = pager.table(&columns, pager.of(&status.moves).iter().map(row));
+    Card::new("Moves", table).note(counted(status.remaining.moves, "move")).html()
 }

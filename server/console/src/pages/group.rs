@@ -1,28 +1,41 @@
 //! One group: its lag over time, why it rebalanced, its members and its offsets.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::stream::{self, StreamExt};
 use quipu_admin::error::AdminError;
 use quipu_admin::group_view::GroupView;
 use quipu_admin::groups::{GroupEvent, history};
+use quipu_admin::lag::next_record;
 use quipu_client::TopicPartition;
 use quipu_picture::timeline::{Entry, Timeline};
+use quipu_protocol::ids::Offset;
+use quipu_protocol::time::Timestamp;
 
+use crate::cluster::catalog::partition_of;
 use crate::error::ConsoleError;
+use crate::http::params::url;
 use crate::view::card::{Card, columns, tile, tiles};
 use crate::view::chart::chart;
 use crate::view::html::Html;
 use crate::view::link::Link;
 use crate::view::message::{Tone, banner, empty, failed};
 use crate::view::page::Page;
-use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
-use crate::view::text::{count, rounded, shown, visible};
+use crate::view::table::{Cell, PAGE_ROWS, Pager};
+use crate::view::text::{count, counted, duration, rounded, shown, some_of, visible};
 use crate::visit::Visit;
 
 /// The members of one page. Their names can be long.
 const MEMBERS: usize = 20;
 const EVENT_BYTES: usize = 400;
+/// The partitions whose next record is fetched at once, and the time for all.
+const FETCHES_AT_ONCE: usize = 4;
+const FETCH_TIME: Duration = Duration::from_secs(1);
+
+/// The record that the group waits at in each partition, and its age.
+type Waiting<'a> = BTreeMap<&'a TopicPartition, (Offset, Duration)>;
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let id = visit.params.name("group")?;
@@ -47,20 +60,66 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         page.add(banner(Tone::Warn, "The lag in some topics is not known", &denials));
     }
 
+    let uncommitted: Vec<String> = view.uncommitted().map(TopicPartition::to_string).collect();
+    if !uncommitted.is_empty() {
+        let headline =
+            format!("The lag leaves out {} with records", counted(uncommitted.len(), "partition"));
+        let text = format!(
+            "The group has no offset for {}. A member may be stuck at the first record there.",
+            some_of(&uncommitted, 5)
+        );
+        page.add(banner(Tone::Warn, &headline, &[text]));
+    }
+
+    let waiting = waiting(visit, &view).await;
+    let oldest = waiting.values().map(|(_, age)| *age).max();
+    let oldest = oldest
+        .or((view.total_lag() == Some(0) && uncommitted.is_empty()).then_some(Duration::ZERO));
+    let at_least = if uncommitted.is_empty() { "" } else { "at least " };
+
     let assignor = Some(view.group.protocol_data.as_str()).filter(|name| !name.is_empty());
     page.add(tiles(&[
         tile("State", Some(shown(&view.group.group_state))),
         tile("Kind", listed.map(|group| shown(&group.kind))),
         tile("Members", Some(count(view.group.members.len()))),
-        tile("Lag", view.total_lag().map(count)),
+        tile("Lag", view.total_lag().map(|lag| format!("{at_least}{}", count(lag)))),
+        tile("Lag in time", oldest.map(duration)),
         tile("Assignor", assignor.map(shown)),
         tile("Coordinator", listed.map(|group| format!("Broker {}", group.coordinator))),
     ]));
 
     page.add(columns([lag(visit, id, &view), rebalances(visit, events)]));
     page.add(members(visit, &view));
-    page.add(offsets(visit, &view));
+    page.add(offsets(visit, &view, &waiting));
     Ok(page)
+}
+
+/// Finds the next records in the partitions that are furthest behind, as many as a page has rows.
+async fn waiting<'a>(visit: &Visit<'_>, view: &'a GroupView) -> Waiting<'a> {
+    let Ok(catalog) = visit.cluster.catalog().await else { return Waiting::new() };
+    let unread = partitions(view).into_iter().filter_map(|of| Some((of, view.unread(of)?)));
+    let mut behind: Vec<_> = unread.filter(|(_, offsets)| !offsets.is_empty()).collect();
+    behind.sort_by_key(|(_, offsets)| Reverse(offsets.end - offsets.start));
+    behind.truncate(PAGE_ROWS);
+
+    let now = Timestamp(jiff::Timestamp::now().as_millisecond());
+    let catalog = &catalog;
+    let fetches = stream::iter(behind).map(|(of, offsets)| async move {
+        let leader = partition_of(catalog.topic(&of.topic)?, of.partition)?.leader_id;
+        let (offset, at) =
+            next_record(&visit.cluster.client.reader, leader, of, offsets.start).await?;
+
+        let age_ms = now.0.saturating_sub(at.0).max(0).unsigned_abs();
+        (at.0 >= 0).then_some((of, (offset, Duration::from_millis(age_ms))))
+    });
+
+    let found =
+        fetches.buffer_unordered(FETCHES_AT_ONCE).take_until(tokio::time::sleep(FETCH_TIME));
+    found.filter_map(std::future::ready).collect().await
+}
+
+fn partitions(view: &GroupView) -> BTreeSet<&TopicPartition> {
+    view.partitions().into_iter().chain(view.uncommitted()).collect()
 }
 
 fn lag(visit: &Visit<'_>, id: &str, view: &GroupView) -> Html {
@@ -104,7 +163,7 @@ fn members(visit: &Visit<'_>, view: &GroupView) -> Html {
     }
 
     let all = &view.group.members;
-    let pager = Pager::new(visit.params, "group", "members", all.len(), MEMBERS);
+    let pager = Pager::sorting(visit.params, "group", "members", all.len(), MEMBERS);
     let rows = pager.of(all).iter().map(|member| {
         let partitions =
             assigned.get(member.member_id.as_str()).map(|it| quipu_admin::text::named(it));
@@ -118,19 +177,16 @@ fn members(visit: &Visit<'_>, view: &GroupView) -> Html {
 
     let body = match all.is_empty() {
         true => empty("No members", "No consumer of this group is running."),
-        false => pager.below(Table::html(
-            &["Client id", "Host", "Partitions", "Instance or member id"],
-            rows,
-        )),
+        false => pager.table(&["Client id", "Host", "Partitions", "Instance or member id"], rows),
     };
     Card::new("Members", body).html()
 }
 
-fn offsets(visit: &Visit<'_>, view: &GroupView) -> Html {
-    let all: Vec<&TopicPartition> = view.partitions().into_iter().collect();
+fn offsets(visit: &Visit<'_>, view: &GroupView, waiting: &Waiting<'_>) -> Html {
+    let all: Vec<&TopicPartition> = partitions(view).into_iter().collect();
     let largest = all.iter().filter_map(|of| view.lag(of)).max().unwrap_or(0);
 
-    let pager = Pager::new(visit.params, "group", "page", all.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "group", "page", all.len(), PAGE_ROWS);
     let rows = pager.of(&all).iter().map(|of| {
         let lag = match view.committed.get(of).zip(view.end(of)) {
             Some((committed, end)) if *committed > end => {
@@ -138,20 +194,37 @@ fn offsets(visit: &Visit<'_>, view: &GroupView) -> Html {
             }
             _ => view.lag(of).map(|lag| Cell::meter(lag, largest, count(lag))),
         };
+        let without_offset = view.unread(of).filter(|offsets| !offsets.is_empty()).map(|offsets| {
+            Cell::Badge(
+                Tone::Warn,
+                format!("{} without an offset", count(offsets.end - offsets.start)),
+            )
+        });
+        let next = waiting.get(of).map(|(offset, age)| {
+            let [partition, offset] = [of.partition.to_string(), offset.to_string()];
+            let record = url(
+                "record",
+                &[("topic", &of.topic), ("partition", &partition), ("offset", &offset)],
+            );
+            Cell::Link(Link::new(&duration(*age), record))
+        });
+
         vec![
             Cell::Link(Link::topic(&of.topic)),
             Cell::figure(Some(of.partition)),
             Cell::figure(view.committed.get(of)),
             Cell::figure(view.end(of)),
-            lag.unwrap_or(Cell::figure(None::<String>)),
+            lag.or(without_offset).unwrap_or(Cell::figure(None::<String>)),
+            next.unwrap_or(Cell::figure(None::<String>)),
             Cell::figure(view.reader(of).map(|member| shown(&member.client_id))),
         ]
     });
 
-    let columns = ["Topic", "#Partition", "#Committed", "#End", "Lag", "Client id"];
+    let columns =
+        ["Topic", "#Partition", "#Committed", "#End", "Lag", "#Next record's age", "Client id"];
     let body = match all.is_empty() {
         true => empty("No offsets", "The group has not committed any."),
-        false => pager.below(Table::html(&columns, rows)),
+        false => pager.table(&columns, rows),
     };
     Card::new("Offsets", body).html()
 }

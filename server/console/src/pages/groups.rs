@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quipu_admin::lag::TotalLag;
+
 use crate::cluster::groups::{self, Group, Lag};
 use crate::error::ConsoleError;
 use crate::view::card::Card;
@@ -10,7 +12,7 @@ use crate::view::form::{Field, filter};
 use crate::view::link::Link;
 use crate::view::message::{Tone, banner, empty};
 use crate::view::page::Page;
-use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
+use crate::view::table::{Cell, PAGE_ROWS, Pager};
 use crate::view::text::{count, counted, duration, some_of};
 use crate::visit::Visit;
 
@@ -23,14 +25,14 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let is_wanted = visit.filter();
     let listed: Vec<&Group> = list.groups.iter().filter(|group| is_wanted(&group.id)).collect();
 
-    let pager = Pager::new(visit.params, "groups", "page", listed.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "groups", "page", listed.len(), PAGE_ROWS);
     let shown = pager.of(&listed);
     let lags = groups::lags(&visit.cluster.client, &*catalog?, shown).await;
 
     let rows = shown.iter().zip(lags).map(|(group, lag)| row(visit, group, &lag));
-    let columns = ["Group", "Kind", "State", "Topics", "#Lag", "Recent lag"];
+    let columns = ["Group", "Kind", "State", "Topics", "#Lag", "-Recent lag"];
     let body = match (shown.is_empty(), visit.params.text("search")) {
-        (false, _) => pager.below(Table::html(&columns, rows)),
+        (false, _) => pager.table(&columns, rows),
         (true, _) if !list.failures.is_empty() => {
             empty("No group is known", "Some brokers have not answered.")
         }
@@ -63,11 +65,21 @@ fn row(visit: &Visit<'_>, group: &Group, lag: &Result<Lag, ConsoleError>) -> Vec
         Cell::text(&group.kind),
         state(&group.state),
         topics,
-        Cell::figure(lag.as_ref().ok().and_then(|lag| lag.total(None)).map(count)),
+        lag_cell(lag.as_ref().ok().and_then(|lag| lag.total(None))),
         Cell::Sparkline(
             samples.lag_of(&group.id).map(|series| sparkline(series)).unwrap_or_default(),
         ),
     ]
+}
+
+pub(super) fn lag_cell(lag: Option<TotalLag>) -> Cell {
+    match lag {
+        Some(TotalLag { records, without_offset: more @ 1.. }) => Cell::Badge(
+            Tone::Warn,
+            format!("{} + {} without an offset", count(records), count(more)),
+        ),
+        lag => Cell::figure(lag.map(|lag| count(lag.records))),
+    }
 }
 
 pub(super) fn state(state: &str) -> Cell {

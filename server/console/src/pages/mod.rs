@@ -2,6 +2,7 @@
 
 mod balancer;
 pub(crate) mod downloads;
+pub(crate) mod export;
 mod group;
 mod groups;
 pub(crate) mod login;

@@ -120,10 +120,10 @@ fn brokers(visit: &Visit<'_>, checkup: &Checkup, catalog: &Catalog) -> Html {
         ]
     };
 
-    let pager = Pager::new(visit.params, "overview", "page", view.brokers.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "overview", "page", view.brokers.len(), PAGE_ROWS);
     let columns = ["Broker", "State", "Address", "Rack", "#Leaders", "#Replicas", "Disk"];
-    let table = Table::html(&columns, pager.of(&view.brokers).iter().map(row));
-    Card::new("Brokers", pager.below(table)).html()
+    let table = pager.table(&columns, pager.of(&view.brokers).iter().map(row));
+    Card::new("Brokers", table).html()
 }
 
 /// Shows the fullest volume of a broker. Several directories may share one, so they are not added.

@@ -6,7 +6,7 @@ use quipu_admin::text::size;
 use quipu_protocol::record::RecordHeader;
 
 use crate::error::ConsoleError;
-use crate::formats::decoder::{FORMATS, Format};
+use crate::formats::decoder::{Decoded, FORMATS, Format};
 use crate::formats::json;
 use crate::http::params::url;
 use crate::pages::records::transaction_badge;
@@ -44,7 +44,12 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
 
     let mut page = Page::new(&format!("Offset {} of {topic}-{}", record.offset, stored.partition));
     page.parent = Some(Link::new("Records", url("records", &[("topic", topic)])));
-    for (name, other) in FORMATS.into_iter().filter(|(_, other)| *other != format) {
+    let may_be_number =
+        [&record.key, &record.value].into_iter().flatten().any(|it| [2, 4, 8].contains(&it.len()));
+    let is_offered = |other| {
+        other != format && (may_be_number || ![Format::Integer, Format::Float].contains(&other))
+    };
+    for (name, other) in FORMATS.into_iter().filter(|(_, other)| is_offered(*other)) {
         let text = if other == Format::Auto { "Decoded".into() } else { format!("As {name}") };
         page.links.push(Link::new(&text, visit.params.url_with("record", &[("format", name)])));
     }
@@ -54,8 +59,13 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     }
 
     page.add(facts(visit, &stored));
-    page.add(content(visit, "Key", record.key.as_ref(), format, KEY_BYTES));
-    page.add(content(visit, "Value", record.value.as_ref(), format, VALUE_BYTES));
+    let [key, value] = visit.decoder.decode_record(
+        if stored.state.is_marker() { "" } else { topic },
+        record,
+        format,
+    );
+    page.add(content(visit, "Key", record.key.as_ref().zip(key), KEY_BYTES));
+    page.add(content(visit, "Value", record.value.as_ref().zip(value), VALUE_BYTES));
     if !record.headers.is_empty() {
         page.add(headers(visit, &record.headers, format));
     }
@@ -82,12 +92,10 @@ fn facts(visit: &Visit<'_>, stored: &Stored) -> Html {
 fn content(
     visit: &Visit<'_>,
     title: &'static str,
-    bytes: Option<&Bytes>,
-    format: Format,
+    content: Option<(&Bytes, Decoded<'_>)>,
     limit_bytes: usize,
 ) -> Html {
-    let Some(bytes) = bytes else { return Card::new(title, empty("null", "")).html() };
-    let decoded = visit.decoder.decode(bytes, format);
+    let Some((bytes, decoded)) = content else { return Card::new(title, empty("null", "")).html() };
     let whole = match decoded.format {
         Format::Json => json::indented(&decoded.text, limit_bytes).into(),
         _ => decoded.text,

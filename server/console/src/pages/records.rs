@@ -9,10 +9,11 @@ use crate::error::ConsoleError;
 use crate::formats::decoder::{Decoded, FORMATS, Format};
 use crate::http::params::url;
 use crate::records::cursor::{self, Cursor, MAX_PARTITIONS};
+use crate::records::dead_letters;
 use crate::records::partition_scan::Stored;
 use crate::records::request::{self, STARTS};
 use crate::records::scan::Scanned;
-use crate::records::search::PARTS;
+use crate::records::search::{PARTS, is_search};
 use crate::view::card::Card;
 use crate::view::form::{Field, filter};
 use crate::view::html::Html;
@@ -54,7 +55,8 @@ struct Row {
     href: String,
     time: String,
     key: Option<String>,
-    is_key_hex: bool,
+    /// How the key was decoded, unless it is shown as it is.
+    key_decoder: Option<String>,
     value: Option<String>,
     is_marker: bool,
     state: Option<(Tone, &'static str)>,
@@ -89,7 +91,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     Ok(page)
 }
 
-fn fields(topic: &str) -> [Field; 7] {
+fn fields(topic: &str) -> [Field; 8] {
     [
         Field::hidden("topic", topic),
         Field::text("partition", "Partition"),
@@ -97,6 +99,7 @@ fn fields(topic: &str) -> [Field; 7] {
         Field::text("at", "Offset or time"),
         Field::text("search", "Search"),
         Field::choice("in", "In", &PARTS),
+        Field::text("filter", "Filter").example(r#"status = "failed""#),
         Field::choice("format", "Format", &FORMATS),
     ]
 }
@@ -142,6 +145,12 @@ async fn add_records(
             "{undecoded} keys or values may have a schema, but were searched as bytes."
         ));
     }
+    if scanned.without_fields > 0 {
+        let records = counted(scanned.without_fields, "record");
+        problems.push(format!(
+            "The filter has found no fields in {records}: that needs JSON or a schema."
+        ));
+    }
     if !params.text("skipped").is_empty() {
         problems.push("An earlier page has named batches that it has skipped.".into());
     }
@@ -149,7 +158,7 @@ async fn add_records(
         page.add(banner(Tone::Warn, "Not everything could be read", &problems));
     }
 
-    let is_search = !params.text("search").is_empty();
+    let is_search = is_search(params);
     let is_live = is_following(visit);
     let searched =
         offsets_in(&scanned.covered).saturating_add(params.text("searched").parse().unwrap_or(0));
@@ -185,9 +194,27 @@ async fn add_records(
     };
 
     let download = download_label(scanned).filter(|_| !is_live);
-    let download = download.map(|label| Link::new(label, link("download", &found_in(scanned), "")));
+    let download = download
+        .map(|label| Link::new(label, link("download", &cursor::of_records(&scanned.records), "")));
+    let of_all = whole_search_links(visit, scanned).into_iter().flatten().filter(|_| !is_live);
     let title = if is_search { "Matches" } else { "Records" };
-    page.add(Card::new(title, Html::of(&list)).links(download).html());
+    page.add(Card::new(title, Html::of(&list)).links(download.into_iter().chain(of_all)).html());
+}
+
+/// Returns the links to what can be done with all matches, also those of other pages.
+fn whole_search_links(visit: &Visit<'_>, scanned: &Scanned) -> [Option<Link>; 2] {
+    let link = |text, route, part| {
+        let changes = [("part", part), ("cursor", ""), ("searched", ""), ("skipped", "")];
+        Link::new(text, visit.params.url_with(route, &changes))
+    };
+    let has_letters = scanned.records.iter().any(|it| dead_letters::origin(&it.record).is_some());
+    let may_send = !visit.is_read_only && (has_letters || is_search(visit.params));
+
+    let links = [
+        Some(link("Export all, decoded", "download", "search")),
+        may_send.then(|| link("Send all again", "send-all-again", "")),
+    ];
+    links.map(|link| link.filter(|_| !scanned.records.is_empty()))
 }
 
 fn download_label(scanned: &Scanned) -> Option<&'static str> {
@@ -208,18 +235,6 @@ fn no_records(is_search: bool, is_live: bool, has_more: bool) -> Html {
         (false, true) => empty("No records so far", "Continue to read on."),
         (false, false) => empty("No records", "There are none from this start on."),
     }
-}
-
-/// Returns the offsets from the first to the last record of the page.
-fn found_in(scanned: &Scanned) -> Cursor {
-    let mut cursor = Cursor::new();
-    for stored in &scanned.records {
-        let offset = stored.record.offset.0;
-        let range = cursor.entry(stored.partition).or_insert(offset..offset);
-        *range = range.start.min(offset)..range.end.max(offset + 1);
-    }
-
-    cursor
 }
 
 fn offsets_in(cursor: &Cursor) -> u64 {
@@ -258,9 +273,8 @@ impl Row {
     fn of(visit: &Visit<'_>, topic: &str, stored: &Stored, format: Format) -> Row {
         let record = &stored.record;
         let is_marker = stored.state.is_marker();
-        let [key, value] = [&record.key, &record.value].map(|bytes| {
-            bytes.as_ref().filter(|_| !is_marker).map(|bytes| visit.decoder.decode(bytes, format))
-        });
+        let decoded = (!is_marker).then(|| visit.decoder.decode_record(topic, record, format));
+        let [key, value] = decoded.unwrap_or_default();
 
         let size = record.value.as_ref().map_or(0, Bytes::len) as i64;
         let decoder =
@@ -284,7 +298,9 @@ impl Row {
             },
             problem: problem.map(|problem| visible(problem, PROBLEM_BYTES, &[])),
             key: key.as_ref().map(|key| one_line(key, KEY_BYTES)),
-            is_key_hex: key.is_some_and(|key| key.format == Format::Hex),
+            key_decoder: key
+                .filter(|key| ![Format::Text, Format::Json].contains(&key.format))
+                .map(|key| key.decoder),
             value: value.as_ref().map(|value| one_line(value, VALUE_BYTES)),
             is_marker,
             state: transaction_badge(stored.state),

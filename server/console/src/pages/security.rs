@@ -16,7 +16,7 @@ use crate::view::html::Html;
 use crate::view::link::Link;
 use crate::view::message::{Tone, empty, failed};
 use crate::view::page::Page;
-use crate::view::table::{Cell, Pager, Table};
+use crate::view::table::{Cell, Pager};
 use crate::visit::Visit;
 
 /// The rows of each of the three lists on one page.
@@ -50,9 +50,9 @@ fn list<T>(
     columns: &[&str],
     row: impl Fn(&T) -> Vec<Cell>,
 ) -> Html {
-    let pager = Pager::new(visit.params, "security", name, all.len(), ROWS);
+    let pager = Pager::sorting(visit.params, "security", name, all.len(), ROWS);
     match (all.is_empty(), visit.params.text("search")) {
-        (false, _) => pager.below(Table::html(columns, pager.of(all).iter().map(row))),
+        (false, _) => pager.table(columns, pager.of(all).iter().map(row)),
         (true, "") => empty(&format!("No {name}"), ""),
         (true, _) => empty(&format!("No {name} match"), "Change the filter."),
     }

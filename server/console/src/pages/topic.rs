@@ -6,14 +6,14 @@ use quipu_admin::configs::{ResourceKind, describe_one};
 use quipu_admin::text::size;
 use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::describe_configs::DescribeConfigsResourceResult as Config;
-use quipu_protocol::wire::messages::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 
 use crate::cluster::catalog::name_of;
 use crate::cluster::groups::{self, Group};
 use crate::cluster::offsets::{self, Logs, MAX_MEASURED};
 use crate::error::ConsoleError;
 use crate::http::params::url;
-use crate::pages::groups::state as group_state;
+use crate::pages::groups::{lag_cell, state as group_state};
 use crate::pages::topics::{Totals, state};
 use crate::view::card::{Card, columns, tile, tiles};
 use crate::view::html::Html;
@@ -30,7 +30,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let topic = client.topic(name).await?;
 
     let all = &topic.partitions;
-    let pager = Pager::new(visit.params, "topic", "page", all.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "topic", "page", all.len(), PAGE_ROWS);
     let placed =
         offsets::at_leaders(&topic, if all.len() <= MAX_MEASURED { all } else { pager.of(all) });
     let (logs, readers, configs) = tokio::join!(
@@ -62,21 +62,17 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         Some(Link::new("Watch replicas", url("replicas", &[("search", name)]))),
         visit.change("Add partitions", "add-partitions", &this),
     ];
-    let table = pager.below(partitions(&topic, pager.of(all), &logs));
+    let table = partitions(&topic, &pager, &logs);
     page.add(Card::new("Partitions", table).links(links.into_iter().flatten()).html());
     page.add(columns([configs, readers]));
     Ok(page)
 }
 
-fn partitions(
-    topic: &MetadataResponseTopic,
-    shown: &[MetadataResponsePartition],
-    logs: &Logs,
-) -> Html {
+fn partitions(topic: &MetadataResponseTopic, pager: &Pager, logs: &Logs) -> Html {
     let largest = logs.ends.keys().filter_map(|of| logs.records(of)).max().unwrap_or(0);
     let list = |brokers: &[i32]| Cell::text(&quipu_admin::text::list(brokers).replace(',', ", "));
 
-    let rows = shown.iter().map(|partition| {
+    let rows = pager.of(&topic.partitions).iter().map(|partition| {
         let number = partition.partition_index.to_string();
         let of = TopicPartition::new(name_of(topic), partition.partition_index);
         let browse = url("records", &[("topic", name_of(topic)), ("partition", &number)]);
@@ -107,7 +103,7 @@ fn partitions(
         "#Size",
         "Records",
     ];
-    Table::html(&columns, rows)
+    pager.table(&columns, rows)
 }
 
 async fn readers(visit: &Visit<'_>, topic: &str) -> Html {
@@ -124,13 +120,10 @@ async fn readers(visit: &Visit<'_>, topic: &str) -> Html {
 
             let rows = groups.iter().zip(lags).map(|(group, lag)| {
                 let lag = lag.ok().and_then(|lag| lag.total(Some(topic)));
-                vec![
-                    Cell::Link(Link::group(&group.id)),
-                    group_state(&group.state),
-                    Cell::figure(lag.map(count)),
-                ]
+                vec![Cell::Link(Link::group(&group.id)), group_state(&group.state), lag_cell(lag)]
             });
-            Table::html(&["Group", "State", "#Lag"], rows)
+            Pager::sorting(visit.params, "topic", "groups", groups.len(), groups.len())
+                .table(&["Group", "State", "#Lag"], rows)
         }
     };
 

@@ -14,7 +14,7 @@ use crate::view::form::{Field, filter};
 use crate::view::link::Link;
 use crate::view::message::{Tone, empty, silent_banner};
 use crate::view::page::Page;
-use crate::view::table::{Cell, PAGE_ROWS, Pager, Table};
+use crate::view::table::{Cell, PAGE_ROWS, Pager};
 use crate::view::text::{count, counted, duration, rounded, shown};
 use crate::visit::Visit;
 
@@ -33,7 +33,7 @@ const COLUMNS: [&str; 9] = [
     "#Size",
     "#Records/s",
     "#Skew",
-    "Configs set",
+    "-Configs set",
 ];
 
 /// The sums over the partitions of a topic.
@@ -52,19 +52,22 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         catalog.metadata.topics.iter().filter(|it| is_wanted(name_of(it))).collect();
     listed.sort_by_key(|topic| topic.is_internal);
 
-    let pager = Pager::new(visit.params, "topics", "page", listed.len(), PAGE_ROWS);
+    let pager = Pager::sorting(visit.params, "topics", "page", listed.len(), PAGE_ROWS);
     let topics = pager.of(&listed);
-    let placed = measured(topics);
-    let names: Vec<&str> = topics.iter().map(|topic| name_of(topic)).collect();
     let connection = &visit.cluster.client.quick;
-    let (logs, mut configs) = tokio::join!(
-        Logs::measure(connection, &placed),
-        visit.cluster.topic_configs.of(connection, &names)
-    );
+    let logs = Logs::measure(connection, &measured(topics)).await;
 
-    let rows = topics.iter().map(|topic| row(visit, topic, &logs, configs.remove(name_of(topic))));
+    // Configs are costly, so only the rows that are shown get theirs.
+    let rows = topics.iter().map(|topic| (name_of(topic), row(visit, topic, &logs)));
+    let (names, mut rows): (Vec<&str>, Vec<Vec<Cell>>) =
+        pager.arrange(&COLUMNS, rows).into_iter().unzip();
+    let mut configs = visit.cluster.topic_configs.of(connection, &names).await;
+    for (name, row) in names.iter().zip(&mut rows) {
+        row.push(configs_cell(configs.remove(*name)));
+    }
+
     let body = match (topics.is_empty(), visit.params.text("search")) {
-        (false, _) => pager.below(Table::html(&COLUMNS, rows)),
+        (false, _) => pager.arranged_table(&COLUMNS, rows),
         (true, "") => empty("No topics yet", "Topics that this user may describe appear here."),
         (true, _) => empty("No topic matches", "Change the filter."),
     };
@@ -92,26 +95,12 @@ fn measured(topics: &[&MetadataResponseTopic]) -> Vec<Placed> {
     placed
 }
 
-fn row(
-    visit: &Visit<'_>,
-    topic: &MetadataResponseTopic,
-    logs: &Logs,
-    configs: Option<Vec<String>>,
-) -> Vec<Cell> {
+fn row(visit: &Visit<'_>, topic: &MetadataResponseTopic, logs: &Logs) -> Vec<Cell> {
     let totals = Totals::of(visit, topic, logs);
     let is_skewed = totals.skew > Some(NOTABLE_SKEW) && totals.records > Some(NOTABLE_RECORDS);
     let skew = match totals.skew_text() {
         Some(text) if is_skewed => Cell::Badge(Tone::Warn, text),
         text => Cell::figure(text),
-    };
-    let configs = match configs {
-        Some(set) if set.is_empty() => Cell::muted("none"),
-        Some(set) => {
-            let more = (set.len() > LISTED_CONFIGS)
-                .then(|| format!("and {} more", set.len() - LISTED_CONFIGS));
-            Cell::Lines(set.iter().take(LISTED_CONFIGS).map(|it| shown(it)).chain(more).collect())
-        }
-        None => Cell::figure(None::<String>),
     };
 
     vec![
@@ -123,8 +112,19 @@ fn row(
         Cell::figure(totals.bytes.map(size)),
         Cell::figure(totals.rate.map(rounded)),
         skew,
-        configs,
     ]
+}
+
+fn configs_cell(configs: Option<Vec<String>>) -> Cell {
+    match configs {
+        Some(set) if set.is_empty() => Cell::muted("none"),
+        Some(set) => {
+            let more = (set.len() > LISTED_CONFIGS)
+                .then(|| format!("and {} more", set.len() - LISTED_CONFIGS));
+            Cell::Lines(set.iter().take(LISTED_CONFIGS).map(|it| shown(it)).chain(more).collect())
+        }
+        None => Cell::figure(None::<String>),
+    }
 }
 
 /// Returns the worst state of these partitions.

@@ -16,7 +16,7 @@ use crate::view::html::Html;
 use crate::view::link::Link;
 use crate::view::message::{Tone, banner, empty, failed, loading};
 use crate::view::page::Page;
-use crate::view::table::{Cell, Pager, Table};
+use crate::view::table::{Cell, Pager};
 use crate::view::text::{counted, duration};
 use crate::visit::Visit;
 
@@ -39,7 +39,7 @@ async fn open(visit: &Visit<'_>) -> Result<Html, ConsoleError> {
         TransactionFilter { states: OPEN.map(str::to_owned).to_vec(), ..Default::default() };
     let listed = transactions::list(&client.admin, filter).await?;
 
-    let pager = Pager::new(visit.params, "transactions", "page", listed.values.len(), ROWS);
+    let pager = Pager::sorting(visit.params, "transactions", "page", listed.values.len(), ROWS);
     let ids = pager.of(&listed.values).iter().map(|(_, listed)| listed.transactional_id.as_str());
     let states = join_all(ids.clone().map(|id| transactions::describe(&client.quick, id))).await;
 
@@ -51,7 +51,7 @@ async fn open(visit: &Visit<'_>) -> Result<Html, ConsoleError> {
         ["Transactional id", "State", "#Producer id", "#Open for", "#Timeout", "Partitions", ""];
     let body = match listed.values.is_empty() {
         true => empty("No transaction is open", "Those that this user may describe appear here."),
-        false => pager.below(Table::html(&columns, rows)),
+        false => pager.table(&columns, rows),
     };
 
     let failures: Vec<String> = listed.failures.iter().take(5).map(AdminError::to_string).collect();
@@ -125,7 +125,8 @@ fn hanging_list(visit: &Visit<'_>, found: &Found) -> Html {
         ]
     };
 
-    let pager = Pager::new(visit.params, "transactions", "hanging", found.transactions.len(), ROWS);
+    let pager =
+        Pager::sorting(visit.params, "transactions", "hanging", found.transactions.len(), ROWS);
     let columns = ["Topic", "#Partition", "#First offset", "#Producer id", "Last record", ""];
-    pager.below(Table::html(&columns, pager.of(&found.transactions).iter().map(row)))
+    pager.table(&columns, pager.of(&found.transactions).iter().map(row))
 }

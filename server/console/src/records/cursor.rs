@@ -4,12 +4,25 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::error::ConsoleError;
+use crate::records::partition_scan::Stored;
 
 /// The most partitions that are read together. Their cursor fits into the URLs that proxies allow.
 pub(crate) const MAX_PARTITIONS: usize = 200;
 
 /// The offsets of each partition. A range that ends at `i64::MAX` includes future records.
 pub(crate) type Cursor = BTreeMap<i32, Range<i64>>;
+
+/// Returns the offsets from the first to the last of these records.
+pub(crate) fn of_records(records: &[Stored]) -> Cursor {
+    let mut cursor = Cursor::new();
+    for stored in records {
+        let offset = stored.record.offset.0;
+        let range = cursor.entry(stored.partition).or_insert(offset..offset);
+        *range = range.start.min(offset)..range.end.max(offset + 1);
+    }
+
+    cursor
+}
 
 /// Writes each partition as `PARTITION.FROM.COUNT`, without a count if it has no end.
 pub(crate) fn write(cursor: &Cursor) -> String {

@@ -2,6 +2,7 @@
 //! and its cursor says exactly what is left: over all pages, each record is looked at and shown once.
 
 pub(crate) mod cursor;
+pub(crate) mod dead_letters;
 pub(crate) mod partition_scan;
 pub(crate) mod request;
 pub(crate) mod scan;

@@ -7,12 +7,13 @@ use quipu_protocol::wire::messages::metadata::MetadataResponseTopic;
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
+use crate::cluster::catalog::name_of;
 use crate::error::ConsoleError;
 use crate::http::params::Params;
 use crate::records::cursor::{self, Cursor, MAX_PARTITIONS};
 use crate::records::partition_scan::{Direction, Stored};
 use crate::records::scan::{self, Query, Scanned};
-use crate::records::search::{PARTS, Search};
+use crate::records::search::{Search, is_search};
 use crate::view::table::PAGE_ROWS;
 use crate::visit::Visit;
 
@@ -22,8 +23,10 @@ const SEARCH_TIME: Duration = Duration::from_millis(150);
 const BROWSE_TIME: Duration = Duration::from_secs(1);
 /// The longest wait for other requests that read records.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most bytes of the text of a search.
-const SEARCH_BYTES: usize = 1_000;
+/// The most records that a whole search reads at once.
+const WHOLE_ROWS: usize = 500;
+/// How often a whole search tries a partition that cannot be read.
+const TRIES: usize = 3;
 
 /// Where a visitor can begin to read.
 pub(crate) const STARTS: [(&str, Start); 4] = [
@@ -46,8 +49,7 @@ pub(crate) async fn page(
     visit: &Visit<'_>,
     topic: &MetadataResponseTopic,
 ) -> Result<Scanned, ConsoleError> {
-    let is_search = !visit.params.text("search").is_empty();
-    read(visit, topic, if is_search { SEARCH_TIME } else { BROWSE_TIME }).await
+    read(visit, topic, if is_search(visit.params) { SEARCH_TIME } else { BROWSE_TIME }).await
 }
 
 /// Reads a page that was shown before, and takes the time for all of it.
@@ -84,18 +86,88 @@ async fn read(
         (cursor, ..) => (cursor::read(cursor)?, None),
     };
 
-    let part = params.choice("in", &PARTS)?;
-    let search = match params.text("search") {
-        "" => None,
-        text if text.len() <= SEARCH_BYTES => Some(Search::new(text, part, visit.decoder)),
-        _ => return Err(ConsoleError::invalid("search", "Search for at most 1,000 bytes.")),
-    };
-
+    let search = Search::read(params, name_of(topic), visit.decoder)?;
     let direction =
         if start == Start::Newest { Direction::NewestFirst } else { Direction::OldestFirst };
     let query = Query { topic, cursor, since_ms, direction, search, wanted: PAGE_ROWS, time };
     let _turn = take_turn(visit).await?;
     scan::scan(&visit.cluster.client, query).await
+}
+
+/// All records of a request's search, oldest first, up to the ends that their partitions have when it
+/// reaches them.
+pub(crate) struct WholeSearch<'a> {
+    visit: &'a Visit<'a>,
+    topic: &'a MetadataResponseTopic,
+    /// What is left, for as many partitions as can be read together. The next is last.
+    cursors: Vec<(Cursor, Option<i64>)>,
+    failures: usize,
+}
+
+impl<'a> WholeSearch<'a> {
+    pub(crate) fn new(
+        visit: &'a Visit<'a>,
+        topic: &'a MetadataResponseTopic,
+    ) -> Result<WholeSearch<'a>, ConsoleError> {
+        let params = visit.params;
+        Search::read(params, name_of(topic), visit.decoder)?;
+        let (offset, since_ms) = match params.choice("start", &STARTS)? {
+            Start::Offset => (params.required_number("at")?, None),
+            Start::Time => (0, Some(visit.zone.parse("at", params.text("at"))?.0)),
+            Start::Newest | Start::Oldest => (0, None),
+        };
+
+        let partitions: Vec<i32> = match params.text("partition") {
+            "" | "all" => (0..topic.partitions.len() as i32).collect(),
+            _ => partitions(params, topic)?.collect(),
+        };
+        let cursor =
+            |some: &[i32]| (some.iter().map(|it| (*it, offset..i64::MAX)).collect(), since_ms);
+        let cursors = partitions.chunks(MAX_PARTITIONS).rev().map(cursor).collect();
+
+        Ok(WholeSearch { visit, topic, cursors, failures: 0 })
+    }
+
+    /// Searches only these offsets.
+    pub(crate) fn within(self, cursor: Cursor) -> WholeSearch<'a> {
+        WholeSearch { cursors: vec![(cursor, None)], ..self }
+    }
+
+    /// Returns the next committed matches, or `None` at the end. Its problems are skipped batches.
+    pub(crate) async fn next(&mut self) -> Result<Option<Scanned>, ConsoleError> {
+        let Some((cursor, since_ms)) = self.cursors.pop() else { return Ok(None) };
+        let WholeSearch { visit, topic, .. } = *self;
+        let query = Query {
+            topic,
+            cursor,
+            since_ms,
+            direction: Direction::OldestFirst,
+            search: Search::read(visit.params, name_of(topic), visit.decoder)?,
+            wanted: WHOLE_ROWS,
+            time: BROWSE_TIME,
+        };
+
+        let _turn = take_turn(visit).await?;
+        let mut scanned = scan::scan(&visit.cluster.client, query).await?;
+        self.failures = if scanned.covered.is_empty() { self.failures + 1 } else { 0 };
+        if self.failures >= TRIES && !scanned.rest.is_empty() {
+            return Err(ConsoleError::Failed(format!(
+                "Not all can be read now. {}",
+                scanned.problems.join("; ")
+            )));
+        }
+
+        // A partition that has not answered is still to be searched from its time.
+        let is_open = scanned.rest.values().any(|offsets| offsets.end == i64::MAX);
+        if !scanned.rest.is_empty() {
+            self.cursors.push((std::mem::take(&mut scanned.rest), since_ms.filter(|_| is_open)));
+        }
+        if !scanned.has_skipped {
+            scanned.problems.clear();
+        }
+        scanned.records.retain(|stored| stored.state.is_committed());
+        Ok(Some(scanned))
+    }
 }
 
 /// Reads the record that a request names by its topic, partition and offset.

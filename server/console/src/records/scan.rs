@@ -60,6 +60,8 @@ pub(crate) struct Scanned {
     pub(crate) has_skipped: bool,
     /// The keys and values that were searched without their schema.
     pub(crate) undecoded: usize,
+    /// The records in which the filter has found no fields.
+    pub(crate) without_fields: usize,
 }
 
 struct Scan<'a> {
@@ -286,7 +288,10 @@ impl Scan<'_> {
         let order = self.merged();
         let records = order.iter().filter_map(|place| self.partitions[*place].found.pop_front());
         let mut scanned = Scanned { records: records.collect(), ..Scanned::default() };
-        scanned.undecoded = self.rules.search.map_or(0, |search| search.undecoded.get());
+        if let Some(search) = &self.rules.search {
+            scanned.undecoded = search.undecoded.get();
+            scanned.without_fields = search.without_fields.get();
+        }
 
         for scan in self.partitions {
             let all = &before[&scan.partition];

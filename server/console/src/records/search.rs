@@ -1,12 +1,15 @@
-//! Whether a record has the text that a visitor looks for. It is a plain substring, in upper or lower
-//! case: nothing that a visitor enters is ever run.
+//! Whether a record has the text that a visitor looks for, and meets the filter. The text is a plain
+//! substring, in upper or lower case: nothing that a visitor enters is ever run.
 
 use std::cell::Cell;
 
-use memchr::memmem::Finder;
+use memchr::memmem::{self, Finder};
+use quipu_admin::filter::{Candidate, Filter};
 use quipu_protocol::record::Record;
 
-use crate::formats::decoder::Decoder;
+use crate::error::ConsoleError;
+use crate::formats::decoder::{Decoded, Decoder, FORMATS, Format};
+use crate::http::params::Params;
 
 /// The parts of a record in which a visitor can search.
 pub(crate) const PARTS: [(&str, Part); 4] =
@@ -14,6 +17,10 @@ pub(crate) const PARTS: [(&str, Part); 4] =
 
 /// The most schemas that one page of a search requests.
 const SCHEMA_LOADS: usize = 16;
+/// The most bytes of the text of a search.
+const TEXT_BYTES: usize = 1_000;
+/// The characters of JSON around which spaces mean nothing.
+const PUNCTUATION: [char; 6] = [':', ',', '{', '}', '[', ']'];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
@@ -25,74 +32,206 @@ pub(crate) enum Part {
 
 /// A search, for one page.
 pub(crate) struct Search<'a> {
-    finder: Finder<'static>,
+    topic: &'a str,
+    text: Option<Needle>,
     part: Part,
+    filter: Option<Filter>,
+    format: Format,
     decoder: &'a Decoder,
     schema_loads: Cell<usize>,
     /// The keys and values that were searched as bytes, although they seem to have a schema.
     pub(crate) undecoded: Cell<usize>,
+    /// The records in which the filter has found no fields, because they are not JSON.
+    pub(crate) without_fields: Cell<usize>,
     /// The bytes that decoding has written.
     pub(crate) decoded_bytes: Cell<usize>,
 }
 
+/// A text in the forms in which a record may have it.
+struct Needle {
+    exact: Finder<'static>,
+    plain: String,
+    /// Whether it may be spelt in another way in a text without escapes.
+    has_spellings: bool,
+    /// The bytes that it spells in hexadecimal, as a page shows them.
+    bytes: Option<Vec<u8>>,
+}
+
+/// Returns whether a request asks for only some records.
+pub(crate) fn is_search(params: &Params) -> bool {
+    !params.text("search").is_empty() || !params.text("filter").is_empty()
+}
+
 impl<'a> Search<'a> {
-    pub(crate) fn new(text: &str, part: Part, decoder: &'a Decoder) -> Search<'a> {
-        Search {
-            finder: Finder::new(text.to_lowercase().as_bytes()).into_owned(),
-            part,
+    /// Reads the search of a request, if it has one.
+    pub(crate) fn read(
+        params: &Params,
+        topic: &'a str,
+        decoder: &'a Decoder,
+    ) -> Result<Option<Search<'a>>, ConsoleError> {
+        let [text, filter] =
+            ["search", "filter"].map(|name| Some(params.text(name)).filter(|it| !it.is_empty()));
+        if text.is_some_and(|text| text.len() > TEXT_BYTES) {
+            return Err(ConsoleError::invalid("search", "Search for at most 1,000 bytes."));
+        }
+
+        let filter = filter.map(str::parse).transpose();
+        let search = Search {
+            topic,
+            text: text.map(Needle::new),
+            part: params.choice("in", &PARTS)?,
+            filter: filter
+                .map_err(|why| ConsoleError::invalid("filter", format!("In the filter: {why}.")))?,
+            format: params.choice("format", &FORMATS)?,
             decoder,
             schema_loads: Cell::new(0),
             undecoded: Cell::new(0),
+            without_fields: Cell::new(0),
             decoded_bytes: Cell::new(0),
-        }
+        };
+        Ok(is_search(params).then_some(search))
     }
 
     pub(crate) async fn matches(&self, record: &Record) -> bool {
-        for (part, bytes) in [(Part::Key, &record.key), (Part::Value, &record.value)] {
-            if let Some(bytes) = bytes.as_ref().filter(|_| self.includes(part))
-                && self.is_in_content(bytes).await
-            {
-                return true;
+        let contents = [record.key.as_deref(), record.value.as_deref()];
+        for bytes in contents.into_iter().flatten() {
+            if self.decoder.lacks_schema(bytes) && self.schema_loads.get() < SCHEMA_LOADS {
+                self.schema_loads.update(|loads| loads + 1);
+                Box::pin(self.decoder.load_schemas([bytes].into_iter())).await;
             }
         }
+
+        let decoded = self.decoder.decode_for_search(self.topic, record, self.format);
+        for it in decoded.iter().flatten() {
+            self.undecoded.update(|count| count + usize::from(it.problem.is_some()));
+            self.decoded_bytes.update(|bytes| bytes + it.text.len());
+        }
+
+        let texts = [0, 1].map(|at| match &decoded[at] {
+            Some(it) if it.problem.is_none() => Some(it.text.as_bytes()),
+            _ => contents[at],
+        });
+        self.has_text(record, &texts, &decoded) && self.meets_filter(record, texts)
+    }
+
+    fn has_text(
+        &self,
+        record: &Record,
+        texts: &[Option<&[u8]>; 2],
+        decoded: &[Option<Decoded<'_>>; 2],
+    ) -> bool {
+        let Some(needle) = &self.text else { return true };
+        let includes = |part| self.part == Part::All || self.part == part;
+
+        let is_in_content = |at: usize| {
+            let type_name = decoded[at].as_ref().and_then(|it| it.type_name.as_deref());
+            [texts[at], type_name.map(str::as_bytes)]
+                .into_iter()
+                .flatten()
+                .any(|text| needle.is_in(text))
+        };
 
         // A header is searched as `name=value`.
-        self.includes(Part::Headers)
-            && record.headers.iter().any(|header| {
-                self.is_in(
-                    &[&*header.key, b"=", header.value.as_deref().unwrap_or_default()].concat(),
-                )
-            })
+        let mut headers = record
+            .headers
+            .iter()
+            .map(|it| [&*it.key, b"=", it.value.as_deref().unwrap_or_default()].concat());
+        includes(Part::Key) && is_in_content(0)
+            || includes(Part::Value) && is_in_content(1)
+            || includes(Part::Headers) && headers.any(|header| needle.is_in(&header))
     }
 
-    fn includes(&self, part: Part) -> bool {
-        self.part == Part::All || self.part == part
+    fn meets_filter(&self, record: &Record, texts: [Option<&[u8]>; 2]) -> bool {
+        let Some(filter) = &self.filter else { return true };
+        let candidate = Candidate::new(texts[0], texts[1], &record.headers);
+        let is_met = filter.matches(&candidate);
+
+        self.without_fields.update(|count| count + usize::from(candidate.lacks_json()));
+        is_met
     }
+}
 
-    async fn is_in_content(&self, bytes: &[u8]) -> bool {
-        if self.decoder.lacks_schema(bytes) && self.schema_loads.get() < SCHEMA_LOADS {
-            self.schema_loads.update(|loads| loads + 1);
-            Box::pin(self.decoder.load_schemas([bytes].into_iter())).await;
-        }
+impl Needle {
+    fn new(text: &str) -> Needle {
+        let lower = text.to_lowercase();
+        let pairs = lower
+            .split_whitespace()
+            .map(|pair| u8::from_str_radix(pair, 16).ok().filter(|_| pair.len() == 2));
 
-        match self.decoder.with_schema(bytes) {
-            Some(Ok(decoded)) => {
-                self.decoded_bytes.update(|bytes| bytes + decoded.text.len());
-                self.is_in(decoded.text.as_bytes())
-            }
-            Some(Err(_)) => {
-                self.undecoded.update(|count| count + 1);
-                self.is_in(bytes)
-            }
-            None => self.is_in(bytes),
+        Needle {
+            exact: Finder::new(&lower).into_owned(),
+            plain: plain(text).to_lowercase(),
+            has_spellings: text.contains(PUNCTUATION) || text.contains('\\'),
+            bytes: pairs.collect::<Option<Vec<u8>>>().filter(|bytes| bytes.len() > 1),
         }
     }
 
     fn is_in(&self, bytes: &[u8]) -> bool {
-        let lower = match self.finder.needle().is_ascii() {
+        let text = || String::from_utf8_lossy(bytes);
+        let lower = match self.exact.needle().is_ascii() {
             true => bytes.to_ascii_lowercase(),
-            false => String::from_utf8_lossy(bytes).to_lowercase().into_bytes(),
+            false => text().to_lowercase().into_bytes(),
         };
-        self.finder.find(&lower).is_some()
+        let may_differ = || self.has_spellings || memchr::memchr(b'\\', bytes).is_some();
+
+        self.exact.find(&lower).is_some()
+            || self.bytes.as_ref().is_some_and(|wanted| memmem::find(bytes, wanted).is_some())
+            || may_differ() && plain(&text()).to_lowercase().contains(&self.plain)
     }
+}
+
+/// Returns a text without the differences between a record and its page: the escapes of JSON and of
+/// invisible characters, and the spaces around JSON's punctuation.
+fn plain(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+
+    while let Some(first) = rest.chars().next() {
+        let (c, length) = escape(rest).unwrap_or((first, first.len_utf8()));
+        rest = &rest[length..];
+
+        if PUNCTUATION.contains(&c) {
+            out.truncate(out.trim_end().len());
+            rest = rest.trim_start();
+        }
+        out.push(c);
+    }
+    out
+}
+
+/// Returns the character of the escape at the beginning of a text, and the escape's length.
+fn escape(text: &str) -> Option<(char, usize)> {
+    let rest = text.strip_prefix('\\')?;
+    let number = |digits: &str| u32::from_str_radix(digits, 16).ok();
+
+    match rest.as_bytes() {
+        [b'u', b'{', ..] => {
+            let end = rest.bytes().take(9).position(|byte| byte == b'}')?;
+            Some((char::from_u32(number(&rest[2..end])?)?, end + 2))
+        }
+        [b'u', ..] => {
+            let unit = |at: usize| Some(number(text.get(at..at + 6)?.strip_prefix("\\u")?)? as u16);
+            let c = char::decode_utf16([unit(0), unit(6)].into_iter().map_while(|it| it))
+                .next()?
+                .ok()?;
+            Some((c, 6 * c.len_utf16()))
+        }
+        [b'n', ..] => Some(('\n', 2)),
+        [b'r', ..] => Some(('\r', 2)),
+        [b't', ..] => Some(('\t', 2)),
+        [sign @ (b'"' | b'\\' | b'/'), ..] => Some((char::from(*sign), 2)),
+        _ => None,
+    }
+}
+
+#[test]
+fn text_is_found_as_a_page_shows_it_and_as_it_is_meant() {
+    let json = br#"{"customer":"M\u00fcller \ud83d\ude00","url": "a\/b","status":"failed"}"#;
+    let finds = |text, bytes: &[u8]| Needle::new(text).is_in(bytes);
+
+    for text in ["MÜLLER 😀", r"M\u00fcller", r#""status": "failed""#, r#""url":"a/b","#] {
+        assert!(finds(text, json), "{text}");
+    }
+    assert!(finds(r"a\nb\u{1b}", b"a\nb\x1b") && finds("FF 01", b"\0\xff\x01"));
+    assert!(!finds("fail ed", json) && !finds("müller😀", json) && !finds(r"\u12\u{", json));
 }

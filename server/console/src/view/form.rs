@@ -33,6 +33,8 @@ pub(crate) struct Field {
     name: &'static str,
     label: String,
     help: String,
+    /// What an empty field shows.
+    example: &'static str,
     input: Input,
     default: String,
 }
@@ -159,7 +161,14 @@ pub(crate) fn filter(
 impl Field {
     pub(crate) fn text(name: &'static str, label: &str) -> Field {
         let label = label.to_owned();
-        Field { name, label, help: String::new(), input: Input::Text, default: String::new() }
+        Field {
+            name,
+            label,
+            help: String::new(),
+            example: "",
+            input: Input::Text,
+            default: String::new(),
+        }
     }
 
     pub(crate) fn lines(name: &'static str, label: &str) -> Field {
@@ -194,6 +203,10 @@ impl Field {
 
     pub(crate) fn help(self, help: &str) -> Field {
         Field { help: help.to_owned(), ..self }
+    }
+
+    pub(crate) fn example(self, example: &'static str) -> Field {
+        Field { example, ..self }
     }
 
     pub(crate) fn with_default(self, value: &str) -> Field {

@@ -7,6 +7,7 @@ pub(crate) mod html;
 pub(crate) mod link;
 pub(crate) mod message;
 pub(crate) mod page;
+mod sorting;
 pub(crate) mod table;
 pub(crate) mod text;
 pub(crate) mod zone;

@@ -1,22 +1,28 @@
 //! Tables, and the pages into which long ones are divided.
 
+use std::ops::Range;
+
 use askama::Template;
 
 use crate::http::params::Params;
 use crate::view::html::Html;
 use crate::view::link::Link;
 use crate::view::message::Tone;
+use crate::view::sorting::{Key, Sorting};
 use crate::view::text::{UNKNOWN, count, shown};
 
 /// The rows of one page.
 pub(crate) const PAGE_ROWS: usize = 50;
+/// The most rows that are sorted. The figures of each must be requested.
+const SORTED_ROWS: usize = 1_000;
 
-/// A table. A column whose title begins with `#` has numbers.
+/// A table. A column whose title begins with `#` has numbers, and one with `-` cannot be sorted.
 #[derive(Template)]
 #[template(path = "table.html")]
 pub(crate) struct Table {
     columns: Vec<String>,
     rows: Vec<Vec<Cell>>,
+    sorting: Option<Sorting>,
 }
 
 /// The content of a cell.
@@ -40,16 +46,28 @@ pub(crate) enum Cell {
 #[derive(Template)]
 #[template(path = "pager.html")]
 pub(crate) struct Pager {
-    rows: std::ops::Range<usize>,
+    rows: Range<usize>,
     total: usize,
+    /// The rows that a sorted list leaves out.
+    unsorted: usize,
+    sorting: Option<Sorting>,
     previous: Option<String>,
     next: Option<String>,
 }
 
 impl Table {
     pub(crate) fn html(columns: &[&str], rows: impl IntoIterator<Item = Vec<Cell>>) -> Html {
+        Html::of(&Table::new(columns, rows))
+    }
+
+    fn new(columns: &[&str], rows: impl IntoIterator<Item = Vec<Cell>>) -> Table {
         let columns = columns.iter().map(|title| title.to_string()).collect();
-        Html::of(&Table { columns, rows: rows.into_iter().collect() })
+        Table { columns, rows: rows.into_iter().collect(), sorting: None }
+    }
+
+    /// Returns the URL that sorts by a column, and the column's present order.
+    fn sort_link(&self, title: &str) -> Option<(String, Option<&'static str>)> {
+        self.sorting.as_ref()?.link(title)
     }
 
     fn class(&self, column: &usize) -> &'static str {
@@ -83,6 +101,19 @@ impl Cell {
         Cell::Meter((100.0 * part as f64 / whole.max(1) as f64).clamp(0.0, 100.0) as u8, text)
     }
 
+    fn key(&self, has_numbers: bool) -> Option<Key> {
+        match self {
+            Cell::Muted(text) if text == UNKNOWN => None,
+            Cell::Sparkline(_) | Cell::Actions(_) | Cell::Lines(_) => None,
+            Cell::Meter(_, text) => Some(Key::of(text, true)),
+            Cell::Text(text)
+            | Cell::Muted(text)
+            | Cell::Code(text)
+            | Cell::Badge(_, text)
+            | Cell::Link(Link { text, .. }) => Some(Key::of(text, has_numbers)),
+        }
+    }
+
     pub(crate) fn actions(links: impl IntoIterator<Item = Option<Link>>) -> Cell {
         Cell::Actions(links.into_iter().flatten().collect())
     }
@@ -104,14 +135,68 @@ impl Pager {
         Pager {
             rows: (page - 1) * size..(page * size).min(total),
             total,
+            unsorted: 0,
+            sorting: None,
             previous: (page > 1).then(|| link(page - 1)),
             next: (page < last).then(|| link(page + 1)),
         }
     }
 
-    /// Returns the visible part of the list.
+    /// Does the same for a table that a visitor can sort.
+    pub(crate) fn sorting(
+        params: &Params,
+        route: &str,
+        name: &str,
+        total: usize,
+        size: usize,
+    ) -> Pager {
+        let sorting = Sorting::read(params, route, name);
+        let sorted = if sorting.is_chosen() { total.min(SORTED_ROWS) } else { total };
+
+        Pager {
+            unsorted: total - sorted,
+            sorting: Some(sorting),
+            ..Pager::new(params, route, name, sorted, size)
+        }
+    }
+
+    /// Returns the items that need rows: the visible ones, or all that are sorted.
     pub(crate) fn of<'a, T>(&self, all: &'a [T]) -> &'a [T] {
-        &all[self.rows.clone()]
+        let is_sorted = self.sorting.as_ref().is_some_and(Sorting::is_chosen);
+        &all[if is_sorted { 0..self.total } else { self.rows.clone() }]
+    }
+
+    /// Returns the table for the rows of those items, with the links below it.
+    pub(crate) fn table(
+        &self,
+        columns: &[&str],
+        rows: impl IntoIterator<Item = Vec<Cell>>,
+    ) -> Html {
+        let arranged = self.arrange(columns, rows.into_iter().map(|row| ((), row)));
+        self.arranged_table(columns, arranged.into_iter().map(|((), row)| row).collect())
+    }
+
+    /// Sorts rows, and returns the visible ones. Unknown figures come last.
+    pub(crate) fn arrange<T>(
+        &self,
+        columns: &[&str],
+        rows: impl Iterator<Item = (T, Vec<Cell>)>,
+    ) -> Vec<(T, Vec<Cell>)> {
+        let mut rows: Vec<_> = rows.collect();
+        let Some(sorting) = self.sorting.as_ref().filter(|it| it.is_chosen()) else { return rows };
+
+        if let Some(at) = sorting.column(columns) {
+            let is_meter = |row: &Vec<Cell>| matches!(row.get(at), Some(Cell::Meter(..)));
+            let has_numbers =
+                columns[at].starts_with('#') || rows.iter().any(|(_, row)| is_meter(row));
+            sorting.sort(&mut rows, |(_, row)| row.get(at)?.key(has_numbers));
+        }
+        rows.drain(self.rows.clone()).collect()
+    }
+
+    /// Returns the table for the visible rows, with the links below it.
+    pub(crate) fn arranged_table(&self, columns: &[&str], rows: Vec<Vec<Cell>>) -> Html {
+        self.below(Html::of(&Table { sorting: self.sorting.clone(), ..Table::new(columns, rows) }))
     }
 
     /// Returns a table with the links below it.
@@ -120,6 +205,18 @@ impl Pager {
     }
 
     fn range(&self) -> String {
-        format!("{}–{} of {}", count(self.rows.start + 1), count(self.rows.end), count(self.total))
+        let range = format!(
+            "{}–{} of {}",
+            count(self.rows.start + 1),
+            count(self.rows.end),
+            count(self.total)
+        );
+        match self.unsorted {
+            0 => range,
+            more => format!(
+                "{range}. Sorting leaves out the other {}: narrow the list first.",
+                count(more)
+            ),
+        }
     }
 }

@@ -3,6 +3,8 @@
 use quipu_admin::connection::Connection;
 use quipu_admin::group_view::GroupView;
 use quipu_admin::groups;
+use quipu_admin::lag::records_behind;
+use quipu_admin::share_groups::SHARE;
 use quipu_client::TopicPartition;
 use quipu_protocol::wire::messages::describe_groups::DescribedGroupMember;
 
@@ -40,13 +42,19 @@ const STATE_COLUMNS: [(&str, Width); 5] = [
 pub(super) fn offsets(view: &GroupView) {
     let row = |of: &TopicPartition| {
         let reader = view.reader(of);
+
+        // Kafka's script counts deleted records too.
+        let offsets = view.committed.get(of).zip(view.end(of));
+        let with_deleted = offsets
+            .filter(|_| view.group.protocol_type != SHARE)
+            .map(|(committed, end)| records_behind(*committed, &(0..end)));
         vec![
             view.group.group_id.clone(),
             of.topic.to_string(),
             of.partition.to_string(),
             or_dash(view.committed.get(of)),
             or_dash(view.end(of)),
-            or_dash(view.lag(of)),
+            or_dash(with_deleted.or(view.lag(of))),
             or_dash(reader.map(|m| &m.member_id)),
             or_dash(reader.map(|m| &m.client_host)),
             or_dash(reader.map(|m| &m.client_id)),
