@@ -144,7 +144,8 @@ impl Broker {
                 read_completions::looked(parts, step, lookup, result)
             }
             Input::RemoteDone { job, result } => {
-                parts.remote.job_ended(&parts.metadata, &mut parts.logs, step, job, result)
+                let Parts { metadata, lifecycle, logs, remote, .. } = parts;
+                remote.job_ended(metadata, lifecycle, logs, step, job, result)
             }
             Input::Swept(swept) => parts.remote.swept(&parts.metadata, step, *swept),
             Input::Downloaded { object, position, result } => {

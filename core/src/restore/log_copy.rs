@@ -208,13 +208,18 @@ impl<'a> LogCopy<'a> {
         };
         remains.index.iter().for_each(|index| self.outcomes.read(index, self.writer.end()));
 
-        for (place, batch) in remains.batches.iter().enumerate() {
+        // A marker beyond the end of the restored log ends no transaction in it.
+        let end = self.writer.offsets.end;
+        let batches = &remains.batches;
+        let batches = &batches[..batches.partition_point(|it| it.header().last_offset() < end)];
+
+        for (place, batch) in batches.iter().enumerate() {
             let header = batch.header();
-            if !(from..self.writer.offsets.end).contains(&header.last_offset()) {
+            if header.last_offset() < from {
                 continue;
             }
 
-            self.end_lost_transactions(header.base_offset, &remains.batches[place..]);
+            self.end_lost_transactions(header.base_offset, &batches[place..]);
             self.writer.copy(batch, segment.uploaded_at);
             self.clamp.read(batch);
             if remains.index.is_some() {

@@ -1,5 +1,6 @@
 //! The results of work in the remote storage.
 
+use crate::broker::lifecycle::state::Lifecycle;
 use crate::broker::metadata::state::Metadata;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::remote::problems::Work;
@@ -7,15 +8,18 @@ use crate::broker::remote::state::{Job, Remote};
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::store_state::StoreChange;
 use crate::ids::LoadId;
+use crate::ids::{LogId, Offset};
 use crate::storage::remote::object::RemoteObject;
 use crate::storage::remote::orders::RemoteOutcome;
 use crate::storage::remote::store::{RemoteError, RemoteResult};
+use crate::storage::remote::upload::Uploaded;
 
 impl Remote {
     /// Handles the result of an order.
     pub(crate) fn job_ended(
         &mut self,
         metadata: &Metadata,
+        lifecycle: &mut Lifecycle,
         logs: &mut Logs,
         step: &mut StepContext,
         job: LoadId,
@@ -25,7 +29,10 @@ impl Remote {
         self.has_work = true;
 
         match (job, result) {
-            (Job::Upload(job), Ok(RemoteOutcome::Uploaded(results))) => {
+            (Job::Upload(job), Ok(RemoteOutcome::Uploaded(mut results))) => {
+                for (upload, result) in job.uploads.iter().zip(&mut results) {
+                    refuse_wrong_epoch(lifecycle, logs, step, upload.log, result);
+                }
                 self.upload_ended(metadata, logs, step, &job, Ok(results))
             }
             (Job::Upload(job), Err(error)) => {
@@ -96,5 +103,26 @@ impl Remote {
             }
             Err(error) => self.problems.failed(step, Work::Downloads, &error),
         }
+    }
+}
+
+/// Fails an upload whose last batch has another leader epoch than the log has there. No checksum
+/// covers that field, and the catalog would take the log for one that has lost records.
+fn refuse_wrong_epoch(
+    lifecycle: &mut Lifecycle,
+    logs: &mut Logs,
+    step: &mut StepContext,
+    log: LogId,
+    result: &mut RemoteResult<Uploaded>,
+) {
+    let Ok(Uploaded { segment, last_epoch: Some(read), .. }) = result else { return };
+    let at = Offset(segment.end.0 - 1);
+    let known = logs.partitions.get(&log).and_then(|replica| replica.log.epochs().of(at));
+
+    if let Some(known) = known.filter(|known| known != read) {
+        let why = format!("the batch at offset {at} has leader epoch {read} instead of {known}");
+
+        logs.log_damaged(lifecycle, step, log, &why);
+        *result = Err(RemoteError::Local(why));
     }
 }

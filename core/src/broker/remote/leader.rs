@@ -11,6 +11,7 @@ use crate::broker::remote::upload_plan::{Source, local_retention};
 use crate::broker::remote::{purpose, repairs, retention};
 use crate::broker::step_context::StepContext;
 use crate::cluster::remote::changes::RemoteProposal;
+use crate::cluster::remote::lacks::Lack;
 use crate::cluster::remote::remote_log::{Purpose, RemoteChange};
 use crate::config::remote::checked_since;
 use crate::ids::{LogId, Offset};
@@ -172,9 +173,14 @@ fn due_start(
     trusts_clock: bool,
 ) -> Offset {
     let Source { remote, local, config, .. } = *source;
+    // The age and the size of the records in a gap are unknown until a sweep has searched for them.
+    let is_unsearched = |lack: Lack| lack.segment.is_none() && !lack.is_searched;
+    let has_unknown_records = has_store_state(metadata)
+        && (remote.leaves_gap_to(local) || source.catalog.lacks(local.id()).any(is_unsearched));
+
     let by_retention = match remote.purpose {
         Purpose::Copy => return local.start(),
-        Purpose::Tier if !config.deletes => remote.start,
+        Purpose::Tier if !config.deletes || has_unknown_records => remote.start,
         Purpose::Tier => {
             let keep = metadata.retention(local.id().topic, trusts_clock);
             retention::total_start(remote, local, keep, now)

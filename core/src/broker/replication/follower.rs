@@ -179,6 +179,7 @@ fn follow_step(parts: &mut Parts, step: &mut StepContext, log: LogId, action: Fo
             apply_truncation::truncate_follower(logs, step, log, to);
         }
         FollowerStep::Restart(at) => {
+            logs.keep_uncompared_log(metadata, step, log);
             apply_truncation::restart_follower(
                 logs,
                 step,

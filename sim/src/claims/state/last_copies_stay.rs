@@ -53,6 +53,8 @@ pub(crate) struct Census {
     files: Vec<(Option<LogId>, Arc<Vec<u8>>)>,
     /// The batches with which segments begin. The others need a search.
     hashes: BTreeSet<(LogId, u64)>,
+    /// The journals, if they are not among the files.
+    journals: Option<Box<Census>>,
 }
 
 impl Census {
@@ -68,14 +70,14 @@ impl Census {
             |path: &str| path.contains("/append-journal") && !path.ends_with(".damaged");
         let is_unfinished = |path: &str| path.contains(".cleaned") || disk.is_elsewhere(path);
 
-        files.retain(|(path, _)| {
-            !is_journal(path) && !is_unfinished(path) && !path.contains(".deleted/")
-        });
-        Census::of_files(files)
+        let journals = files.extract_if(.., |(path, _)| is_journal(path)).collect();
+
+        files.retain(|(path, _)| !is_unfinished(path) && !path.contains(".deleted/"));
+        Census { journals: Some(Census::of_files(journals).into()), ..Census::of_files(files) }
     }
 
     fn of_files(files: Vec<(String, Arc<Vec<u8>>)>) -> Census {
-        let mut census = Census { files: Vec::new(), hashes: BTreeSet::new() };
+        let mut census = Census { files: Vec::new(), hashes: BTreeSet::new(), journals: None };
 
         for (path, bytes) in files {
             let log = path.split('/').nth(1).and_then(log_of);
@@ -86,6 +88,10 @@ impl Census {
             census.files.push((log, bytes));
         }
         census
+    }
+
+    fn has_in_journal(&self, log: LogId, batch: &Written) -> bool {
+        self.journals.as_ref().is_some_and(|journals| journals.search(log, batch))
     }
 
     fn search(&self, log: LogId, batch: &Written) -> bool {
@@ -209,6 +215,11 @@ impl LastCopiesStay {
     ) {
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
+        let is_journal_hit = |(before, now): &(&Census, &Census)| {
+            let files = |census: &Census| census.journals.as_ref().map(|it| it.files.clone());
+            files(before) != files(now)
+        };
+        let hit: Vec<_> = before.iter().zip(&lasting).filter(is_journal_hit).collect();
         let before = Vec::from_iter(before);
 
         for (log, Ledger { appended, committed, .. }) in &mut self.logs {
@@ -221,8 +232,19 @@ impl LastCopiesStay {
                     || !has_copy(&before, *log, batch) && has_copy(&all, *log, batch)
             };
 
+            // The copy in a segment need not be synced while a journal has the batch.
+            let was_only_in_journal = |batch: &Written| {
+                hit.iter().any(|(before, now)| {
+                    let others = lasting.iter().filter(|disk| !std::ptr::eq(**disk, *now));
+
+                    before.has_in_journal(*log, batch)
+                        && !now.has_in_journal(*log, batch)
+                        && !has_copy(&others.copied().collect::<Vec<_>>(), *log, batch)
+                })
+            };
+
             for batches in [appended, committed] {
-                batches.retain(|_, batch| has_survived(batch));
+                batches.retain(|_, batch| has_survived(batch) && !was_only_in_journal(batch));
             }
         }
     }

@@ -325,7 +325,9 @@ impl Claim for ShareDeliveries {
             self.queues.iter_mut().filter(|(id, _)| !self.is_excused && !self.lost.contains(id))
         {
             let Some(log) = scene.broker.log(*id) else { continue };
-            queue.checked = queue.checked.max(log.start().0);
+            // Retention in the bucket may be ahead of the disk.
+            let start = log.start().max(scene.broker.image().remote().log_start(log));
+            queue.checked = queue.checked.max(start.0);
             due.extend(
                 Some((*id, queue.start.min(log.high_watermark().0)))
                     .filter(|(_, below)| queue.checked < *below),
