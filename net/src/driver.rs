@@ -34,6 +34,9 @@ use crate::stats::{Stats, add};
 
 /// The most searches by time that run in the remote storage at once. Each holds a block.
 const REMOTE_LOOKUPS: usize = 16;
+/// The most checks of keystores at once. Each has a thread of its own, which it keeps as long as it
+/// hangs in a file.
+const STORE_CHECKS: usize = 64;
 
 /// The machine, and everything that its effects need.
 pub(crate) struct Driver {
@@ -113,7 +116,7 @@ impl Driver {
             lanes,
             disk_gate: DiskGate::default(),
             stores,
-            store_checks: Arc::new(Semaphore::new(crate::keystore_changes::MOST_CHECKS)),
+            store_checks: Arc::new(Semaphore::new(STORE_CHECKS)),
             remote_lookups: Arc::new(Semaphore::new(REMOTE_LOOKUPS)),
             log_filter,
             sends: Sends::default(),

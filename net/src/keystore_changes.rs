@@ -14,9 +14,6 @@ use crate::security::SecurityError;
 /// The longest time for reading the files.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The most checks at once. Each has a thread of its own, which it keeps as long as it hangs in a file.
-pub(crate) const MOST_CHECKS: usize = 64;
-
 /// The reason why the stores that a request names are not used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreChangeError {

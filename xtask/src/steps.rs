@@ -60,6 +60,13 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .holds(&[Maven])
     .counts(20),
     waits(
+        "kafka-suites-quick",
+        "a part of Apache Kafka's own integration tests",
+        Run("python3 tests/kafka-suites/run.py --binary SERVER --quick"),
+    )
+    .holds(&[Maven, Processors])
+    .counts(50),
+    waits(
         "protections",
         "each security config takes effect or is refused",
         Run("python3 tests/logins/protections.py --binary SERVER"),
@@ -89,7 +96,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .needs(&["server", "simulator"])
     .holds(&[Interfaces, Processors])
     .requires(requirements::chromium)
-    .counts(41),
+    .counts(50),
     waits(
         "tiering",
         "tiers and restores, with MinIO",
@@ -226,6 +233,13 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .holds(&[Maven, Processors])
     .counts(20_000),
     waits(
+        "kafka-suites",
+        "Apache Kafka's own integration tests",
+        Run("python3 tests/kafka-suites/run.py --binary SERVER --jobs 4"),
+    )
+    .holds(&[Maven, Processors])
+    .counts(1_500),
+    waits(
         "kafka-logins",
         "the cases of `logins` against Apache Kafka",
         Run("python3 tests/logins/run.py --kafka"),
@@ -240,7 +254,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     )
     .holds(&[Interfaces, Maven, Processors])
     .requires(requirements::chromium)
-    .counts(31),
+    .counts(36),
     waits(
         "tiering-large",
         "5 GB through 500 MB of local retention, under faults",

@@ -20,7 +20,7 @@ use crate::wire::{ErrorCode, Request, Response, messages as m};
 /// Describes each group of a request. The three responses have types of their own, with the same
 /// fields.
 macro_rules! each {
-    ($r:ident, $protocol:expr, $message:ident, $find:ident, $describe:expr) => {
+    ($r:ident, $protocol:expr, $message:ident, $find:ident, $missing:ident, $describe:expr) => {
         $r.group_ids.into_iter().map(|group_id| {
             let authorized_operations =
                 if $r.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
@@ -29,7 +29,7 @@ macro_rules! each {
                     m::$message::DescribedGroup { group_id, authorized_operations, ..described }
                 }
                 Err(error_code) => {
-                    let why = format!("Group {} not found.", quoted(&group_id));
+                    let why = $missing(&group_id, $protocol);
                     let error_message =
                         (error_code == ErrorCode::GROUP_ID_NOT_FOUND).then_some(why);
                     m::$message::DescribedGroup {
@@ -133,6 +133,14 @@ impl Groups {
             let group = self.look_up(id, &mut after)?.groups.get(id).map(|group| &group.consumer);
             group.filter(|group| group.protocol() == protocol).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
         };
+        let missing = |id: &str, protocol: Protocol| {
+            let shard = self.look_up(id, &mut Vec::new());
+
+            match shard.is_ok_and(|shard| shard.groups.contains_key(id)) {
+                true => format!("Group {} is not a {} group.", quoted(id), protocol.name()),
+                false => format!("Group {} not found.", quoted(id)),
+            }
+        };
         let plain = |group: &ConsumerGroup| group.describe(&self.config, topics);
 
         match (request, &mut response) {
@@ -142,12 +150,20 @@ impl Groups {
                     Protocol::Consumer,
                     consumer_group_describe,
                     find,
+                    missing,
                     plain
                 ));
             }
             (Request::ShareGroupDescribe(r), Response::ShareGroupDescribe(out)) => {
                 let shared = |group| plain(group).map(share_heartbeat::described);
-                out.groups.extend(each!(r, Protocol::Share, share_group_describe, find, shared));
+                out.groups.extend(each!(
+                    r,
+                    Protocol::Share,
+                    share_group_describe,
+                    find,
+                    missing,
+                    shared
+                ));
             }
             (Request::StreamsGroupDescribe(r), Response::StreamsGroupDescribe(out)) => {
                 let wants_description = r.include_topology_description;
@@ -164,6 +180,7 @@ impl Groups {
                     Protocol::Streams,
                     streams_group_describe,
                     find,
+                    missing,
                     streams
                 ));
             }

@@ -80,9 +80,10 @@ pub fn describe_group(
             Vec::from_iter(set.map(|value| (name, Some(value.clone()), Source::Group)));
 
         let of_broker = broker_def(&format!("group.{name}"));
-        synonyms.extend(
-            of_broker.into_iter().flat_map(|def| broker_entry(broker.settings(), def).synonyms),
-        );
+        synonyms.extend(match of_broker {
+            Some(of_broker) => broker_entry(broker.settings(), of_broker).synonyms,
+            None => vec![(name, Some(def.default.clone()), Source::Default)],
+        });
 
         ConfigEntry {
             name,

@@ -215,6 +215,12 @@ pub enum ExpectedGroupValue {
     /// A number from the first to the second, both included.
     #[error("from {0} to {1} (see the broker's group.*.min.* and max.*)")]
     Between(i32, i32),
+    /// A number that is not below this config of the broker, with this value.
+    #[error("greater than or equal to {0}, which is {1}")]
+    AtLeast(&'static str, i32),
+    /// A number that is not above this config of the broker, with this value.
+    #[error("less than or equal to {0}, which is {1}")]
+    AtMost(&'static str, i32),
     /// One of two words.
     #[error("{0} or {1}")]
     Either(&'static str, &'static str),

@@ -142,7 +142,7 @@ impl ConsumerConfig {
             let known = self.defs.keys().copied().collect();
             return Err(ConfigError::UnknownGroupConfig { name: name.to_owned(), known });
         };
-        def.check(value.trim())
+        def.check(name, value.trim())
             .map_err(|expected| ConfigError::InvalidGroupValue { name: name.to_owned(), expected })
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use super::broker_table::broker_def;
 use super::definition::Kind;
 use super::error::ExpectedGroupValue;
 use super::settings::Settings;
@@ -139,6 +140,14 @@ pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
     BOUNDED.map(bounded).into_iter().chain(others).collect()
 }
 
+/// Returns the broker's config that is the `min` or the `max` of a config of groups.
+fn bound(name: &str, end: &str) -> Option<&'static str> {
+    let (protocol, rest) = name.split_once('.')?;
+    let rest = rest.strip_prefix("num.").unwrap_or(rest);
+
+    broker_def(&format!("group.{protocol}.{end}.{rest}")).map(|def| def.name)
+}
+
 impl GroupDef {
     /// Returns the type of the value.
     pub fn kind(&self) -> Kind {
@@ -155,10 +164,22 @@ impl GroupDef {
     }
 
     /// Returns a value in its shortest form, or what is allowed instead.
-    pub(super) fn check(&self, value: &str) -> Result<String, ExpectedGroupValue> {
+    pub(super) fn check(&self, name: &str, value: &str) -> Result<String, ExpectedGroupValue> {
         match &self.allowed {
             Allowed::Numbers(range) => match value.parse::<i32>() {
                 Ok(number) if range.contains(&number) => Ok(number.to_string()),
+                Ok(number)
+                    if number < *range.start()
+                        && let Some(min) = bound(name, "min") =>
+                {
+                    Err(ExpectedGroupValue::AtLeast(min, *range.start()))
+                }
+                Ok(number)
+                    if number > *range.end()
+                        && let Some(max) = bound(name, "max") =>
+                {
+                    Err(ExpectedGroupValue::AtMost(max, *range.end()))
+                }
                 _ => Err(ExpectedGroupValue::Between(*range.start(), *range.end())),
             },
             Allowed::Words(words) if words.contains(&&*value.to_lowercase()) => {
@@ -242,10 +263,10 @@ fn durations_are_those_of_iso_8601() {
 #[test]
 fn values_of_kafka_4_4_are_checked() {
     let defs = group_defs(&Settings::new());
-    let accepts = |name, value| defs[name].check(value).is_ok();
+    let accepts = |name, value| defs[name].check(name, value).is_ok();
 
     for (name, def) in &defs {
-        assert_eq!(def.check(&def.default).as_ref(), Ok(&def.default), "{name}");
+        assert_eq!(def.check(name, &def.default).as_ref(), Ok(&def.default), "{name}");
     }
 
     assert!(accepts(DEAD_LETTER_TOPIC, "dlq.jobs") && !accepts(DEAD_LETTER_TOPIC, "jobs"));

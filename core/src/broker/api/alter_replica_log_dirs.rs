@@ -1,6 +1,7 @@
 //! AlterReplicaLogDirs: moves replicas to other log directories of this broker (KIP-113).
 
 use crate::broker::metadata::state::Metadata;
+use crate::broker::partitions::log_placement;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::moves;
 use crate::broker::request_context::RequestContext;
@@ -29,8 +30,12 @@ pub(crate) fn handle(
         for topic in dir.topics {
             let begin = |partition_index: i32| {
                 let begun = target.and_then(|to| {
-                    let log = find_replica(metadata, logs, &topic.name, partition_index)?;
-                    moves::request(logs, context.step, log, to);
+                    let found = find_replica(metadata, logs, &topic.name, partition_index);
+                    if found.is_err_and(|code| code != ErrorCode::KAFKA_STORAGE_ERROR) {
+                        log_placement::prefer_dir(logs, &topic.name, partition_index, to);
+                    }
+
+                    moves::request(logs, context.step, found?, to);
                     Ok(())
                 });
 

@@ -43,7 +43,6 @@ pub(crate) fn handle(
                 .map(|t| quorums_of(metadata, lifecycle, logs, context.step.now, quorum, t))
                 .collect(),
             nodes: quorum.voters().ids().into_iter().map(|id| quorum_node(metadata, id)).collect(),
-            error_message: None,
             ..Default::default()
         },
         None => DescribeQuorumResponse {
@@ -113,8 +112,22 @@ fn quorum_node(metadata: &Metadata, id: BrokerId) -> DescribeQuorumResponseNode 
         port: at.port,
     };
 
-    let listeners = endpoints.unwrap_or_default().iter().map(listener).collect();
+    let mut listeners: Vec<_> = endpoints.unwrap_or_default().iter().map(listener).collect();
+    if listeners.is_empty() {
+        listeners.extend(metadata.peer_address_of(id).as_deref().and_then(controller_listener));
+    }
     DescribeQuorumResponseNode { node_id: id.0, listeners }
+}
+
+/// Returns the address of a node that is only a controller.
+fn controller_listener(address: &str) -> Option<DescribeQuorumResponseListener> {
+    let (host, port) = address.rsplit_once(':')?;
+
+    Some(DescribeQuorumResponseListener {
+        name: "CONTROLLER".into(),
+        host: host.trim_matches(['[', ']']).into(),
+        port: port.parse().ok()?,
+    })
 }
 
 fn quorums_of(
@@ -176,7 +189,6 @@ pub(crate) fn metadata_quorum(
     let observers = quorum.progress().filter(|(id, p)| !votes(*id, p));
     DescribeQuorumResponsePartition {
         partition_index: LogId::METADATA.partition,
-        error_message: None,
         leader_id: metadata.me().0,
         leader_epoch: quorum.epoch().0,
         high_watermark: log.high_watermark().0,

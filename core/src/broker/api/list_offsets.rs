@@ -195,8 +195,8 @@ fn list_one(
     isolation_level: i8,
 ) -> Result<(LogId, Answer), ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
-    let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
-    leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
+    let partition =
+        leader_epoch_check::led_in_epoch(metadata, logs, log, asked.current_leader_epoch)?;
 
     let end = if isolation_level == READ_COMMITTED {
         partition.log.last_stable_offset()

@@ -38,8 +38,8 @@ fn epoch_end(
     asked: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
     let found = metadata.log_of(topic, asked.partition).and_then(|log| {
-        let partition = logs.usable(metadata, log).map_err(|(code, _)| code)?;
-        leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
+        let partition =
+            leader_epoch_check::led_in_epoch(metadata, logs, log, asked.current_leader_epoch)?;
         // This is the log end offset and not the high watermark, as in Kafka: a new leader may
         // not know yet what was committed, and would tell a consumer that records it has read
         // are gone.

@@ -39,7 +39,10 @@ pub(super) fn alter(
 
 /// Returns the error with the code that Kafka has for it.
 fn refusal(error: SubscriptionError) -> ApiError {
-    let code = match error {
+    let code = match &error {
+        SubscriptionError::Interval(text) if text.parse::<i32>().is_err() => {
+            ErrorCode::INVALID_CONFIG
+        }
         SubscriptionError::UnknownConfig(_)
         | SubscriptionError::NullValue(_)
         | SubscriptionError::Interval(_) => ErrorCode::INVALID_REQUEST,

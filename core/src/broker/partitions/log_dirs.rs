@@ -1,5 +1,6 @@
 //! The log directories of this broker: whether each is online, and its free space as last measured.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::BrokerConfig;
@@ -14,6 +15,9 @@ pub(crate) struct LogDirs {
     all: Vec<LogDir>,
     /// The files that a start has found of logs in other directories, until it has removed them.
     pub(super) duplicates: Vec<(LogId, LogDirId)>,
+    /// The directories that were requested for replicas which this broker does not have yet, by
+    /// topic and partition. A restart forgets them.
+    pub(super) preferred: BTreeMap<(String, i32), LogDirId>,
     /// When the further directories are checked next.
     pub(super) check_at: Option<Instant>,
     /// When to measure the space again. `None` while all have enough.
@@ -54,7 +58,7 @@ impl LogDirs {
 
         let mut all: Vec<LogDir> = dirs.iter().cloned().map(LogDir::new).collect();
         all[0].path = config.settings().log_dir();
-        LogDirs { all, duplicates, check_at: None, measure_at: None }
+        LogDirs { all, duplicates, preferred: BTreeMap::new(), check_at: None, measure_at: None }
     }
 
     pub(crate) fn are_several(&self) -> bool {

@@ -11,12 +11,27 @@ use crate::broker::partitions::lane::Completion;
 use crate::broker::partitions::logs::Logs;
 use crate::broker::partitions::moves;
 use crate::broker::step_context::StepContext;
+use crate::cluster::topic_names;
 use crate::ids::{LogDirId, LogId};
 use crate::storage::lanes::METADATA_DIR;
 use crate::storage::ops::{RecoveredLog, StoreOp};
 
-/// Puts a new log into the online directory with the fewest logs. It avoids those that are cordoned
-/// or nearly full.
+/// The most replicas whose directory is requested before they exist.
+const MAX_PREFERRED: usize = 10_000;
+
+/// Notes the directory for a replica that this broker may get later (Kafka:
+/// `LogManager.maybeUpdatePreferredLogDir`).
+pub(crate) fn prefer_dir(logs: &mut Logs, topic: &str, partition: i32, dir: LogDirId) {
+    if logs.dirs.are_several() && topic_names::refuse(topic).is_none() {
+        logs.dirs.preferred.insert((topic.to_owned(), partition), dir);
+    }
+    if logs.dirs.preferred.len() > MAX_PREFERRED {
+        logs.dirs.preferred.pop_first();
+    }
+}
+
+/// Puts a new log into the directory that was requested for it, or else into the one with the fewest
+/// logs. It avoids those that are offline, cordoned or nearly full.
 pub(crate) fn place_log(metadata: &Metadata, logs: &mut Logs, step: &mut StepContext, log: LogId) {
     // A log without batches has no files, but keeps its placement across a restart.
     if !logs.dirs.are_several() || logs.lanes.placements.get(log).is_some() {
@@ -24,9 +39,13 @@ pub(crate) fn place_log(metadata: &Metadata, logs: &mut Logs, step: &mut StepCon
     }
 
     let config = metadata.config();
+    let topic = metadata.image().topic_by_id(log.topic);
+    let preferred =
+        topic.and_then(|it| logs.dirs.preferred.remove(&(it.name.clone(), log.partition)));
+
     let best = logs.dirs.online().min_by_key(|(id, dir)| {
         let is_cordoned = config.settings().cordons_dir(&dir.path);
-        (is_cordoned, dir.is_low(config), logs.lanes.placements.count(*id))
+        (is_cordoned, dir.is_low(config), Some(*id) != preferred, logs.lanes.placements.count(*id))
     });
 
     let dir = best.map_or(METADATA_DIR, |(id, _)| id);

@@ -113,7 +113,7 @@ fn invalid_subscription_is_refused_as_a_whole() {
     let mut rig = Rig::new(&[]);
     for (config, value, code) in [
         ("interval.ms", "99", ErrorCode::INVALID_REQUEST),
-        ("interval.ms", "soon", ErrorCode::INVALID_REQUEST),
+        ("interval.ms", "soon", ErrorCode::INVALID_CONFIG),
         ("metric", "a.", ErrorCode::INVALID_REQUEST),
         ("match", "client_id", ErrorCode::INVALID_CONFIG),
         ("match", "user=a", ErrorCode::INVALID_CONFIG),

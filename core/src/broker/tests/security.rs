@@ -7,6 +7,7 @@ use super::{Rig, batch};
 use crate::broker::StoreChange;
 use crate::broker::interface::{Caller, Client, Input, Note, Request};
 use crate::caller::FormerUser;
+use crate::cluster::features::FeatureLevel;
 use crate::config::security::AUTHORIZERS;
 use crate::security::acl::Operation::{self, Read, Write};
 use crate::security::acl::PatternType::{self, Literal, Prefixed};
@@ -356,6 +357,7 @@ fn naming_a_dead_letter_topic_needs_write_on_it() {
 #[test]
 fn only_its_own_broker_may_drop_a_store() {
     let mut trio = Trio::new();
+    trio.raise_level(FeatureLevel::DYNAMIC_STORES);
     let replace = |configs| {
         let resource = m::alter_configs::AlterConfigsResource {
             resource_type: wire::resource_type::BROKER,

@@ -38,6 +38,11 @@ pub(crate) struct Sender<'a> {
     pub process: Option<Process>,
 }
 
+/// Returns the message for UNKNOWN_MEMBER_ID.
+pub(crate) fn unknown_member(member: &str, group: &str) -> String {
+    format!("Member {} is not a member of group {}.", quoted(member), quoted(group))
+}
+
 fn validate(context: &ShardContext<'_>, r: &Heartbeat) -> Result<(), Refusal> {
     let joins = r.member_epoch == JOINS;
     let assignors = &context.config.consumer.assignors;
@@ -138,7 +143,7 @@ impl Group {
 
         self.consumer
             .check_member(&r, owned.as_ref())
-            .map_err(|code| (code, code.message().into()))?;
+            .map_err(|code| (code, self.why_not_a_member(code, &r)))?;
 
         let id = r.member_id.clone();
         let epoch = r.member_epoch;
@@ -165,6 +170,22 @@ impl Group {
             || context.out.records.len() > records
             || epoch != self.consumer.members[&id].assignment.epoch;
         Ok(self.consumer.answer(context, id, has_changed))
+    }
+
+    /// Explains an error of [`ConsumerGroup::check_member`], in Kafka's words.
+    fn why_not_a_member(&self, code: ErrorCode, r: &Heartbeat) -> String {
+        match (code, self.consumer.members.get(&r.member_id)) {
+            (ErrorCode::UNKNOWN_MEMBER_ID, _) => unknown_member(&r.member_id, &self.id),
+            (ErrorCode::FENCED_MEMBER_EPOCH, Some(member)) => format!(
+                "The {} group member has a {} member epoch ({}) than the one known by the group \
+                 coordinator ({}). The member must abandon all its partitions and rejoin.",
+                self.consumer.protocol().name(),
+                if r.member_epoch > member.assignment.epoch { "greater" } else { "smaller" },
+                r.member_epoch,
+                member.assignment.epoch
+            ),
+            _ => code.message().into(),
+        }
     }
 
     /// Checks that the group has room for a member with this metadata.

@@ -16,6 +16,7 @@ use crate::group::classic::subscription::CONSUMER;
 use crate::group::context::ShardContext;
 use crate::group::records::{Id, StoredGroup, StoredMember, group_removed, group_stored};
 use crate::group::state::Group;
+use crate::quoted::quoted;
 use crate::wire::ErrorCode;
 use crate::wire::consumer_protocol::decode_assignment;
 
@@ -64,21 +65,22 @@ impl Group {
         kind: Kind,
         topics: &dyn GroupTopics,
     ) -> Result<(), Refusal> {
-        let refused = |why: &str| {
-            (
-                ErrorCode::GROUP_ID_NOT_FOUND,
-                format!("This is a classic group, and {why}; stop its members first."),
-            )
-        };
-
         let members = match self.classic.state {
             State::Empty => Vec::new(),
             _ if !context.config.consumer.upgrades => {
-                return Err(refused("group.consumer.migration.policy forbids its upgrade"));
+                let why = "This is a classic group, and group.consumer.migration.policy forbids its \
+                           upgrade; stop its members first.";
+                return Err((ErrorCode::GROUP_ID_NOT_FOUND, why.into()));
             }
-            State::Stable => self
-                .as_consumers(topics)
-                .ok_or_else(|| refused("its assignments are not plain ones of consumers"))?,
+            State::Stable => self.as_consumers(topics).ok_or_else(|| {
+                let why = format!(
+                    "Cannot upgrade classic group {} to consumer group because an unsupported custom \
+                     assignor is in use. Please refer to the documentation or switch to a default \
+                     assignor before re-attempting the upgrade.",
+                    quoted(&self.id)
+                );
+                (ErrorCode::GROUP_ID_NOT_FOUND, why)
+            })?,
             _ => {
                 return Err((
                     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,

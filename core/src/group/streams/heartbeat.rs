@@ -11,6 +11,7 @@ use super::topology::{Process, Subtopology, Topology, by_key};
 use crate::caller::Client;
 use crate::config::group_protocols::Protocol;
 use crate::coordinator::GroupTopics;
+use crate::group::consumer::heartbeat::unknown_member;
 use crate::group::consumer::heartbeat::{JOINS, Sender};
 use crate::group::consumer::reconcile::Refusal;
 use crate::group::consumer::records::{Kind, Partitions, by_topic};
@@ -106,10 +107,9 @@ impl Group {
         topics: &dyn GroupTopics,
     ) -> Result<Answer, Refusal> {
         let (sent, process) = take_join(&mut r)?;
-        let topology = sent
-            .as_ref()
-            .or(self.consumer.topology())
-            .ok_or((ErrorCode::UNKNOWN_MEMBER_ID, "Join the group first.".into()))?;
+        let topology = sent.as_ref().or(self.consumer.topology()).ok_or_else(|| {
+            (ErrorCode::UNKNOWN_MEMBER_ID, unknown_member(&r.member_id, &self.id))
+        })?;
 
         if r.member_epoch >= JOINS && !topology.topics().all(|name| topics.is_visible(name)) {
             return Err((

@@ -71,10 +71,7 @@ impl Layout {
             listed(sources.clone().filter(|name| topics.partitions(name).is_none()).cloned());
 
         if !missing.is_empty() {
-            return Err((
-                MISSING_SOURCE_TOPICS,
-                format!("Source topics {missing} are missing; create them."),
-            ));
+            return Err((MISSING_SOURCE_TOPICS, format!("Source topics {missing} are missing.")));
         }
 
         self.sizes
