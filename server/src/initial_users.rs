@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use quipu_cli::settings::{Given, Origin};
 use quipu_core::config::Settings;
 use quipu_core::security::initial_users::{InitialUser, parse};
 use quipu_security::error::SecurityError;
@@ -57,4 +58,19 @@ pub(crate) fn adopt(settings: &mut Settings, data_dir: &Path) -> Result<(), Secu
     settings
         .set(SETTING, entries)
         .map_err(|why| SecurityError::RejectedUsers { reason: why.to_string() })
+}
+
+/// Returns a warning for a cluster that exists, if an image's variable names users. Their passwords
+/// of PLAIN follow the variable, so it would seem that those of SCRAM do too.
+pub(crate) fn unchanged_passwords(layers: &[Vec<Given>]) -> Option<String> {
+    let is_of_an_image = |given: &Given| {
+        given.name == SETTING
+            && matches!(&given.origin, Origin::Variable(name) if name.starts_with("KAFKA_"))
+    };
+
+    layers.iter().flatten().any(is_of_an_image).then(|| {
+        "the users of SCRAM keep the passwords of the cluster's first start, whatever the variables \
+         say now; change one with `quipu user set NAME`"
+            .into()
+    })
 }

@@ -106,6 +106,9 @@ impl Draft {
         }
 
         warnings.extend(log_dirs::overridden_list(&settings, &layers));
+        if data_dir(&settings).is_ok_and(|dir| dir.join("meta.properties").exists()) {
+            warnings.extend(initial_users::unchanged_passwords(&layers));
+        }
 
         if is_alone && args.recover_quorum {
             return Err(vec![PlanError::RecoverQuorumAlone]);

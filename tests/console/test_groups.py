@@ -61,7 +61,7 @@ class Groups(SharedClusterTest):
 
         visitor.open("group", group=group)
         visitor.sees("Lag in time")
-        visitor.follow("3 h", within=visitor.row(topic))
+        visitor.follow("3.0 h", within=visitor.row(topic))
         expect(visitor.card("Value")).to_contain_text(f"4 {MARKUP}")
 
     def test_group_that_is_stuck_at_its_first_record_has_no_lag_of_zero(self):
@@ -75,6 +75,18 @@ class Groups(SharedClusterTest):
         expect(visitor.row(group)).to_contain_text("0 + 700 without an offset")
         visitor.follow(group)
         visitor.sees(f"The group has no offset for {topic}-1")
+
+    def test_group_without_any_offset_is_listed_with_its_topic(self):
+        topic = self.cluster.topic()
+        self.cluster.produce(topic, "abc")
+        consumer = self.consumer(f"never commits in {topic}")
+        self.addCleanup(consumer.close)
+        consumer.subscribe([topic])
+        fixtures.until("it has partitions", lambda: consumer.poll(0.05) or consumer.assignment())
+
+        for route, params in ("groups", {"search": topic}), ("topic", {"topic": topic}):
+            self.visitor.open(route, **params)
+            expect(self.visitor.row("never commits")).to_contain_text("0 + 3 without an offset")
 
     def test_share_group_is_listed_with_its_member(self):
         topic = self.cluster.topic()

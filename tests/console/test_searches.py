@@ -37,6 +37,9 @@ class Searches(SharedClusterTest):
         visitor.submit("Show", {"Filter": f"note = {json.dumps(MARKUP)} and id < 2"})
         self.assertEqual([offset for _, offset, *_ in visitor.records()], [1, 0])
 
+        visitor.submit("Show", {"Filter": "stauts = failed"})
+        visitor.sees('none has the field "stauts"')
+
         self.assertEqual(visitor.submit("Show", {"Filter": MARKUP}), 400)
         expect(visitor.field("Filter")).to_have_value(MARKUP)
 
@@ -101,8 +104,13 @@ class Searches(SharedClusterTest):
         expect(visitor.row("its record is gone")).to_have_count(1)
         visitor.submit("Send")
 
-        again = self.read(source, 2)[1]
-        self.assertEqual((again.key(), again.value().decode(), again.headers()), (b"k", MARKUP, [("own", b"kept")]))
+        visitor.open("record", topic=letters, partition=0, offset=0)
+        visitor.follow("Send back")
+        visitor.sees("Of 1 record, this sends 1 back")
+        visitor.submit("Send")
+
+        for again in self.read(source, 3)[1:]:
+            self.assertEqual((again.key(), again.value().decode(), again.headers()), (b"k", MARKUP, [("own", b"kept")]))
 
     def test_numbers_are_decoded(self):
         topic = self.cluster.topic()

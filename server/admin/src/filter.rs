@@ -10,10 +10,18 @@ use quipu_protocol::record::RecordHeader;
 use serde_json::{Number, Value};
 
 pub use self::parse::FilterError;
+use crate::text::counted;
 
 /// A condition on records.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Filter(Condition);
+
+/// The fields of a filter that no record has had so far. They may be misspelt.
+#[derive(Debug)]
+pub struct UnseenFields {
+    fields: Vec<Field>,
+    records: usize,
+}
 
 /// A record as a filter sees it.
 #[derive(Debug)]
@@ -64,6 +72,38 @@ impl Filter {
     }
 }
 
+impl UnseenFields {
+    /// Returns all fields and headers that a filter names.
+    pub fn of(filter: &Filter) -> UnseenFields {
+        let mut fields = Vec::new();
+        filter.0.collect_fields(&mut fields);
+
+        UnseenFields { fields, records: 0 }
+    }
+
+    /// Notes the fields that a record has.
+    pub fn look_at(&mut self, record: &Candidate<'_>) {
+        self.records += 1;
+        self.fields.retain(|field| !field.holds(record, &|_| true));
+    }
+
+    /// Returns the number of records so far.
+    pub fn records(&self) -> usize {
+        self.records
+    }
+
+    /// Returns a warning if there were records, and none had one of the fields.
+    pub fn warning(&self) -> Option<String> {
+        let name = match self.fields.first().filter(|_| self.records > 0)? {
+            Field::Key(path) => format!("the field {:?} in its key", path.join(".")),
+            Field::Value(path) => format!("the field {:?}", path.join(".")),
+            Field::Header(name) => format!("the header {name:?}"),
+        };
+
+        Some(format!("of {} read, none has {name}", counted(self.records, "record")))
+    }
+}
+
 impl<'a> Candidate<'a> {
     /// Returns a record with this key and this value, which may have been decoded to JSON.
     pub fn new(
@@ -88,15 +128,31 @@ impl Condition {
             Condition::All(all) => all.iter().all(|it| it.holds(record)),
             Condition::Not(inner) => !inner.holds(record),
             Condition::Compare(field, operator, wanted) => {
-                let holds = |found: &Value| operator.holds(found, wanted);
-                match field {
-                    Field::Key(path) => record.key.has(path, &holds),
-                    Field::Value(path) => record.value.has(path, &holds),
-                    Field::Header(name) => {
-                        let mut own = record.headers.iter().filter(|it| it.key == name.as_bytes());
-                        own.any(|header| holds(&as_text(header.value.as_deref())))
-                    }
-                }
+                field.holds(record, &|found| operator.holds(found, wanted))
+            }
+        }
+    }
+
+    fn collect_fields(&self, out: &mut Vec<Field>) {
+        match self {
+            Condition::Any(all) | Condition::All(all) => {
+                all.iter().for_each(|it| it.collect_fields(out))
+            }
+            Condition::Not(inner) => inner.collect_fields(out),
+            Condition::Compare(field, ..) => out.push(field.clone()),
+        }
+    }
+}
+
+impl Field {
+    /// Returns whether a record has this field, with a value that passes `test`.
+    fn holds(&self, record: &Candidate<'_>, test: &dyn Fn(&Value) -> bool) -> bool {
+        match self {
+            Field::Key(path) => record.key.has(path, test),
+            Field::Value(path) => record.value.has(path, test),
+            Field::Header(name) => {
+                let mut own = record.headers.iter().filter(|it| it.key == name.as_bytes());
+                own.any(|header| test(&whole(header.value.as_deref())))
             }
         }
     }
@@ -105,7 +161,7 @@ impl Condition {
 impl Content<'_> {
     fn has(&self, path: &[String], holds: &dyn Fn(&Value) -> bool) -> bool {
         if path.is_empty() {
-            return holds(&as_text(self.bytes));
+            return holds(&whole(self.bytes));
         }
 
         let json = self.json.get_or_init(|| serde_json::from_slice(self.bytes?).ok());
@@ -125,8 +181,15 @@ fn is_below(value: &Value, path: &[String], holds: &dyn Fn(&Value) -> bool) -> b
     }
 }
 
-fn as_text(bytes: Option<&[u8]>) -> Value {
-    bytes.map_or(Value::Null, |bytes| String::from_utf8_lossy(bytes).into())
+/// Returns bytes as a text, or as an integer of Kafka's serializers if they look like one.
+fn whole(bytes: Option<&[u8]>) -> Value {
+    let Some(bytes) = bytes else { return Value::Null };
+
+    match (<[u8; 4]>::try_from(bytes), <[u8; 8]>::try_from(bytes)) {
+        (Ok(four @ [0..8 | 0xf8.., ..]), _) => i32::from_be_bytes(four).into(),
+        (_, Ok(eight @ [0..8 | 0xf8.., ..])) => i64::from_be_bytes(eight).into(),
+        _ => String::from_utf8_lossy(bytes).into(),
+    }
 }
 
 impl Operator {
@@ -224,5 +287,18 @@ mod tests {
 
         assert_eq!(check("$value contains failed"), (true, false));
         assert_eq!(check("status = failed"), (false, true));
+    }
+
+    #[test]
+    fn field_that_no_record_has_is_named() {
+        let filter: Filter = "$key = 3 and (total > 1 or stauts = failed)".parse().unwrap();
+        let key = 3_i64.to_be_bytes();
+        let record = Candidate::new(Some(&key), Some(br#"{"total": 2, "status": "failed"}"#), &[]);
+        let mut unseen = UnseenFields::of(&filter);
+        assert_eq!(unseen.warning(), None);
+
+        unseen.look_at(&record);
+        assert!(filter.matches(&record));
+        assert_eq!(unseen.warning().unwrap(), r#"of 1 record read, none has the field "stauts""#);
     }
 }

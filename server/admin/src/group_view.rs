@@ -2,6 +2,7 @@
 //! offsets and the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quipu_client::{Target, TopicPartition};
 use quipu_protocol::wire::ErrorCode;
@@ -147,6 +148,14 @@ impl GroupView {
     pub fn reader(&self, of: &TopicPartition) -> Option<&DescribedGroupMember> {
         self.readers.get(of).and_then(|all| self.group.members.get(*all.first()?))
     }
+}
+
+/// Requests the topics that are assigned to the members of a group.
+pub async fn assigned_topics(
+    cluster: &Connection,
+    group: &str,
+) -> Result<BTreeSet<Arc<str>>, AdminError> {
+    Ok(readers(&describe(cluster, group).await?).into_keys().map(|of| of.topic).collect())
 }
 
 async fn describe(cluster: &Connection, group: &str) -> Result<DescribedGroup, AdminError> {

@@ -19,6 +19,7 @@ use self::findings::{Findings, Kind, Place, Records};
 use self::ids::IdSource;
 use crate::error::CommandError;
 use crate::names::TopicName;
+use crate::remote::AUDIT_CLIENT_ID;
 use crate::remote::{Format, Remote, complain_once, put};
 use crate::warning::tell;
 
@@ -68,7 +69,12 @@ struct Piece {
 }
 
 impl AuditArgs {
-    pub(crate) async fn run(self) -> Result<ExitCode, CommandError> {
+    pub(crate) async fn run(mut self) -> Result<ExitCode, CommandError> {
+        if self.against.as_deref() == Some(&*self.topic) {
+            return Err(CommandError::AuditAgainstItself);
+        }
+        self.remote.default_client_id(AUDIT_CLIENT_ID);
+
         // The output comes first: while a pipeline runs, its input then has all that the output has.
         let output = self.read_decided(&self.topic).await?;
         let findings = match &self.against {

@@ -146,6 +146,8 @@ pub enum DeserializeError {
 /// The reason why a command has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
+    #[error("a topic always equals itself; --against names the topic that the pipeline has read")]
+    AuditAgainstItself,
     #[error("there is no such ACL; `quipu acl list` shows all")]
     NoSuchAcl,
     #[error(

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-use quipu_admin::filter::{Candidate, Filter};
+use quipu_admin::filter::{Candidate, Filter, UnseenFields};
 use quipu_admin::text::named;
 use quipu_client::{Command, Event, Fetched, Outcome, Start, TopicPartition};
 use quipu_protocol::ids::Offset;
@@ -27,6 +27,9 @@ use crate::warning::warn;
 const REBALANCE_PATIENCE: Duration = Duration::from_secs(300);
 /// The wait for an assignment after which the user is told why it may take long.
 const SLOW_REBALANCE: Duration = Duration::from_secs(8);
+
+/// After so many records, a field of the filter that none has had is probably misspelt.
+const RECORDS_BEFORE_A_WARNING: usize = 1_000;
 
 /// Formats a record, given with its number from 1, or returns why it cannot.
 pub(crate) type Print =
@@ -58,6 +61,8 @@ pub(crate) struct Reading {
     assigned: bool,
     wrong: Vec<CommandError>,
     said: BTreeSet<String>,
+    /// The fields of the filter that no record has had, until they are reported.
+    unseen: Option<UnseenFields>,
     out: Vec<u8>,
     progress: Option<ProgressLine>,
 }
@@ -73,6 +78,7 @@ impl Reading {
     pub(crate) fn new(kafka: Kafka, settings: ReadingSettings) -> Reading {
         Reading {
             kafka,
+            unseen: settings.filter.as_ref().map(UnseenFields::of),
             settings,
             written: 0,
             ends: BTreeMap::new(),
@@ -86,7 +92,8 @@ impl Reading {
     }
 
     /// Fails if any record could not be read or written.
-    pub(crate) fn outcome(self) -> Result<(), CommandError> {
+    pub(crate) fn outcome(mut self) -> Result<(), CommandError> {
+        self.warn_of_unseen_fields();
         CommandError::check_all(self.wrong)
     }
 
@@ -317,7 +324,20 @@ impl Reading {
                 "{of}, offset {offset}: --filter finds no fields in this and other records that are not JSON"
             ));
         }
+
+        if let Some(unseen) = &mut self.unseen {
+            unseen.look_at(&candidate);
+            if unseen.records() == RECORDS_BEFORE_A_WARNING {
+                self.warn_of_unseen_fields();
+            }
+        }
         is_wanted
+    }
+
+    fn warn_of_unseen_fields(&mut self) {
+        if let Some(why) = self.unseen.take().and_then(|unseen| unseen.warning()) {
+            warn(format_args!("--filter: {why}"));
+        }
     }
 
     fn at_end(&self) -> Then {

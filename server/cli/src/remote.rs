@@ -20,6 +20,9 @@ use crate::error::CommandError;
 use crate::table::printable_lines;
 use crate::warning::{warn, without_effect};
 
+/// The client id of `quipu audit`, which the faults of a test cluster spare.
+pub const AUDIT_CLIENT_ID: &str = "quipu-audit";
+
 /// How long refused connections are retried without `--timeout`. A broker that was started a moment
 /// before the command opens its port within that time.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(2);
@@ -181,6 +184,11 @@ pub(crate) fn unwritten(error: io::Error) -> Option<CommandError> {
 }
 
 impl Remote {
+    /// Sets the client id, unless the user's file has one.
+    pub(crate) fn default_client_id(&mut self, id: &str) {
+        self.file.client_id.get_or_insert_with(|| id.into());
+    }
+
     /// Returns the cluster of one of Kafka's scripts, which has read its properties itself.
     pub(crate) fn of_script(
         bootstrap: Vec<Address>,

@@ -1,12 +1,14 @@
 //! `quipu console`: serves the web console for any cluster, in a process of its own.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Args, FromArgMatches, ValueHint};
 use quipu_cli::client_file::ClientFile;
 use quipu_cli::remote::{choose_bootstrap, put};
+use quipu_cli::settings::is_of_a_service;
 use quipu_cli::signals::Signals;
 use quipu_client::Address;
 use quipu_net::security::Security;
@@ -16,7 +18,7 @@ use quipu_security::{CONSOLE_LISTENER, of_http};
 
 use crate::console::error::ConsoleError;
 use crate::console::flags::ConsoleFlags;
-use crate::console::names::{ALLOW_ANONYMOUS, DEFAULT_ADDRESS, LISTEN, URL};
+use crate::console::names::{ALLOW_ANONYMOUS, DEFAULT_ADDRESS, LISTEN, PREFIX, URL};
 use crate::console::plan::ConsolePlan;
 
 /// The flags, and the brokers that they or the file name.
@@ -131,6 +133,11 @@ impl ConsoleArgs {
 
         let tls = flags.tls()?;
         let properties = flags.command_config.unwrap_or_default().properties;
+        check_variables(std::env::vars_os(), flags.tls_certificate.is_some())?;
+        if let Some(name) = properties.0.keys().find(|name| name.starts_with(PREFIX)) {
+            return Err(ConsoleError::OnlyOfBrokers(name.clone()));
+        }
+
         let console = ConsolePlan::new(&settings, bootstrap, &properties, tls)?.bind()?;
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -167,4 +174,36 @@ impl Flags {
         of_http(CONSOLE_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
             .map_err(ConsoleError::Tls)
     }
+}
+
+/// Refuses a variable for the console that would have no effect, since it may be a protection.
+fn check_variables(
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+    has_tls: bool,
+) -> Result<(), ConsoleError> {
+    for (name, value) in variables {
+        let name = name.to_string_lossy();
+        let Some(rest) = name.strip_prefix("QUIPU_CONSOLE_") else { continue };
+
+        let takes_effect = match rest {
+            "URL" | "ALLOW_ANONYMOUS" | "READ_ONLY" | "SCHEMA_REGISTRY" => true,
+            "TLS" => has_tls || value.eq_ignore_ascii_case("false"),
+            _ => value.is_empty() || is_of_a_service(rest, &value),
+        };
+        if !takes_effect {
+            return Err(ConsoleError::OnlyOfBrokers(name.into_owned()));
+        }
+    }
+
+    Ok(())
+}
+
+#[test]
+fn variable_without_effect_is_refused() {
+    let is_refused = |name: &str, value: &str| {
+        check_variables([(format!("QUIPU_CONSOLE_{name}").into(), value.into())], false).is_err()
+    };
+
+    assert!(is_refused("READONLY", "true") && is_refused("TLS", "true"));
+    assert!(!is_refused("READ_ONLY", "true") && !is_refused("PORT", "tcp://10.0.0.7:9080"));
 }

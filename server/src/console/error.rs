@@ -20,6 +20,11 @@ pub(crate) enum ConsoleError {
     Address(#[from] EndpointError),
     #[error("--read-only is for the console, which is off; turn it on with --console HOST:PORT")]
     ReadOnlyWithoutConsole,
+    #[error(
+        "{0} would have no effect on `quipu console`; remove it. `quipu console --help` names its \
+         flags and variables, such as --read-only and --tls-certificate"
+    )]
+    OnlyOfBrokers(String),
     #[error("{name}: {cause}")]
     Url { name: &'static str, cause: UrlError },
     #[error(

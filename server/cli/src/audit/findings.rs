@@ -105,6 +105,7 @@ impl Findings {
         if let Some(mut ranked) = ranked.collect::<Option<Vec<_>>>() {
             findings.judged.extend([Kind::Gaps, Kind::Reordered]);
             findings.note_gaps(&mut ranked);
+            findings.note_lone_ids(&ranked);
             findings.note_reordered(ranked);
         }
 
@@ -202,6 +203,22 @@ impl Findings {
         }
     }
 
+    /// An id that is alone in its sequence was compared with nothing. If most are, the number at
+    /// their end is not their counter. `ranked` is ordered by sequence.
+    fn note_lone_ids(&mut self, ranked: &[Ranked<'_, &str>]) {
+        let sequences = ranked.chunk_by(|a, b| a.sequence == b.sequence);
+        let lone: Vec<&str> = sequences.filter(|all| all.len() == 1).map(|all| all[0].id).collect();
+        if lone.len() < 2 || lone.len() <= ranked.len() / 2 {
+            return;
+        }
+
+        for id in lone {
+            self.note(Kind::Unjudged, 1, || {
+                format!("no other id differs from {id:?} only in the number at its end")
+            });
+        }
+    }
+
     fn note_reordered<S: Ord + Copy>(&mut self, mut ranked: Vec<Ranked<'_, S>>) {
         ranked.sort_by_key(|it| it.place);
         let mut latest: BTreeMap<(i32, S), &Ranked<'_, S>> = BTreeMap::new();
@@ -279,6 +296,15 @@ mod tests {
 
         assert_eq!(counts(&findings), [(Duplicates, 1), (Unjudged, 2)]);
         assert!(!findings.judged.contains(&Gaps));
+    }
+
+    #[test]
+    fn counter_that_is_not_at_the_end_gets_no_verdict() {
+        let of = |ids: &str| counts(&Findings::of(&topic(&[ids])));
+
+        assert_eq!(of("1-v1 2-v1 9-v1 3-v1"), [(Unjudged, 4)]);
+        assert_eq!(of("a1 a2 b1 c1"), []);
+        assert_eq!(of("a1"), []);
     }
 
     #[test]

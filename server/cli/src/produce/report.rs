@@ -88,7 +88,12 @@ impl Report {
         self.keyless += u64::from(record.key.is_none());
         self.keys_with_cells +=
             u64::from(record.key.iter().flatten().any(|byte| b";\t".contains(byte)));
-        self.quoted += u64::from(record.value.as_deref().is_some_and(is_of_a_spreadsheet));
+
+        let is_split_in_quotes = |key: &[u8]| key.starts_with(b"\"") && !key.ends_with(b"\"");
+        self.quoted += u64::from(
+            record.value.as_deref().is_some_and(is_of_a_spreadsheet)
+                || record.key.as_deref().is_some_and(is_split_in_quotes),
+        );
     }
 
     pub(super) fn note(&mut self, number: u64, fate: Outcome<Placed>) {

@@ -41,6 +41,9 @@ fn parse(bytes: &[u8]) -> Result<Vec<Assignment>, String> {
     if plan.get("version").is_some_and(|version| version != 1) {
         return Err("its version must be 1".into());
     }
+    if listed.is_empty() {
+        return Err("it names no partition".into());
+    }
     if plan.get("directories").is_some() {
         return Err("its directories are only a report; name them in log_dirs".into());
     }
@@ -72,7 +75,7 @@ fn assignment(entry: &Value) -> Result<Assignment, String> {
     let brokers = entry["replicas"].as_array().and_then(|all| all.iter().map(number).collect());
     let brokers: Vec<i32> = brokers
         .filter(|ids: &Vec<i32>| !ids.is_empty() && BTreeSet::from_iter(ids).len() == ids.len())
-        .ok_or("its replicas must be a list of different brokers")?;
+        .ok_or("its replicas must be a list of different brokers, as numbers without quotes")?;
 
     let dirs: Option<Vec<&str>> = match &entry["log_dirs"] {
         Value::Null => Some(vec!["any"; brokers.len()]),

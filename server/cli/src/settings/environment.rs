@@ -63,7 +63,7 @@ pub fn from_environment(
 
 /// Returns whether Kubernetes has set this variable for a Service of any name. It then ends like
 /// `SERVICE_HOST`, `SERVICE_PORT_CLIENT`, `PORT=tcp://10.0.0.7:9092` or `PORT_9092_TCP_ADDR`.
-pub(super) fn is_of_a_service(name: &str, value: &OsStr) -> bool {
+pub fn is_of_a_service(name: &str, value: &OsStr) -> bool {
     let is_address = || value.to_str().is_some_and(|value| value.contains("://"));
     let is_port = |port: &str| port.starts_with(|first: char| first.is_ascii_digit());
     let mut endings = name.match_indices('_').map(|(at, _)| &name[at + 1..]).chain([name]);

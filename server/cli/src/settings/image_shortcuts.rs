@@ -79,7 +79,9 @@ impl<'a> Shortcuts<'a> {
 
         if listeners.values().any(|protocol| protocol.ends_with("SSL")) {
             shortcuts.read_secrets()?;
-            if is_bitnamis {
+            if is_bitnamis
+                || [STORE_TYPE, STORE_PASSWORD].iter().any(|name| variables.contains_key(*name))
+            {
                 shortcuts.read_certificates()?;
             }
         }

@@ -20,7 +20,7 @@ use self::error::SettingsError;
 use self::text::Fallback;
 use obsolete::is_obsolete;
 
-pub use environment::from_environment;
+pub use environment::{from_environment, is_of_a_service};
 pub use given::{Given, Origin, is_secret};
 pub use obsolete::is_meaningless;
 pub use providers::{is_declaration, resolve};

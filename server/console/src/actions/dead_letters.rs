@@ -111,7 +111,7 @@ pub(super) async fn send(visit: &Visit<'_>) -> Submitted {
     if records.is_empty() {
         return Err(ConsoleError::invalid(
             "to-topic",
-            "Nothing was sent: no record has a topic to go to.",
+            "Nothing was sent: each record is left out, or has no topic to go to.",
         ));
     }
 
@@ -161,7 +161,7 @@ impl Plan {
     async fn make(visit: &Visit<'_>) -> Result<Plan, ConsoleError> {
         let topic = visit.cluster.client.topic(visit.params.name("topic")?).await?;
         let mut search = WholeSearch::new(visit, &topic)?;
-        if let Some(offsets) = visit.params.posted("offsets").filter(|it| !it.is_empty()) {
+        if let Some(offsets) = Some(visit.params.text("offsets")).filter(|it| !it.is_empty()) {
             search = search.within(cursor::read(offsets)?);
         }
 

@@ -10,14 +10,19 @@ use crate::view::link::Link;
 use crate::view::text::shown;
 use crate::visit::Visit;
 
-fn mechanisms() -> [(&'static str, Scram); 2] {
-    Scram::ALL.map(|scram| (scram.name(), scram))
+/// The console does not know which mechanisms the listeners have, so a new password is for both.
+fn mechanisms() -> [(&'static str, Option<Scram>); 3] {
+    let [one, other] = Scram::ALL.map(|scram| (scram.name(), Some(scram)));
+    [("both", None), one, other]
 }
 
-/// The console does not know which mechanisms the listeners have, so a new password is for both.
-fn new_mechanisms() -> [(&'static str, Option<Scram>); 3] {
-    let [one, other] = mechanisms().map(|(name, scram)| (name, Some(scram)));
-    [("both", None), one, other]
+fn chosen(visit: &Visit<'_>) -> Result<Vec<Scram>, ConsoleError> {
+    let only = visit.params.choice("mechanism", &mechanisms())?;
+    Ok(only.map_or(Scram::ALL.to_vec(), |scram| vec![scram]))
+}
+
+fn names(chosen: &[Scram]) -> String {
+    chosen.iter().map(|scram| scram.name()).collect::<Vec<_>>().join(" and ")
 }
 
 pub(super) async fn password_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
@@ -25,7 +30,7 @@ pub(super) async fn password_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
         .intro("A user who does not exist is created. The password of one who does is replaced.")
         .fields([
             Field::text("user", "User"),
-            Field::choice("mechanism", "Mechanism", &new_mechanisms()).help(
+            Field::choice("mechanism", "Mechanism", &mechanisms()).help(
                 "A user can log in only at a listener that has the mechanism of the password.",
             ),
             Field::password("password", "Password"),
@@ -36,21 +41,18 @@ pub(super) async fn password_form(_: &Visit<'_>) -> Result<Form, ConsoleError> {
 pub(super) async fn set_password(visit: &Visit<'_>) -> Submitted {
     let params = visit.params;
     let user = params.required("user")?;
-    let only = params.choice("mechanism", &new_mechanisms())?;
+    let chosen = chosen(visit)?;
     let password = params.posted("password").unwrap_or_default();
     if params.posted("again") != Some(password) {
         return Err(ConsoleError::invalid("password", "The passwords differ. Enter both again."));
     }
 
     let connection = visit.cluster.client.for_change().await;
-    let chosen = only.map_or(Scram::ALL.to_vec(), |scram| vec![scram]);
     for scram in &chosen {
         users::set_password(&connection, user, *scram, password, *ITERATIONS.start()).await?;
     }
 
-    let names: Vec<&str> = chosen.iter().map(|scram| scram.name()).collect();
-    done_in_security(format!("Set the password of {} for {}.", shown(user), names.join(" and ")))
-        .await
+    done_in_security(format!("Set the password of {} for {}.", shown(user), names(&chosen))).await
 }
 
 pub(super) async fn delete_form(visit: &Visit<'_>) -> Result<Form, ConsoleError> {
@@ -58,7 +60,7 @@ pub(super) async fn delete_form(visit: &Visit<'_>) -> Result<Form, ConsoleError>
     let text = format!(
         "This deletes the password of {} for {}. The user's ACLs, quotas and open connections stay.",
         shown(user),
-        visit.params.choice("mechanism", &mechanisms())?.name()
+        names(&chosen(visit)?)
     );
 
     Ok(Form::new("Delete a user".into(), Some(Link::security()), "Delete")
@@ -68,8 +70,13 @@ pub(super) async fn delete_form(visit: &Visit<'_>) -> Result<Form, ConsoleError>
 
 pub(super) async fn delete(visit: &Visit<'_>) -> Submitted {
     let user = visit.params.name("user")?;
-    let scram = visit.params.choice("mechanism", &mechanisms())?;
+    let chosen = chosen(visit)?;
 
-    users::delete_password(&visit.cluster.client.for_change().await, user, scram).await?;
-    done_in_security(format!("Deleted the password of {} for {}.", shown(user), scram.name())).await
+    let connection = visit.cluster.client.for_change().await;
+    for scram in &chosen {
+        users::delete_password(&connection, user, *scram).await?;
+    }
+
+    done_in_security(format!("Deleted the password of {} for {}.", shown(user), names(&chosen)))
+        .await
 }

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::group_offsets::{self, Committed};
+use quipu_admin::group_view::assigned_topics;
 use quipu_admin::lag::{LogRanges, Positions, TotalLag};
 use quipu_admin::offsets::{END, START};
 use quipu_admin::pace::{GROUPS_AT_ONCE, Pace};
@@ -21,6 +22,9 @@ use crate::error::ConsoleError;
 
 /// The most groups that are kept as the readers of one topic.
 const READERS_OF_A_TOPIC: usize = 50;
+
+/// The most groups without offsets whose members are requested for one list.
+const DESCRIBED_AT_ONCE: usize = 50;
 
 /// A group, as its coordinator lists it.
 #[derive(Clone)]
@@ -47,9 +51,12 @@ pub(crate) struct Readers {
     groups: usize,
 }
 
+type Topics = BTreeSet<Arc<str>>;
+
 /// How far a group is behind.
 pub(crate) struct Lag {
     positions: Positions,
+    topics: Topics,
     /// The partitions of its topics.
     logs: LogRanges,
 }
@@ -91,9 +98,7 @@ impl Readers {
             let groups: Vec<&Group> = some.iter().collect();
             let found = positions(&client.admin, &groups).await;
 
-            for (group, positions) in groups.iter().zip(found) {
-                let offsets = positions.unwrap_or_default().offsets;
-                let topics: BTreeSet<Arc<str>> = offsets.into_keys().map(|of| of.topic).collect();
+            for (group, topics) in groups.iter().zip(topics(&client.admin, &groups, &found).await) {
                 topics.into_iter().for_each(|topic| readers.add(topic, group));
             }
         }
@@ -118,15 +123,25 @@ impl Readers {
 }
 
 impl Lag {
-    /// Returns the sum, or `None` if the group has no offsets or a part of it is not known.
+    /// Returns the sum, or `None` if the group reads nothing or a part of the sum is not known.
     pub(crate) fn total(&self, topic: Option<&str>) -> Option<TotalLag> {
-        self.positions.total(topic, &self.logs)
+        if !self.positions.offsets.is_empty() {
+            return self.positions.total(topic, &self.logs);
+        }
+
+        let unread = self.positions.without_offset(&self.logs);
+        let own = unread.filter(|(of, _)| topic.is_none_or(|topic| *of.topic == *topic));
+        let without_offset = own.map(|(_, records)| records).reduce(i64::saturating_add)?;
+        Some(TotalLag { records: 0, without_offset })
+    }
+
+    /// Returns the sum in the partitions with an offset.
+    pub(crate) fn committed_total(&self) -> Option<i64> {
+        Some(self.positions.total(None, &self.logs)?.records)
     }
 
     pub(crate) fn topics(&self) -> Vec<&str> {
-        let mut topics: Vec<&str> = self.positions.offsets.keys().map(|of| &*of.topic).collect();
-        topics.dedup();
-        topics
+        self.topics.iter().map(|topic| &**topic).collect()
     }
 }
 
@@ -158,6 +173,34 @@ pub(crate) async fn positions(
     join_all(groups.iter().map(|group| of_group(group))).await
 }
 
+/// Returns the topics in which each group has offsets. A group that has members but no offset may
+/// be stuck at its first record, so its topics are those of its members.
+async fn topics(
+    connection: &Connection,
+    groups: &[&Group],
+    positions: &[Result<Positions, ConsoleError>],
+) -> Vec<Topics> {
+    let mut described = 0;
+    let each = groups.iter().zip(positions).map(|(group, positions)| {
+        let offsets = positions.iter().flat_map(|it| it.offsets.keys());
+        let topics: Topics = offsets.map(|of| of.topic.clone()).collect();
+        let is_described = topics.is_empty()
+            && positions.is_ok()
+            && group.state != "Empty"
+            && described < DESCRIBED_AT_ONCE;
+        described += usize::from(is_described);
+
+        async move {
+            match is_described {
+                true => assigned_topics(connection, &group.id).await.unwrap_or_default(),
+                false => topics,
+            }
+        }
+    });
+
+    join_all(each).await
+}
+
 /// Returns the lags of these groups, in their order.
 pub(crate) async fn lags(
     client: &Client,
@@ -165,12 +208,10 @@ pub(crate) async fn lags(
     groups: &[&Group],
 ) -> Vec<Result<Lag, ConsoleError>> {
     let positions = positions(&client.quick, groups).await;
-    let topics_of = |group: &Positions| -> BTreeSet<Arc<str>> {
-        group.offsets.keys().map(|of| of.topic.clone()).collect()
-    };
+    let of_groups = topics(&client.quick, groups, &positions).await;
 
     // A topic is measured whole, or a partition without an offset would go unnoticed.
-    let topics: BTreeSet<Arc<str>> = positions.iter().flatten().flat_map(topics_of).collect();
+    let topics: BTreeSet<&Arc<str>> = of_groups.iter().flatten().collect();
     let mut placed: Vec<Placed> = Vec::new();
     for topic in topics.iter().filter_map(|name| catalog.topic(name)) {
         if placed.len() + topic.partitions.len() <= MAX_MEASURED {
@@ -180,14 +221,15 @@ pub(crate) async fn lags(
 
     let known = |timestamp| offsets::known(&client.quick, &placed, timestamp);
     let (starts, ends) = tokio::join!(known(START), known(END));
-    let lag = |positions: Positions| {
-        let own = topics_of(&positions).into_iter().flat_map(|topic| {
+    let lag = |positions: Positions, topics: Topics| {
+        let own = topics.iter().flat_map(|topic| {
             let of = |partition| TopicPartition::new(topic.clone(), partition);
             ends.range(of(0)..=of(i32::MAX))
         });
         let logs = own.filter_map(|(of, end)| Some((of.clone(), *starts.get(of)?..*end)));
-        Lag { logs: logs.collect(), positions }
+        Lag { logs: logs.collect(), positions, topics }
     };
 
-    positions.into_iter().map(|group| group.map(lag)).collect()
+    let each = positions.into_iter().zip(of_groups);
+    each.map(|(positions, topics)| Ok(lag(positions?, topics))).collect()
 }

@@ -94,7 +94,7 @@ async fn sample_lags(cluster: &Rc<Cluster>) -> Result<(), ConsoleError> {
     let lags = groups::lags(&cluster.client, &*cluster.catalog().await?, &groups).await;
     let mut samples = cluster.samples.borrow_mut();
     for (group, lag) in groups.iter().zip(lags) {
-        let total = lag.ok().and_then(|lag| Some(lag.total(None)?.records));
+        let total = lag.ok().and_then(|lag| lag.committed_total());
         samples.follow(&group.id).note(total.map(|total| total as f64));
     }
 

@@ -71,6 +71,12 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         page.add(banner(Tone::Warn, &headline, &[text]));
     }
 
+    let without_end: Vec<String> = view.without_end().map(TopicPartition::to_string).collect();
+    if !without_end.is_empty() {
+        let text = format!("No leader has reported the end of {}.", some_of(&without_end, 5));
+        page.add(banner(Tone::Warn, "The lag is not known", &[text]));
+    }
+
     let waiting = waiting(visit, &view).await;
     let oldest = waiting.values().map(|(_, age)| *age).max();
     let oldest = oldest
@@ -98,7 +104,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
 async fn waiting<'a>(visit: &Visit<'_>, view: &'a GroupView) -> Waiting<'a> {
     let Ok(catalog) = visit.cluster.catalog().await else { return Waiting::new() };
     let unread = partitions(view).into_iter().filter_map(|of| Some((of, view.unread(of)?)));
-    let mut behind: Vec<_> = unread.filter(|(_, offsets)| !offsets.is_empty()).collect();
+    let mut behind: Vec<_> =
+        unread.filter(|(of, offsets)| !offsets.is_empty() && view.lag(of) != Some(0)).collect();
     behind.sort_by_key(|(_, offsets)| Reverse(offsets.end - offsets.start));
     behind.truncate(PAGE_ROWS);
 

@@ -12,6 +12,7 @@ use crate::http::params::url;
 use crate::pages::records::transaction_badge;
 use crate::records::partition_scan::Stored;
 use crate::records::request;
+use crate::records::{cursor, dead_letters};
 use crate::view::card::{Card, tile, tiles};
 use crate::view::html::Html;
 use crate::view::link::Link;
@@ -53,10 +54,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         let text = if other == Format::Auto { "Decoded".into() } else { format!("As {name}") };
         page.links.push(Link::new(&text, visit.params.url_with("record", &[("format", name)])));
     }
-    if !stored.state.is_marker() && !visit.is_read_only {
-        let again = visit.params.url_with("send-again", &[("format", "")]);
-        page.links.push(Link::new("Send again", again).primary());
-    }
+    page.links.extend(resend_links(visit, topic, &stored));
 
     page.add(facts(visit, &stored));
     let [key, value] = visit.decoder.decode_record(
@@ -70,6 +68,25 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
         page.add(headers(visit, &record.headers, format));
     }
     Ok(page)
+}
+
+/// A dead letter goes back to its topic, as the record that it stands for.
+fn resend_links(visit: &Visit<'_>, topic: &str, stored: &Stored) -> Vec<Link> {
+    let may_send = !stored.state.is_marker() && !visit.is_read_only;
+    let again = Link::new("Send again", visit.params.url_with("send-again", &[("format", "")]));
+    let Some(origin) = dead_letters::origin(&stored.record) else {
+        return Vec::from_iter(may_send.then(|| again.primary()));
+    };
+
+    let original = origin.partition.zip(origin.offset).map(|(partition, offset)| {
+        let [partition, offset] = [partition.to_string(), offset.to_string()];
+        let place = [("topic", &*origin.topic), ("partition", &partition), ("offset", &offset)];
+        Link::new("Original record", url("record", &place))
+    });
+    let offsets = cursor::write(&cursor::of_records(std::slice::from_ref(stored)));
+    let back = url("send-all-again", &[("topic", topic), ("offsets", &offsets)]);
+
+    original.into_iter().chain(may_send.then(|| Link::new("Send back", back).primary())).collect()
 }
 
 fn facts(visit: &Visit<'_>, stored: &Stored) -> Html {

@@ -151,6 +151,9 @@ async fn add_records(
             "The filter has found no fields in {records}: that needs JSON or a schema."
         ));
     }
+    if let Some(why) = &scanned.unseen_field {
+        problems.push(format!("Check the filter: {why}."));
+    }
     if !params.text("skipped").is_empty() {
         problems.push("An earlier page has named batches that it has skipped.".into());
     }
@@ -280,7 +283,8 @@ impl Row {
         let decoder =
             value.iter().map(|it| format!("{} · {}", it.decoder, quipu_admin::text::size(size)));
         let about: Vec<String> = decoder.chain(headers(&record.headers)).collect();
-        let problem = [&value, &key].into_iter().flatten().find_map(|it| it.problem.as_deref());
+        let of_key = || Some(format!("key: {}", key.as_ref()?.problem.as_ref()?));
+        let problem = value.as_ref().and_then(|it| it.problem.clone()).or_else(of_key);
 
         let partition = stored.partition.to_string();
         let offset = record.offset.0.to_string();
@@ -296,7 +300,7 @@ impl Row {
             } else {
                 visit.zone.date_and_time(record.timestamp)
             },
-            problem: problem.map(|problem| visible(problem, PROBLEM_BYTES, &[])),
+            problem: problem.map(|problem| visible(&problem, PROBLEM_BYTES, &[])),
             key: key.as_ref().map(|key| one_line(key, KEY_BYTES)),
             key_decoder: key
                 .filter(|key| ![Format::Text, Format::Json].contains(&key.format))

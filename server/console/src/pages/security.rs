@@ -64,13 +64,17 @@ async fn users(visit: &Visit<'_>) -> Result<Html, AdminError> {
     all.retain(|credential| is_wanted(&credential.user));
     all.sort_by(|a, b| a.user.cmp(&b.user));
 
+    let by_user: Vec<_> = all.chunk_by(|a, b| a.user == b.user).collect();
     let columns = ["User", "Mechanism", "#Iterations", ""];
-    Ok(list(visit, "users", &all, &columns, |credential| {
-        let this = [("user", credential.user.as_str()), ("mechanism", credential.scram.name())];
+    Ok(list(visit, "users", &by_user, &columns, |credentials| {
+        let user = credentials[0].user.as_str();
+        let mechanism = if let [only] = credentials { only.scram.name() } else { "both" };
+        let this = [("user", user), ("mechanism", mechanism)];
+
         vec![
-            Cell::text(&credential.user),
-            Cell::text(credential.scram.name()),
-            Cell::figure(Some(credential.iterations)),
+            Cell::text(user),
+            Cell::Lines(credentials.iter().map(|it| it.scram.name().into()).collect()),
+            Cell::Lines(credentials.iter().map(|it| it.iterations.to_string()).collect()),
             Cell::actions([
                 visit.change("Change password", "set-password", &this),
                 visit.change("Delete", "delete-user", &this).map(Link::danger),

@@ -62,6 +62,8 @@ pub(crate) struct Scanned {
     pub(crate) undecoded: usize,
     /// The records in which the filter has found no fields.
     pub(crate) without_fields: usize,
+    /// Names a field of the filter that no record has had.
+    pub(crate) unseen_field: Option<String>,
 }
 
 struct Scan<'a> {
@@ -291,6 +293,7 @@ impl Scan<'_> {
         if let Some(search) = &self.rules.search {
             scanned.undecoded = search.undecoded.get();
             scanned.without_fields = search.without_fields.get();
+            scanned.unseen_field = search.unseen.borrow().as_ref().and_then(|it| it.warning());
         }
 
         for scan in self.partitions {

@@ -1,10 +1,10 @@
 //! Whether a record has the text that a visitor looks for, and meets the filter. The text is a plain
 //! substring, in upper or lower case: nothing that a visitor enters is ever run.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use memchr::memmem::{self, Finder};
-use quipu_admin::filter::{Candidate, Filter};
+use quipu_admin::filter::{Candidate, Filter, UnseenFields};
 use quipu_protocol::record::Record;
 
 use crate::error::ConsoleError;
@@ -43,6 +43,7 @@ pub(crate) struct Search<'a> {
     pub(crate) undecoded: Cell<usize>,
     /// The records in which the filter has found no fields, because they are not JSON.
     pub(crate) without_fields: Cell<usize>,
+    pub(crate) unseen: RefCell<Option<UnseenFields>>,
     /// The bytes that decoding has written.
     pub(crate) decoded_bytes: Cell<usize>,
 }
@@ -75,13 +76,16 @@ impl<'a> Search<'a> {
             return Err(ConsoleError::invalid("search", "Search for at most 1,000 bytes."));
         }
 
-        let filter = filter.map(str::parse).transpose();
+        let filter: Option<Filter> = filter
+            .map(str::parse)
+            .transpose()
+            .map_err(|why| ConsoleError::invalid("filter", format!("In the filter: {why}.")))?;
         let search = Search {
             topic,
             text: text.map(Needle::new),
             part: params.choice("in", &PARTS)?,
-            filter: filter
-                .map_err(|why| ConsoleError::invalid("filter", format!("In the filter: {why}.")))?,
+            unseen: filter.as_ref().map(UnseenFields::of).into(),
+            filter,
             format: params.choice("format", &FORMATS)?,
             decoder,
             schema_loads: Cell::new(0),
@@ -147,6 +151,9 @@ impl<'a> Search<'a> {
         let is_met = filter.matches(&candidate);
 
         self.without_fields.update(|count| count + usize::from(candidate.lacks_json()));
+        if let Some(unseen) = &mut *self.unseen.borrow_mut() {
+            unseen.look_at(&candidate);
+        }
         is_met
     }
 }

@@ -75,8 +75,8 @@ pub(crate) fn duration(length: Duration) -> String {
     match length.as_secs() {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7_200 => format!("{} min", seconds / 60),
-        seconds @ ..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", seconds / 86_400),
+        seconds @ ..172_800 => format!("{:.1} h", seconds as f64 / 3_600.0),
+        seconds => format!("{:.1} days", seconds as f64 / 86_400.0),
     }
 }
 

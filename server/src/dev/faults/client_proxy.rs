@@ -11,6 +11,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures::future::try_join;
+use quipu_cli::remote::AUDIT_CLIENT_ID;
 use quipu_core::wire::{Request, RequestHeader, decode_request};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -29,8 +30,8 @@ const FRAMES: usize = 16;
 const FRAME_BYTES: u32 = 256 << 20;
 const RESERVED_BYTES: usize = 2 << 20;
 const PREFIX_BYTES: usize = 4;
-/// The clients that show and control the cluster. No fault strikes them.
-const SPARED: [&str; 2] = [CLIENT_ID, "quipu-console"];
+/// The clients that show, audit and control the cluster. No fault strikes them.
+const SPARED: [&str; 3] = [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console"];
 
 /// A frame with its length, and when it has arrived.
 type Frame = (Instant, Bytes);

@@ -142,7 +142,7 @@ impl Routes {
         let Injector { journal, traffic, .. } = &*self.injector;
         let history = journal.faults();
         let waiting = traffic.rules.waiting();
-        let never_struck = traffic.rules.never_struck();
+        let never_struck = traffic.never_struck();
 
         let section = |title: &str, lines: &[String]| match lines {
             [] => format!("{title}: none\n"),

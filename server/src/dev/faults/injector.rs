@@ -76,7 +76,7 @@ impl Injector {
 
     /// Warns of the faults that no request has met.
     pub(in crate::dev) fn warn_of_missed(&self) {
-        for rule in self.traffic.rules.never_struck() {
+        for rule in self.traffic.never_struck() {
             self.journal.log(&format!("warning: a fault has never struck: {rule}"));
         }
     }

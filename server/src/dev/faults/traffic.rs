@@ -16,4 +16,9 @@ impl Traffic {
     pub(super) fn new(journal: Rc<Journal>) -> Traffic {
         Traffic { links: Links::default(), rules: RequestRules::new(journal) }
     }
+
+    /// Describes the faults that no request has met, also those that were ended.
+    pub(super) fn never_struck(&self) -> Vec<String> {
+        [self.rules.never_struck(), self.links.never_struck()].concat()
+    }
 }

@@ -186,7 +186,8 @@ class Cluster:
         The notes of an audit that passes are a warning.
         """
         __tracebackhide__ = True
-        flags = {"id-header": header, "id-field": field, "against": against, "allow": ",".join(allow)}
+        allowed = allow if isinstance(allow, str) else ",".join(allow)
+        flags = {"id-header": header, "id-field": field, "against": against, "allow": allowed}
         command = [binary(), "audit", f"--topic={topic}", f"--bootstrap={self.bootstrap}"]
         command += [f"--{flag}={value}" for flag, value in flags.items() if value]
         command += [] if header or field else ["--id-key"]
