@@ -4,6 +4,7 @@ import dataclasses
 import pathlib
 
 KINDS = ("differs", "unsupported", "insides", "left-out")
+BY_CHANCE = " (passes by chance)"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -13,6 +14,7 @@ class Entry:
     name: str
     kind: str
     reason: str
+    runs: bool
 
 
 class Expectations:
@@ -32,19 +34,15 @@ class Expectations:
                 raise SystemExit(f"{path.name}:{number}: a group begins with one of {', '.join(KINDS)}, a colon and a reason")
 
             if line.startswith(" "):
-                name = line.strip()
+                name = line.strip().removesuffix(BY_CHANCE)
                 if name in self.entries:
                     raise SystemExit(f"{path.name}:{number}: {name} is listed twice")
-                self.entries[name] = Entry(name, kind, reason)
+                self.entries[name] = Entry(name, kind, reason, runs=kind != "left-out" and not line.endswith(BY_CHANCE))
 
     def find(self, test: str, variant: str = "") -> Entry | None:
         """Returns the most specific entry of a test."""
         names = [f"{test}[{variant}]", test, test.partition(".")[0] + ".*"]
         return next((self.entries[name] for name in names if name in self.entries), None)
-
-    def is_left_out(self, test: str) -> bool:
-        entry = self.find(test)
-        return entry is not None and entry.kind == "left-out"
 
     def unknown(self, suite: str, tests: set[str]) -> list[str]:
         """Returns the entries of a suite that name none of its tests."""

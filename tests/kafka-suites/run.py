@@ -60,9 +60,10 @@ class Run:
             raise SystemExit(f"expected-failures.txt names tests that do not exist: {', '.join(unknown)}")
 
         chosen = set(filter(self.is_chosen, tests))
-        for test in list(filter(self.expectations.is_left_out, chosen)):
-            self.tally.note(test, "left-out")
-            chosen.remove(test)
+        for test in list(chosen):
+            if (entry := self.expectations.find(test)) and not entry.runs:
+                self.tally.note(test, entry.kind)
+                chosen.remove(test)
 
         jobs = [Job(suite, job.test_class, [each for each in job.methods if job.name(each) in chosen]) for job in classes]
         return [job for job in jobs if job.methods]

@@ -38,6 +38,8 @@ public final class BrokerServer extends BrokerWithoutInsides {
     private final MetadataView metadata;
     private final BrokerConfigView config;
 
+    private volatile boolean wasShutDown;
+
     public BrokerServer(SharedServer sharedServer) {
         this.sharedServer = sharedServer;
         node = Cluster.nodeOf(sharedServer);
@@ -57,6 +59,7 @@ public final class BrokerServer extends BrokerWithoutInsides {
     @Override
     public void shutdown(Duration timeout) {
         metadata.refresh();
+        wasShutDown = true;
         node.stop(timeout);
     }
 
@@ -70,7 +73,12 @@ public final class BrokerServer extends BrokerWithoutInsides {
 
     @Override
     public BrokerState brokerState() {
-        return node.isServing() ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
+        if (node.isServing()) {
+            return BrokerState.RUNNING;
+        }
+
+        // Kafka's broker stays in this state after its shutdown.
+        return wasShutDown ? BrokerState.SHUTTING_DOWN : BrokerState.NOT_RUNNING;
     }
 
     @Override

@@ -2,6 +2,7 @@ package quipu.suites;
 
 import java.io.File;
 import java.util.List;
+import java.util.Properties;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.message.FetchRequestData;
@@ -23,7 +24,8 @@ record LogView(QuipuNode node, MetadataView metadata, TopicPartition topicPartit
     }
 
     public LogConfig config() {
-        return new LogConfig(new ConfigView(node).all(ConfigResource.Type.TOPIC, topicPartition.topic()));
+        Properties all = new ConfigView(node).all(ConfigResource.Type.TOPIC, topicPartition.topic());
+        return new LogConfig(all, metadata.topicConfig(topicPartition.topic()).stringPropertyNames());
     }
 
     public long logStartOffset() {
