@@ -33,15 +33,16 @@ class Suite:
         return f"{self.artifact}-{KAFKA}-test.jar"
 
 
-# The servers for Kerberos and OAuth that tests start in their JVM.
-LOGIN_SERVERS = ("org.apache.directory.server:apacheds-all:2.0.0-M24", "no.nav.security:mock-oauth2-server:2.2.1")
+# The servers that tests start in their JVM.
+KERBEROS_SERVER = "org.apache.directory.server:apacheds-all:2.0.0-M24"
+OAUTH_SERVER = "no.nav.security:mock-oauth2-server:2.2.1"
 
 CONNECT = Suite("connect", "connect-runtime")
 SUITES = [
     Suite("clients", "kafka-clients-integration-tests"),
-    Suite("core", "kafka_2.13", libraries=LOGIN_SERVERS),
+    Suite("core", "kafka_2.13", libraries=(KERBEROS_SERVER, OAUTH_SERVER)),
     Suite("server", "kafka-server"),
-    Suite("tools", "kafka-tools"),
+    Suite("tools", "kafka-tools", libraries=(KERBEROS_SERVER,)),
     Suite("streams", "kafka-streams-integration-tests"),
     CONNECT,
 ]
