@@ -4,7 +4,6 @@ import dataclasses
 import pathlib
 
 KINDS = ("differs", "unsupported", "insides", "left-out")
-BY_CHANCE = " (passes by chance)"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -14,7 +13,6 @@ class Entry:
     name: str
     kind: str
     reason: str
-    runs: bool
 
 
 class Expectations:
@@ -34,10 +32,10 @@ class Expectations:
                 raise SystemExit(f"{path.name}:{number}: a group begins with one of {', '.join(KINDS)}, a colon and a reason")
 
             if line.startswith(" "):
-                name = line.strip().removesuffix(BY_CHANCE)
+                name = line.strip()
                 if name in self.entries:
                     raise SystemExit(f"{path.name}:{number}: {name} is listed twice")
-                self.entries[name] = Entry(name, kind, reason, runs=kind != "left-out" and not line.endswith(BY_CHANCE))
+                self.entries[name] = Entry(name, kind, reason)
 
     def find(self, test: str, variant: str = "") -> Entry | None:
         """Returns the most specific entry of a test."""

@@ -18,8 +18,9 @@ from jars import CACHE, HERE, Adapter, Suite
 sys.path.append(str(HERE.parent / "launcher"))
 from launcher import BLOCK, PEER_DISTANCE, Reserved  # noqa: E402
 
-# The limit for one variant of a test, and for the setup and the teardown of a class.
-TIMEOUT_S = 180
+# The limit for one variant of a test, and for the setup and the teardown of a class. Some tests wait four times for
+# a session of 45 s to expire.
+TIMEOUT_S = 300
 
 PORT_BLOCKS = 2
 

@@ -61,7 +61,7 @@ class Run:
 
         chosen = set(filter(self.is_chosen, tests))
         for test in list(chosen):
-            if (entry := self.expectations.find(test)) and not entry.runs:
+            if (entry := self.expectations.find(test)) and entry.kind == "left-out":
                 self.tally.note(test, entry.kind)
                 chosen.remove(test)
 
