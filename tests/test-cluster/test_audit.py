@@ -91,16 +91,22 @@ def test_empty_missing_and_large_topics(quipu):
     assert "--max-records raises the limit" in audit(quipu, "u", "--id-key", "--max-records=5")[2]
 
 
-def test_retriable_errors_are_retried_until_the_timeout(quipu):
+def test_retriable_errors_are_retried_until_the_timeout(quipu, tmp_path):
     send(quipu.bootstrap, [1])
 
+    # Faults spare an audit with its own client id.
+    properties = tmp_path / "client.properties"
+    properties.write_text("client.id=other\n")
+    flags = ["t", "--id-key", f"--command-config={properties}"]
+
     quipu.error("LEADER_NOT_AVAILABLE", api="Metadata", topic="t", count=3)
-    code, found, _ = audit(quipu, "t", "--id-key")
+    code, found, _ = audit(quipu, *flags)
     assert (code, found["records"]) == (0, 1)
 
     quipu.error("LEADER_NOT_AVAILABLE", api="Metadata", topic="t", count=1000)
-    code, _, said = audit(quipu, "t", "--id-key", "--timeout=1")
+    code, _, said = audit(quipu, *flags, "--timeout=1")
     assert code == 1 and "LEADER_NOT_AVAILABLE" in said
+    assert audit(quipu, "t", "--id-key")[0] == 0
 
 
 @pytest.mark.quipu(brokers=3, topics={"t": 6})

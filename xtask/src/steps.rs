@@ -65,7 +65,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/kafka-suites/run.py --binary SERVER --quick"),
     )
     .holds(&[Maven, Processors])
-    .counts(50),
+    .counts(45),
     waits(
         "protections",
         "each security config takes effect or is refused",

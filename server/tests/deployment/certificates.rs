@@ -155,6 +155,7 @@ fn unusable_replacement_is_a_warning_in_health() {
 
     sh(&dir, "mv expired.pem broker.p12");
     assert!(node.wait_for("is valid only from", || node.get("/health/ready")).contains("200 OK"));
+    client(&dir, "");
     node.run("topic list", "");
 
     sh(&dir, "mv second.pem broker.p12");

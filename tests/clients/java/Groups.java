@@ -230,7 +230,9 @@ final class Groups {
 
     static void restarts(WatchedGroup group) throws Exception {
         config(group, "--alter", "--add-config", "consumer.session.timeout.ms=50000");
+        // A Java consumer reports no partitions until it knows their topic, and then takes them although another member got them meanwhile.
         group.join();
+        group.settle(CONSUMER);
         group.join("group.instance.id=a");
         group.settle(CONSUMER);
         var before = Map.copyOf(group.owners);

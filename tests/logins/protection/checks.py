@@ -9,7 +9,7 @@ from protection import bases, probes
 from protection.files import secrets_in
 from protection.process import Broker, names
 from protection.rows import NO_START, Effective, Harmless, Refused
-from protection.sources import LISTENER, PREFIXES, SOURCES
+from protection.sources import LISTENER, NONE, PREFIXES, SOURCES
 from protection.table import ROWS, SECURITY_CONFIG
 
 TARGETS = {configs.THIS_BROKER: "a request for one broker", configs.ALL_BROKERS: "a request for all brokers"}
@@ -142,6 +142,8 @@ def request_fault(row, prefix, target, broker, admin):
     if can_take_effect:
         # The connection that has sent the request takes one of the places that a limit allows.
         fault = probe_fault(row, broker, row.after - 1 if row.probe is probes.served_connections else row.after)
+    elif isinstance(row, Harmless) and row.is_alterable and prefix == NONE:
+        fault = None
     else:
         fault = "it must be refused"
 

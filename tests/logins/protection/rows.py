@@ -59,3 +59,5 @@ class Harmless(Row):
     reason: str
     # The prefixes with which it does protect something.
     except_with: tuple[str, ...] = ()
+    # Whether a request may set it without a prefix, as in Kafka.
+    is_alterable: bool = False

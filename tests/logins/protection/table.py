@@ -118,7 +118,6 @@ OF_SASL = [
         "GSSAPI is refused",
         {
             "kinit.cmd": "kinit",
-            "min.time.before.relogin": "1000",
             "principal.to.local.rules": "RULE:[1:$1]",
             "service.name": "kafka",
             "ticket.renew.jitter": "0.1",
@@ -126,6 +125,7 @@ OF_SASL = [
         },
         prefix="sasl.kerberos.",
     ),
+    *harmless("GSSAPI is refused", {"sasl.kerberos.min.time.before.relogin": "1000"}, is_alterable=True),
     Refused("sasl.enabled.mechanisms", "PLAIN,GSSAPI", SASL),
     *harmless(
         "a broker never logs in with SASL",

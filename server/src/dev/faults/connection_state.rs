@@ -66,10 +66,18 @@ impl ConnectionState {
 
     /// Returns the answer to a share consumer in which each partition has an error, unless that is one
     /// of the session.
-    pub(super) fn share_refusal(&self, request: &Request, code: ErrorCode) -> Option<Response> {
+    /// A fault of commits leaves the fetch itself without an error, as a broker does.
+    pub(super) fn share_refusal(
+        &self,
+        request: &Request,
+        code: ErrorCode,
+        is_of_commits: bool,
+    ) -> Option<Response> {
+        let of_fetch = if is_of_commits { ErrorCode::NONE } else { code };
+
         match request {
             _ if OF_SHARE_SESSIONS.contains(&code) => None,
-            Request::ShareFetch(fetch) => Some(self.refuse_fetch(&fetch.topics, code)),
+            Request::ShareFetch(fetch) => Some(self.refuse_fetch(&fetch.topics, of_fetch, code)),
             Request::ShareAcknowledge(asked) => Some(refuse_acknowledgements(&asked.topics, code)),
             _ => None,
         }
@@ -91,7 +99,7 @@ impl ConnectionState {
         self.shared.retain(|_, indexes| !indexes.is_empty());
     }
 
-    fn refuse_fetch(&self, named: &[FetchTopic], code: ErrorCode) -> Response {
+    fn refuse_fetch(&self, named: &[FetchTopic], of_fetch: ErrorCode, code: ErrorCode) -> Response {
         let acknowledges = |topic_id: TopicId, index: i32| {
             let own =
                 named.iter().filter(|it| it.topic_id == topic_id).flat_map(|it| &it.partitions);
@@ -102,7 +110,7 @@ impl ConnectionState {
         let topics = self.shared.iter().map(|(&topic_id, indexes)| {
             let partition = |&partition_index: &i32| share_fetch::PartitionData {
                 partition_index,
-                error_code: code,
+                error_code: of_fetch,
                 acknowledge_error_code: if acknowledges(topic_id, partition_index) {
                     code
                 } else {

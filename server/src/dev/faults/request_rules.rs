@@ -134,7 +134,10 @@ impl RequestRules {
 
             state.refuse(request, code);
             let whole = || refusal(request, code, "A fault of `quipu dev` has caused this error.");
-            Some(answer(header, &state.share_refusal(request, code).unwrap_or_else(whole)))
+            let is_of_commits = rule.is_some_and(|it| it.apis.contains(&ApiKey::ShareAcknowledge));
+            let response = state.share_refusal(request, code, is_of_commits).unwrap_or_else(whole);
+
+            Some(answer(header, &response))
         };
 
         behind_refused.and_then(|code| refuse(code, None)).unwrap_or_else(|| {

@@ -44,7 +44,9 @@ fn cluster_says_what_each_fault_has_done() {
     }
 
     assert!(cluster.report().unwrap().contains("broker 2 was paused"));
-    assert!(cluster.audit("t", &["--id-key", "--allow=unjudged"]).unwrap().starts_with("t: 0 records"));
+    assert!(
+        cluster.audit("t", &["--id-key", "--allow=unjudged"]).unwrap().starts_with("t: 0 records")
+    );
 }
 
 #[test]

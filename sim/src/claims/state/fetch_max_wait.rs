@@ -30,6 +30,8 @@ struct Waits {
     /// The fetch that arrived in this step, and how long it may wait, in microseconds.
     asked: Option<(Caller, u64)>,
     until: BTreeMap<Caller, u64>,
+    /// The last fetch of each session, which may have come over an earlier connection.
+    of_session: BTreeMap<i32, Caller>,
     woken: bool,
 }
 
@@ -56,7 +58,10 @@ impl Claim for FetchMaxWait {
             Input::Request { to, request: Request::Api(wire::Request::Fetch(fetch)), .. } => {
                 // With another fetch of the same session, a client gives up the one before.
                 if fetch.session_id > 0 {
-                    waits.until.retain(|waiting, _| waiting.conn != to.conn);
+                    let before = waits.of_session.insert(fetch.session_id, *to);
+                    waits
+                        .until
+                        .retain(|waiting, _| waiting.conn != to.conn && Some(*waiting) != before);
                 }
                 let waits_at_all =
                     broker.is_ready() && fetch.max_wait_ms > 0 && fetch.min_bytes > 0;
