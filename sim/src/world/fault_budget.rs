@@ -214,6 +214,9 @@ impl World {
             self.servers[server].rescans = true;
         } else {
             self.watch.destroy(server, SimDisk::roll_back);
+
+            // The image has an older recovery point. The next start tells which.
+            self.watch.models[server].logs.values_mut().for_each(|log| log.vouched = 0);
         }
     }
 
