@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
-use super::group_protocols::{ConsumerConfig, ShareConfig};
+use super::group_protocols::{ConsumerConfig, ShareConfig, check_protocols};
 use super::peers::{self, Peers, peer_address, voter};
 use super::remote::RemoteConfig;
 use super::security::SecurityConfig;
@@ -258,6 +258,7 @@ impl BrokerConfig {
             );
         }
 
+        wrong.extend(check_protocols(&self.settings));
         wrong.extend(self.cluster.check());
         wrong.extend(self.remote.check());
         wrong.extend(peers::check(Peers {

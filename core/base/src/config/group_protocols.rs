@@ -33,6 +33,18 @@ impl Protocol {
     }
 }
 
+/// The protocols that groups may use, in upper or lower case.
+const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+
+/// Returns an error for an unknown protocol: a misspelt one would be switched off.
+pub(super) fn check_protocols(settings: &Settings) -> Option<String> {
+    let listed = settings.text(PROTOCOLS).to_lowercase();
+    let is_known = |word| word == "classic" || Protocol::ALL.iter().any(|it| it.name() == word);
+    let unknown = words(&listed).find(|word| !is_known(*word))?;
+
+    Some(format!("{PROTOCOLS} has {unknown:?}; list classic, consumer, share or streams"))
+}
+
 /// The values that are set for each group, by name.
 pub type GroupOverrides = BTreeMap<String, BTreeMap<String, String>>;
 
@@ -79,7 +91,7 @@ impl ConsumerConfig {
 
         let assignors = s.text("group.consumer.assignors");
         let policy = s.text("group.consumer.migration.policy").to_lowercase();
-        let enabled = s.text("group.coordinator.rebalance.protocols").to_lowercase();
+        let enabled = s.text(PROTOCOLS).to_lowercase();
 
         ConsumerConfig {
             defs: Arc::new(group_defs(s)),
@@ -203,4 +215,15 @@ impl ShareConfig {
             segment_bytes: of_topic("segment.bytes"),
         }
     }
+}
+
+#[test]
+fn protocols_are_read_in_any_case() {
+    let mut settings = Settings::new();
+    settings.set(PROTOCOLS, "CLASSIC, Consumer").unwrap();
+    assert_eq!(check_protocols(&settings), None);
+    assert_eq!(ConsumerConfig::new(&settings).is_enabled, [true, true, false]);
+
+    settings.set(PROTOCOLS, "classic,consumr").unwrap();
+    assert!(check_protocols(&settings).is_some_and(|why| why.contains("consumr")));
 }

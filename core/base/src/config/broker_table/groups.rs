@@ -16,7 +16,6 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
         .at_least(0)
         .doc("How long an empty group waits for more members before its first generation."),
     def("group.coordinator.rebalance.protocols", List, "classic,consumer,streams")
-        .valid(Valid::ListOf(&["classic", "consumer", "share", "streams"]))
         .at_start()
         .doc("The protocols that groups may use. Classic groups and share groups are always on."),
     def("group.max.size", Int, "2147483647").at_least(1).doc("The most members of one group."),
