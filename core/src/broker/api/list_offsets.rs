@@ -170,7 +170,8 @@ fn answer_part(
     }
 }
 
-/// Returns the start of this broker's log, or its end with the records that are not committed yet.
+/// Returns the start of a partition in either tier, or the end of this broker's log with the records
+/// that are not committed yet.
 fn own_start_or_end(
     metadata: &Metadata,
     logs: &Logs,
@@ -181,8 +182,10 @@ fn own_start_or_end(
     let partition = logs.readable(metadata, log).map_err(|(code, _)| code)?;
     leader_epoch_check::check_epoch(partition, asked.current_leader_epoch)?;
 
-    let offset =
-        if asked.timestamp == LATEST { partition.log.end() } else { partition.log.start() };
+    let offset = match asked.timestamp {
+        LATEST => partition.log.end(),
+        _ => metadata.image().remote().log_start(&partition.log),
+    };
     Ok((log, Answer::Now { timestamp: -1, offset: offset.0, epoch: partition.epoch.0 }))
 }
 
