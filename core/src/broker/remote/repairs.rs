@@ -76,7 +76,7 @@ pub(super) fn describe(source: &Source<'_>, led: &LedLog) -> Option<String> {
         ),
         None => format!(
             "has no object for the offsets from {start} to {end}, since the metadata has gone back in \
-             time. Their consumers wait until a sweep has searched the remote storage for them"
+             time. Their consumers and the retention wait until a sweep has searched the remote storage for them"
         ),
     })
 }
