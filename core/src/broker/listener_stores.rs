@@ -69,13 +69,8 @@ pub(crate) fn store_change(
     let replaces_all = replaced.iter().any(|broker| is_own(broker));
 
     // AlterConfigs also deletes the stores that it does not name.
-    let has_stores = |broker: &&&str| {
-        let configs =
-            broker.parse().map(|id| metadata.dynamic_configs(ConfigOwner::Broker(BrokerId(id))));
-        configs.is_ok_and(|configs| configs.keys().any(|name| split_store_config(name).is_some()))
-    };
-    let altered = alterations.iter().map(|it| &it.broker).chain(replaced.iter().filter(has_stores));
-    let altered: Vec<&str> = altered.copied().collect();
+    let dropping = replaced.into_iter().filter(|broker| has_stores(metadata, broker));
+    let altered: Vec<&str> = alterations.iter().map(|it| it.broker).chain(dropping).collect();
     if altered.is_empty() {
         return StoreChange::None;
     }
@@ -129,6 +124,14 @@ pub(crate) fn check_store_config(
         ErrorCode::INVALID_REQUEST,
         format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name)),
     ))
+}
+
+/// Returns whether a store of the broker with this id was set at run time.
+fn has_stores(metadata: &Metadata, broker: &str) -> bool {
+    let Ok(id) = broker.parse() else { return false };
+    let configs = metadata.dynamic_configs(ConfigOwner::Broker(BrokerId(id)));
+
+    configs.keys().any(|name| split_store_config(name).is_some())
 }
 
 /// Returns the brokers of which a request replaces all configs.
