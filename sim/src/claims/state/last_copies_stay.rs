@@ -105,6 +105,19 @@ impl Census {
     }
 }
 
+/// Returns whether a segment has a batch, and would keep it through the worst loss.
+fn has_synced_copy(disk: &SimDisk, log: LogId, batch: &Written) -> bool {
+    let is_own = |path: &str| path.split('/').nth(1).and_then(log_of) == Some(log);
+    let has_batch = |bytes: &[u8]| batch::read_all(bytes).iter().any(|it| it.hash == batch.hash);
+    let mut paths = disk.all_files().into_iter().map(|(path, _)| path);
+
+    paths.any(|path| {
+        is_own(&path)
+            && path.ends_with(".log")
+            && disk.has_after(disk.worst_loss(), &path, has_batch)
+    })
+}
+
 fn has_copy(disks: &[&Census], log: LogId, batch: &Written) -> bool {
     disks.iter().any(|disk| disk.hashes.contains(&(log, batch.hash)))
         || disks.iter().any(|disk| disk.search(log, batch))
@@ -215,12 +228,8 @@ impl LastCopiesStay {
     ) {
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
-        let is_journal_hit = |(before, now): &(&Census, &Census)| {
-            let files = |census: &Census| census.journals.as_ref().map(|it| it.files.clone());
-            files(before) != files(now)
-        };
-        let hit: Vec<_> = before.iter().zip(&lasting).filter(is_journal_hit).collect();
         let before = Vec::from_iter(before);
+        let now = &lasting;
 
         for (log, Ledger { appended, committed, .. }) in &mut self.logs {
             let [all, lasting] = [&all, &lasting].map(|disks| {
@@ -232,15 +241,14 @@ impl LastCopiesStay {
                     || !has_copy(&before, *log, batch) && has_copy(&all, *log, batch)
             };
 
-            // The copy in a segment need not be synced while a journal has the batch.
+            // A fault that destroys the only synced copy, in a journal, leaves the one in a segment to
+            // the next power loss.
             let was_only_in_journal = |batch: &Written| {
-                hit.iter().any(|(before, now)| {
-                    let others = lasting.iter().filter(|disk| !std::ptr::eq(**disk, *now));
+                let had_it = before.iter().any(|disk| disk.has_in_journal(*log, batch));
 
-                    before.has_in_journal(*log, batch)
-                        && !now.has_in_journal(*log, batch)
-                        && !has_copy(&others.copied().collect::<Vec<_>>(), *log, batch)
-                })
+                had_it
+                    && !now.iter().any(|disk| disk.has_in_journal(*log, batch))
+                    && !disks.iter().any(|disk| has_synced_copy(disk, *log, batch))
             };
 
             for batches in [appended, committed] {
