@@ -136,6 +136,8 @@ def main():
         cluster.servers[2].kill()
         expect("the dashboard shows one dead broker", prometheus.stats, ONE_DEAD)
         alerts = {"QuipuNodeDown", "QuipuBrokerFenced", "QuipuPartitionsOffline", "QuipuPartitionsUnderReplicated"}
+        # The broker is a voter too. These two may come last, and the set is only stable with them.
+        alerts |= {"QuipuVoterSilent", "QuipuQuorumMargin"}
         expect("alerts are raised for one dead broker", prometheus.alerts, alerts)
 
         cluster.servers[1].kill()
