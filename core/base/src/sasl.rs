@@ -21,6 +21,7 @@ use crate::quoted::quoted;
 use crate::record::check::Rules;
 use crate::request::{OpenRequest, answer_versions};
 use crate::time::{Instant, Now};
+use crate::wire::messages::api_versions::ApiVersionsResponse;
 use crate::wire::messages::sasl_authenticate::SaslAuthenticateResponse;
 use crate::wire::messages::sasl_handshake::SaslHandshakeResponse;
 use crate::wire::{self, ApiKey, ErrorCode, Response, Unreadable, api_versions};
@@ -172,6 +173,14 @@ impl Session {
                     Ok(response) => FrameAction::Reply(ask, response.into()),
                     Err(why) => FrameAction::Fail(why.to_string(), Some((ask, denied(mechanism)))),
                 }
+            }
+            (State::Chosen(_), Ok((ask, ApiVersions(_)))) => {
+                let response = ApiVersionsResponse {
+                    error_code: ErrorCode::ILLEGAL_SASL_STATE,
+                    ..Default::default()
+                };
+                let why = "it sent ApiVersions after SaslHandshake, instead of SaslAuthenticate";
+                FrameAction::Fail(why.into(), Some((ask, response.into())))
             }
             _ => FrameAction::Fail(
                 "it sent a request of its login out of turn, or one that cannot be read".into(),

@@ -154,7 +154,7 @@ fn given(topic: &NewTopic, image: &MetadataImage) -> Result<Vec<Vec<BrokerId>>, 
     let mut sorted = topic.assignments.clone();
     sorted.sort_by_key(|(partition, _)| *partition);
     if sorted.iter().enumerate().any(|(i, (partition, _))| *partition != i as i32) {
-        let why = "Partitions should be a consecutive 0-based integer sequence.";
+        let why = "The partitions should be a consecutive 0-based integer sequence.";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
     }
 

@@ -50,6 +50,7 @@ impl Groups {
         &self,
         request: &Request,
         version_flags: VersionFlags,
+        out: &mut Decision,
     ) -> Option<Response> {
         let (protocol, member_id) = match request {
             Request::ConsumerGroupHeartbeat(r) => (Protocol::Consumer, &r.member_id),
@@ -60,11 +61,13 @@ impl Groups {
         let refused = |code, why: &str| Some(heartbeat_refused(request.key(), code, why));
 
         if !self.config.consumer.is_enabled[protocol as usize] {
-            let why = format!(
-                "The {} protocol is off; add it to group.coordinator.rebalance.protocols.",
+            // Clients show their own text for this code, so the remedy goes to the log.
+            out.warnings.push(format!(
+                "a member wants the {} protocol, which is off; add it to \
+                 group.coordinator.rebalance.protocols",
                 protocol.name()
-            );
-            refused(ErrorCode::UNSUPPORTED_VERSION, &why)
+            ));
+            refused(ErrorCode::UNSUPPORTED_VERSION, ErrorCode::UNSUPPORTED_VERSION.message())
         } else if member_id.is_empty() && version_flags.heartbeat_needs_member_id {
             refused(ErrorCode::INVALID_REQUEST, "MemberId can't be empty.")
         } else if group_of(request).is_empty() {

@@ -43,7 +43,7 @@ impl Groups {
         let mut out = Decision::default();
         let origin = Origin { now, to, from, version_flags, topics };
 
-        if let Some(response) = self.refuse_heartbeat(&request, version_flags) {
+        if let Some(response) = self.refuse_heartbeat(&request, version_flags, &mut out) {
             out.replies.push(Answer { to, response, after: Vec::new() });
             return self.shards.decided(out);
         }

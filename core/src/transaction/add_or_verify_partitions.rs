@@ -83,12 +83,7 @@ pub(crate) fn add_or_verify(
     context: &mut ShardContext<'_>,
     version_flags: VersionFlags,
     asked: &AddPartitionsToTxnTransaction,
-    known: &dyn TopicView,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    if let Some(errors) = missing(&asked.topics, known) {
-        return errors;
-    }
-
     let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
     if asked.verify_only {
         return match context.verify(&asked.transactional_id, sender) {
@@ -135,7 +130,7 @@ pub(crate) fn same_for_all(
 }
 
 /// Returns an error for each partition of a request if some do not exist. Then none is added.
-fn missing(
+pub(crate) fn missing(
     topics: &[AddPartitionsToTxnTopic],
     known: &dyn TopicView,
 ) -> Option<Vec<AddPartitionsToTxnTopicResult>> {

@@ -134,17 +134,18 @@ impl Transactions {
                 Err(ErrorCode::INVALID_REQUEST)
             };
 
-            let topic_results = match shard {
-                Ok(shard) => {
+            let missing = add_or_verify_partitions::missing(&asked.topics, topics);
+            let topic_results = match (missing, shard) {
+                (Some(errors), _) => errors,
+                (None, Ok(shard)) => {
                     after.insert(shard);
                     add_or_verify_partitions::add_or_verify(
                         &mut self.context(shard, now, &mut out),
                         version_flags,
                         &asked,
-                        topics,
                     )
                 }
-                Err(error) => {
+                (None, Err(error)) => {
                     add_or_verify_partitions::same_for_all(&asked.topics, version_flags, error)
                 }
             };

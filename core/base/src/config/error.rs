@@ -34,7 +34,7 @@ pub enum ConfigError {
         cause: NotDynamic,
     },
     /// An operation other than a deletion has no value for this config.
-    #[error("Null value not supported for : {}; delete the config instead", quoted(.0))]
+    #[error("Null value not supported for : {}", quoted(.0))]
     NullValue(String),
     /// Words were appended to, or subtracted from, a config that is not a list.
     #[error("{0} is not a list; set or delete it instead of appending or subtracting")]
@@ -221,6 +221,9 @@ pub enum ExpectedGroupValue {
     /// A number that is not above this config of the broker, with this value.
     #[error("less than or equal to {0}, which is {1}")]
     AtMost(&'static str, i32),
+    /// A number that is above this config of the same group, with this value.
+    #[error("greater than {0}, which is {1}")]
+    Above(String, i32),
     /// One of two words.
     #[error("{0} or {1}")]
     Either(&'static str, &'static str),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::error::ConfigError;
+use super::error::{ConfigError, ExpectedGroupValue};
 use super::group_table::{
     DEAD_LETTER_COPIES, DEAD_LETTER_TOPIC, GroupDef, OffsetReset, group_defs,
 };
@@ -156,6 +156,27 @@ impl ConsumerConfig {
         };
         def.check(name, value.trim())
             .map_err(|expected| ConfigError::InvalidGroupValue { name: name.to_owned(), expected })
+    }
+
+    /// Checks that a group's own heartbeat interval is shorter than its session timeout.
+    pub fn check_times(
+        &self,
+        own: &BTreeMap<String, String>,
+        protocol: Protocol,
+    ) -> Result<(), ConfigError> {
+        let session = format!("{}.session.timeout.ms", protocol.name());
+        let heartbeat = format!("{}.heartbeat.interval.ms", protocol.name());
+        let session_ms: i32 = self.text(Some(own), &session).parse().unwrap_or(i32::MAX);
+
+        match own.get(&heartbeat).and_then(|value| value.parse().ok()) {
+            Some(heartbeat_ms) if heartbeat_ms >= session_ms => {
+                Err(ConfigError::InvalidGroupValue {
+                    name: session,
+                    expected: ExpectedGroupValue::Above(heartbeat, heartbeat_ms),
+                })
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -22,6 +22,9 @@ pub struct VersionFlags {
     /// Metadata 0: an empty list of topics means all topics. Since version 1, null means all topics
     /// and an empty list means none.
     pub metadata_empty_means_all: bool,
+    /// Metadata 0: replicas on brokers that are down are left out, and their partition gets
+    /// REPLICA_NOT_AVAILABLE.
+    pub metadata_omits_offline_replicas: bool,
     /// Metadata 12: topics may be named by id. Versions 10 and 11 have the field, but using it is
     /// an error (INVALID_REQUEST).
     pub metadata_topic_ids: bool,
@@ -115,6 +118,7 @@ impl VersionFlags {
         let from = |of: ApiKey, first: i16| key == of && version >= first;
         VersionFlags {
             metadata_empty_means_all: key == ApiKey::Metadata && version == 0,
+            metadata_omits_offline_replicas: key == ApiKey::Metadata && version == 0,
             metadata_topic_ids: from(ApiKey::Metadata, 12),
             produce_zstd: from(ApiKey::Produce, 7),
             produce_topic_ids: from(ApiKey::Produce, 13),

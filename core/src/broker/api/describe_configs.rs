@@ -177,19 +177,15 @@ fn described(
                 let named = configuration_keys.as_deref().unwrap_or_default();
                 entries.extend(status_configs::entries(parts, step.history(), step.now, named));
 
-                let own = unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
-                (
-                    entries,
-                    [
-                        own,
-                        unknown_configs(
-                            metadata,
-                            ConfigOwner::Cluster,
-                            Source::DynamicDefaultBroker,
-                        ),
-                    ]
-                    .concat(),
-                )
+                let mut own =
+                    unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
+                let mut defaults =
+                    unknown_configs(metadata, ConfigOwner::Cluster, Source::DynamicDefaultBroker);
+
+                // Clients keep one entry for a name, and it must be the one that is in effect.
+                defaults.retain(|default| own.iter().all(|entry| entry.name != default.name));
+                own.extend(defaults);
+                (entries, own)
             }
             ConfigOwner::Broker(_) => return Err(config_owners::not_known_here(metadata, name)),
             // For the default of all brokers, only the configs that were altered for all of them

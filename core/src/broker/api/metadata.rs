@@ -46,7 +46,7 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
         topic_operations: granted(request.include_topic_authorized_operations, TOPIC_OPERATIONS),
     };
     let mut additions = topic_creation::additions(&parts.metadata, &parts.logs);
-    let topics = if asks_for_all(&request, context.version_flags) {
+    let mut topics: Vec<MetadataResponseTopic> = if asks_for_all(&request, context.version_flags) {
         let topics = parts.metadata.image().topics();
         topics
             .map(|t| topic_entry(&parts.metadata, &parts.logs, t, options.topic_operations))
@@ -60,6 +60,10 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
             .map(|t| asked_topic(parts, context.step, t, context.client, options, &mut additions))
             .collect()
     };
+    if context.version_flags.metadata_omits_offline_replicas {
+        topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(omit_offline_replicas);
+    }
+
     let Parts { metadata, metadata_log, controller, lifecycle, forwards, logs, waiting, .. } =
         parts;
 
@@ -134,6 +138,18 @@ pub(crate) fn partition_entry(
         replica_nodes: state.replicas.iter().map(|b| b.0).collect(),
         isr_nodes: state.isr.iter().map(|b| b.0).collect(),
         offline_replicas,
+    }
+}
+
+/// Leaves out the replicas that are offline. Clients of version 0 expect to find each replica among
+/// the brokers of the response.
+fn omit_offline_replicas(partition: &mut MetadataResponsePartition) {
+    let offline = std::mem::take(&mut partition.offline_replicas);
+    partition.replica_nodes.retain(|id| !offline.contains(id));
+    partition.isr_nodes.retain(|id| !offline.contains(id));
+
+    if !offline.is_empty() && partition.error_code == ErrorCode::NONE {
+        partition.error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
     }
 }
 

@@ -202,7 +202,13 @@ impl<'a> Tokens<'a> {
             ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH,
         )?;
 
-        require(end.is_none() || token.expires >= self.now, ErrorCode::DELEGATION_TOKEN_EXPIRED)?;
+        // An expired token is stored until the next one is created, but no request lists it.
+        let refusal = match end {
+            Some(_) => ErrorCode::DELEGATION_TOKEN_EXPIRED,
+            None => ErrorCode::DELEGATION_TOKEN_NOT_FOUND,
+        };
+        require(token.expires >= self.now, refusal)?;
+
         let end = end.map(|end| end.min(token.latest));
         records.push(SecurityRecord::TokenSet(
             id.clone(),

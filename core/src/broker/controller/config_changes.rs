@@ -14,6 +14,7 @@ use crate::cluster::elect_leaders::{elect_leaderless, settle_eligible};
 use crate::cluster::image::Configs;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::view::ControllerView;
+use crate::config::group_protocols::Protocol;
 use crate::config::group_table::DEAD_LETTER_TOPIC;
 use crate::config::{
     AlterOp, Unalterable, alter_broker, alter_topic, validate_overrides, validate_tiering_change,
@@ -290,6 +291,16 @@ fn alter_group_configs(
                 ));
             }
         };
+    }
+
+    let rules = &metadata.config().groups.consumer;
+    for protocol in Protocol::ALL {
+        // What an earlier release has stored must not block other changes.
+        let was_valid = all.get(group).is_none_or(|old| rules.check_times(old, protocol).is_ok());
+
+        if was_valid && let Err(why) = rules.check_times(&configs, protocol) {
+            return Err((ErrorCode::INVALID_CONFIG, why.to_string()));
+        }
     }
 
     Ok(vec![MetadataRecord::GroupConfigured { group: group.into(), configs }])

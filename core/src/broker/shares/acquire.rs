@@ -34,6 +34,7 @@ struct Taking<'a> {
     rules: ShareRules,
     wants: &'a mut Wants,
     chunks: Vec<Bytes>,
+    base_offsets: Vec<i64>,
 }
 
 impl Piece {
@@ -90,6 +91,8 @@ impl Taking<'_> {
 
             if taken > 0 {
                 self.chunks.extend([Bytes::copy_from_slice(&batch.prefix()), batch.rest()]);
+                self.base_offsets.push(base);
+
                 let records = self.wants.records - taken;
                 let bytes = self.wants.bytes.saturating_sub(batch.size());
                 *self.wants = Wants { records, bytes, has_some: true, ..*self.wants };
@@ -232,7 +235,13 @@ pub(crate) fn acquire(
             .get_mut(session)
             .is_none_or(|s| s.is_news(log, error) && error.is_err());
 
-        let mut taking = Taking { number, rules, wants: &mut wants, chunks: Vec::new() };
+        let mut taking = Taking {
+            number,
+            rules,
+            wants: &mut wants,
+            chunks: Vec::new(),
+            base_offsets: Vec::new(),
+        };
         if checked.is_ok() {
             let local = &logs.partitions[&log].log;
             let start = metadata.image().remote().log_start(local);
@@ -241,7 +250,10 @@ pub(crate) fn acquire(
         }
 
         if error.is_err() || !taking.chunks.is_empty() {
-            let part = shares.requests.get_mut(&number).expect("it waits").part(log);
+            let request = shares.requests.get_mut(&number).expect("it waits");
+            request.base_offsets.insert(log, taking.base_offsets);
+
+            let part = request.part(log);
             (part.error_code, part.records) = (error, Records::Held(taking.chunks));
         }
     }

@@ -152,8 +152,10 @@ pub(crate) fn share_request(
             session: id,
             api,
             wants,
+            batch_size: batch_size(r),
             logs,
             parts: Default::default(),
+            base_offsets: Default::default(),
             unstored: Default::default(),
         },
     );
@@ -269,6 +271,11 @@ fn explained(code: ErrorCode) -> ApiError {
         }
         _ => (code, code.message().into()),
     }
+}
+
+fn batch_size(r: &ShareFetchRequest) -> i64 {
+    let is_set = r.batch_size > 0 && r.share_acquire_mode != RECORD_LIMIT;
+    if is_set { r.batch_size.into() } else { i64::MAX }
 }
 
 fn wants(r: &ShareFetchRequest, most_bytes: i32) -> Wants {

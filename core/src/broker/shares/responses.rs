@@ -100,7 +100,11 @@ impl Shares {
                 let spans = records.map(|r| {
                     r.deliver(number, request.session, step.now.mono.after_ms(lock_ms.into()))
                 });
-                part.acquired_records = spans.into_iter().flatten().map(acquired).collect();
+
+                let bases = request.base_offsets.get(log).map_or(&[][..], Vec::as_slice);
+                for span in spans.into_iter().flatten() {
+                    part.acquired_records.extend(acquired(span, bases, request.batch_size));
+                }
             }
 
             if part.acquired_records.is_empty() {
@@ -155,8 +159,26 @@ fn share_response(
     }
 }
 
-fn acquired(Span { from, below, deliveries, .. }: Span) -> AcquiredRecords {
-    AcquiredRecords { first_offset: from, last_offset: below - 1, delivery_count: deliveries }
+/// Returns the records of a span as ranges. A range with `batch_size` records ends with its batch.
+fn acquired(span: Span, base_offsets: &[i64], batch_size: i64) -> Vec<AcquiredRecords> {
+    let range = |first_offset, below: i64| AcquiredRecords {
+        first_offset,
+        last_offset: below - 1,
+        delivery_count: span.deliveries,
+    };
+    let first_within = base_offsets.partition_point(|base| *base <= span.from);
+
+    let mut ranges = Vec::new();
+    let mut from = span.from;
+    for base in base_offsets[first_within..].iter().take_while(|base| **base < span.below) {
+        if base - from >= batch_size {
+            ranges.push(range(from, *base));
+            from = *base;
+        }
+    }
+
+    ranges.push(range(from, span.below));
+    ranges
 }
 
 fn acknowledged(fetched: ShareFetchResponse) -> ShareAcknowledgeResponse {
@@ -178,4 +200,16 @@ fn acknowledged(fetched: ShareFetchResponse) -> ShareAcknowledgeResponse {
         node_endpoints,
         ..Default::default()
     }
+}
+
+#[test]
+fn acquired_ranges_end_with_the_batch_that_fills_them() {
+    let span = Span { from: 1, below: 9, deliveries: 1, archiving: None };
+    let ends = |batch_size| -> Vec<i64> {
+        acquired(span, &[0, 2, 3, 7, 9], batch_size).iter().map(|r| r.last_offset).collect()
+    };
+
+    assert_eq!(ends(1), [1, 2, 6, 8]);
+    assert_eq!(ends(3), [6, 8]);
+    assert_eq!(ends(i64::MAX), [8]);
 }

@@ -142,10 +142,14 @@ pub(crate) struct ShareRequest {
     pub api: ShareApi,
     /// Set while it waits for records.
     pub wants: Option<Wants>,
+    /// The number of records after which a range of acquired records ends with its batch.
+    pub batch_size: i64,
     /// The partitions that it fetches from.
     pub logs: Vec<LogId>,
     /// The response so far.
     pub parts: BTreeMap<LogId, PartitionData>,
+    /// The base offsets of the batches in the response.
+    pub base_offsets: BTreeMap<LogId, Vec<i64>>,
     /// The partitions whose state must be stored first, each with whether that is for
     /// acknowledgements.
     pub unstored: BTreeMap<LogId, bool>,

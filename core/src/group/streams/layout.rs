@@ -107,10 +107,10 @@ impl Layout {
                         .map(|name| format!("{name} has {}", self.size_of(name))),
                 );
 
-                return Err((
-                    INCORRECTLY_PARTITIONED_TOPICS,
-                    format!("Joined topics need the same number of partitions, but {each}."),
-                ));
+                let mut why =
+                    format!("Joined topics need the same number of partitions, but {each}.");
+                why.extend(self.repartition_mismatch(parts, joined.intersection(&fixed)));
+                return Err((INCORRECTLY_PARTITIONED_TOPICS, why));
             }
 
             self.sizes.extend(joined.iter().map(|name| (name.clone(), size)));
@@ -120,6 +120,27 @@ impl Layout {
             self.grow(part, part.changelogs.keys().filter(|name| !fixed.contains(*name)));
         }
         Ok(())
+    }
+
+    /// Names a repartition topic whose size differs from that of a source topic that it is joined
+    /// with, in the words of the classic protocol.
+    fn repartition_mismatch<'a>(
+        &self,
+        parts: &[Subtopology],
+        joined: impl Iterator<Item = &'a String>,
+    ) -> Option<String> {
+        let is_repartition =
+            |name: &&String| parts.iter().any(|part| part.repartitions.contains_key(*name));
+        let (repartitions, sources): (Vec<_>, Vec<_>) = joined.partition(is_repartition);
+
+        let source_size = self.size_of(sources.first()?);
+        let name = repartitions.into_iter().find(|name| self.size_of(name) != source_size)?;
+
+        Some(format!(
+            " Number of partitions [{}] of repartition topic [{name}] doesn't match number of \
+             partitions [{source_size}] of the source topic.",
+            self.size_of(name)
+        ))
     }
 
     /// Gives topics at least one partition for each task that writes to them. Returns how many have
