@@ -7,22 +7,36 @@
 #![forbid(unsafe_code)]
 
 pub mod broker;
-pub mod cluster;
-pub mod coordinator;
 pub mod exchange;
-pub mod group;
-mod inventory;
-pub mod log;
-pub mod peer;
-pub mod quorum;
-pub mod replica;
-pub mod restore;
-pub mod share;
-pub mod sweep;
-pub mod transaction;
 
 pub use quipu_base::{caller, config, health, security};
-use quipu_base::{pattern, text};
+pub use quipu_coordinators::{coordinator, group, transaction};
+pub use quipu_log::log;
+pub use quipu_metadata::{cluster, quorum};
+pub use quipu_remote::restore;
+pub use quipu_step::peer;
+
 pub use quipu_protocol::{ids, mix, producer_state, quoted, record, time, wire};
 pub use quipu_storage as storage;
 pub use quipu_storage::disk;
+
+/// The rules by which replicas copy a log.
+pub mod replica {
+    pub use quipu_log::replica::*;
+
+    /// The former name of [`Replica`](quipu_replicas::Replica).
+    #[deprecated(note = "renamed to `quipu_replicas::Replica`")]
+    pub type Partition = quipu_replicas::Replica;
+}
+
+/// Share groups as queues.
+pub mod share {
+    pub use quipu_coordinators::share::*;
+    pub use quipu_step::share::*;
+}
+
+/// The upkeep of the remote storage.
+pub mod sweep {
+    pub use quipu_remote::sweep::*;
+    pub use quipu_step::sweep_order as order;
+}

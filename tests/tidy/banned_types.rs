@@ -39,7 +39,7 @@ fn is_banned(package: &str, name: &str) -> bool {
 #[test]
 #[ignore = "needs clippy; run `cargo test -- --ignored`"]
 fn core_has_no_lock_clock_or_hash_map() {
-    for package in ["core", "core/base", "core/client", "core/protocol"] {
+    for package in ["core", "core/base", "core/client", "core/protocol", "core/replicas"] {
         for name in LOCKS.iter().chain(&NOT_DETERMINISTIC) {
             assert!(is_banned(package, name), "{package} may use {name}");
         }

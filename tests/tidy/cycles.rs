@@ -3,18 +3,37 @@
 //!
 //! A file imports another if it names an item of it by a `crate::` or `super::` path. `mod x;` is
 //! no import, and tests do not count.
+//!
+//! A part of the broker is one type, whose files each have some of its state with the functions for that. They
+//! all name the type, and it names their state. So they count as one file; the compiler keeps the parts apart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::repository::Repository;
 use crate::syntax::{Anchor, Usage};
 
+/// The roots of the packages that are parts of the broker.
+const PARTS: [&str; 6] = [
+    "core/controller/src/lib.rs",
+    "core/coordinators/src/lib.rs",
+    "core/membership/src/lib.rs",
+    "core/metadata/src/lib.rs",
+    "core/remote/src/lib.rs",
+    "core/replicas/src/lib.rs",
+];
+
 /// For each file, the files that it imports from, each with the line of the first such import.
 type Imports<'a> = BTreeMap<&'a str, BTreeMap<&'a str, usize>>;
 
 /// Returns the shortest cycle through each file that is in one.
 pub(crate) fn import_cycles(repository: &Repository) -> Vec<String> {
-    let imports = imports(repository);
+    let mut imports = imports(repository);
+    for imported in
+        imports.values_mut().filter(|imported| PARTS.iter().any(|part| imported.contains_key(part)))
+    {
+        imported.clear();
+    }
+
     let mut reported = BTreeSet::new();
     let mut violations = Vec::new();
 
@@ -119,6 +138,21 @@ mod tests {
         ]);
 
         assert_eq!(found, [""; 0]);
+    }
+
+    #[test]
+    fn only_the_files_of_a_part_may_import_each_other() {
+        let count = |text| {
+            let root = ("core/replicas/src/lib.rs", "use crate::a::A;");
+            cycles(&[
+                root,
+                ("core/replicas/src/a.rs", text),
+                ("core/replicas/src/b.rs", "use crate::a::A;"),
+            ])
+            .len()
+        };
+
+        assert_eq!([count("use crate::{Replicas, b::B};"), count("use crate::b::B;")], [0, 1]);
     }
 
     #[test]

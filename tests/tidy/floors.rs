@@ -3,24 +3,20 @@
 use crate::repository::{Repository, Source};
 use crate::syntax::{Anchor, NamedPath};
 
-/// The modules of `core`, `core/base` and `core/protocol`, lowest floor first. Core re-exports the
-/// packages below it, so their modules are listed too.
+/// The modules of `core/base` and `core/protocol`, lowest floor first. The packages above them are
+/// ordered by their manifests.
 const FLOORS: &[&[&str]] = &[
     &["ids", "mix", "pattern", "quoted", "text", "time"],
-    &["caller", "record", "disk", "status", "topic_names"],
+    &["caller", "record", "status", "topic_names"],
     &["producer_state", "config"],
-    &["wire", "storage"],
-    &["log", "coordinator", "security", "balancer", "health", "request"],
-    &["replica", "cluster", "group", "share", "transaction", "sasl"],
-    &["quorum", "inventory"],
-    &["peer", "restore", "sweep"],
-    &["broker"],
-    &["exchange"],
+    &["wire"],
+    &["security", "balancer", "health", "request"],
+    &["sasl"],
 ];
 
 /// Returns imports that point up or sideways, and modules without a floor.
 pub(crate) fn upward_imports(repository: &Repository) -> Vec<String> {
-    let packages = ["core/src/", "core/base/src/", "core/protocol/src/"];
+    let packages = ["core/base/src/", "core/protocol/src/"];
     let files = packages.into_iter().flat_map(|package| repository.rust_in(package));
     let mut violations = Vec::new();
 
@@ -74,20 +70,23 @@ mod tests {
 
     #[test]
     fn imports_point_only_down() {
-        assert_eq!(count("core/src/log/a.rs", "use crate::{ids::A, log::B, wire};"), 0);
-        assert_eq!(count("core/src/log/a.rs", "use crate::{ids::A, broker::B};"), 1);
-        assert_eq!(count("core/src/log/a.rs", "use crate::security::A;"), 1);
-        assert_eq!(count("core/src/log/a.rs", "fn f() { assert!(crate::peer::g()) }"), 1);
+        assert_eq!(count("core/base/src/health/a.rs", "use crate::{ids::A, health::B, wire};"), 0);
+        assert_eq!(count("core/base/src/health/a.rs", "use crate::{ids::A, sasl::B};"), 1);
+        assert_eq!(count("core/base/src/health/a.rs", "use crate::security::A;"), 1);
+        assert_eq!(count("core/base/src/health/a.rs", "fn f() { assert!(crate::sasl::g()) }"), 1);
     }
 
     #[test]
     fn new_module_needs_a_floor() {
-        assert_eq!(count("core/src/attic.rs", ""), 1);
+        assert_eq!(count("core/base/src/attic.rs", ""), 1);
     }
 
     #[test]
     fn super_stays_in_its_module() {
-        assert_eq!(count("core/src/log/a.rs", "use super::super::ids::A;"), 1);
-        assert_eq!(count("core/src/log/mod.rs", "pub mod door { pub use super::a::*; }"), 0);
+        assert_eq!(count("core/base/src/health/a.rs", "use super::super::ids::A;"), 1);
+        assert_eq!(
+            count("core/base/src/health/mod.rs", "pub mod door { pub use super::a::*; }"),
+            0
+        );
     }
 }

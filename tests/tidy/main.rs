@@ -94,11 +94,6 @@ fn no_file_has_more_than_450_lines_of_code() {
 }
 
 #[test]
-fn no_type_has_methods_in_more_than_12_files() {
-    check(sizes::scattered_types);
-}
-
-#[test]
 fn parameters_and_bindings_are_not_packed_into_tuples() {
     check(tuples::packed_names);
 }

@@ -9,7 +9,33 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("core/client", &["protocol"]),
     ("core/storage", &["protocol"]),
     ("core/base", &["protocol"]),
-    ("core", &["base", "protocol", "storage"]),
+    ("core/log", &["base", "protocol", "storage"]),
+    ("core/metadata", &["base", "log", "protocol", "storage"]),
+    ("core/step", &["base", "log", "metadata", "protocol", "storage"]),
+    ("core/replicas", &["base", "log", "metadata", "protocol", "step", "storage"]),
+    ("core/controller", &["base", "log", "metadata", "protocol", "step", "storage"]),
+    ("core/coordinators", &["base", "log", "metadata", "protocol", "replicas", "step", "storage"]),
+    (
+        "core/remote",
+        &["base", "coordinators", "log", "metadata", "protocol", "replicas", "step", "storage"],
+    ),
+    ("core/membership", &["base", "log", "metadata", "protocol", "replicas", "step", "storage"]),
+    (
+        "core",
+        &[
+            "base",
+            "controller",
+            "coordinators",
+            "log",
+            "membership",
+            "metadata",
+            "protocol",
+            "remote",
+            "replicas",
+            "step",
+            "storage",
+        ],
+    ),
     ("net/transport", &["base", "client", "protocol"]),
     ("net", &["core", "transport"]),
     ("server/credentials", &[]),
@@ -145,7 +171,7 @@ mod tests {
         let layer = LAYERS.iter().find(|(package, _)| package.rsplit('/').next() == Some(name));
         let (_, below) = layer.expect("every package has a layer");
 
-        below.iter().any(|name| *name == "core" || may_reach_core(name))
+        below.iter().any(|name| ["core", "log"].contains(name) || may_reach_core(name))
     }
 
     /// An edit in the broker must not compile its tools again.

@@ -64,13 +64,13 @@ pub(crate) fn deletions_without_reason(repository: &Repository) -> Vec<String> {
     let operations =
         ["Trim", "Replace", "Truncate", "Restart", "FinishCopy", "AbandonCopy", "Vacate", "Remove"];
     let is_exempt = |file: &Source| {
-        ["/deletions.rs", "/lanes.rs", "/lane_order.rs"]
+        ["/deletions.rs", "/lanes/mod.rs", "/lane_order.rs"]
             .iter()
             .any(|name| file.path.ends_with(name))
     };
     let files = repository
         .rust_without_tests()
-        .filter(|file| file.path.starts_with("core/src/broker/") && !is_exempt(file));
+        .filter(|file| file.path.starts_with("core/replicas/") && !is_exempt(file));
     let mut violations = Vec::new();
 
     for file in files {
@@ -286,8 +286,8 @@ mod tests {
     fn deletion_without_a_reason_is_found() {
         let text = "fn f() { store(StoreOp::Remove { log }) }";
 
-        assert_eq!(count(deletions_without_reason, "core/src/broker/a.rs", text), 1);
-        assert_eq!(count(deletions_without_reason, "core/src/broker/deletions.rs", text), 0);
+        assert_eq!(count(deletions_without_reason, "core/replicas/src/a.rs", text), 1);
+        assert_eq!(count(deletions_without_reason, "core/replicas/src/deletions.rs", text), 0);
     }
 
     #[test]

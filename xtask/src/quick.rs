@@ -12,13 +12,15 @@ use crate::report::{self, Line};
 use crate::step_process::Output;
 use crate::suite::{perform_all, with_needs};
 
-/// The random searches among the unit tests of core's packages, with the sources that each tests.
+/// The searches among the unit tests of core's packages, with the sources that each tests.
 /// They take three quarters of the time of these unit tests.
-const SEARCHES: [(&str, &str); 4] = [
+const SEARCHES: [(&str, &str); 6] = [
     ("tests::storm", "core/client/"),
-    ("cluster::tests::random", "core/src/cluster/"),
-    ("quorum::tests::nemesis", "core/src/quorum/"),
-    ("replica::tests::nemesis", "core/src/replica/"),
+    ("cluster::tests::random", "core/metadata/src/cluster/"),
+    ("quorum::tests::nemesis", "core/metadata/src/quorum/"),
+    ("quorum::tests::exhaustive", "core/metadata/src/quorum/"),
+    ("log_comparison::exhaustive_tests", "core/metadata/src/cluster/"),
+    ("replica::tests::nemesis", "core/log/src/replica/"),
 ];
 
 /// The time limit of a build or a test program. What takes longer hangs.
@@ -92,5 +94,8 @@ fn skipped(files: &[String]) -> impl Iterator<Item = &'static str> {
 #[test]
 fn searches_run_when_their_sources_change() {
     let skipped = |file: &str| skipped(&[file.to_string()]).count();
-    assert_eq!([skipped("core/src/quorum/vote.rs"), skipped("core/protocol/src/ids.rs")], [3, 4]);
+    assert_eq!(
+        [skipped("core/metadata/src/quorum/vote.rs"), skipped("core/protocol/src/ids.rs")],
+        [4, 6]
+    );
 }

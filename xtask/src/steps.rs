@@ -361,7 +361,21 @@ fn clippy() -> Command {
 }
 
 fn core() -> Command {
-    let packages = ["protocol", "client", "storage", "base", "core"];
+    let packages = [
+        "protocol",
+        "client",
+        "storage",
+        "base",
+        "log",
+        "metadata",
+        "step",
+        "replicas",
+        "controller",
+        "coordinators",
+        "remote",
+        "membership",
+        "core",
+    ];
 
     let mut command = cargo(&["test", "--lib", "--locked"]);
     command.args(packages.map(|name| format!("--package=quipu-{name}")));

@@ -7,13 +7,11 @@
 //! Only the shell of the broker that is altered can read its files. So it loads them before the
 //! request is decided, and only for a client that may alter the broker.
 
-use crate::broker::authorization::refusals::refusal;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::logs::Logs;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::records::ConfigOwner;
+use quipu_step::authorization::refusals::refusal;
+
 use crate::caller::Client;
-use crate::cluster::api_error::ApiError;
-use crate::cluster::features::FeatureLevel;
-use crate::cluster::records::ConfigOwner;
 use crate::config::AlterOp;
 use crate::config::listener_security::{StoreConfigs, split_store_config};
 use crate::ids::BrokerId;
@@ -56,7 +54,6 @@ struct Alteration<'a> {
 /// Returns what a client's request would do to the keystores and truststores.
 pub(crate) fn store_change(
     metadata: &Metadata,
-    logs: &Logs,
     now: Instant,
     client: &Client,
     api: &Api,
@@ -75,7 +72,7 @@ pub(crate) fn store_change(
         return StoreChange::None;
     }
 
-    if !logs.is_ready() {
+    if !metadata.is_ready() {
         return StoreChange::Refused(
             "the broker is starting or stopping; try again when it is ready".into(),
         );
@@ -103,27 +100,6 @@ pub(crate) fn store_change(
         };
     }
     StoreChange::Proposed(proposed)
-}
-
-/// Refuses to set a config of a store that no broker would check and use.
-pub(crate) fn check_store_config(
-    metadata: &Metadata,
-    owner: ConfigOwner,
-    name: &str,
-    op: AlterOp,
-) -> Result<(), ApiError> {
-    let is_upgrading = !metadata.draft_has_feature(FeatureLevel::DYNAMIC_STORES);
-
-    let why = match owner {
-        _ if op == AlterOp::Delete || split_store_config(name).is_none() => return Ok(()),
-        ConfigOwner::Cluster => "a store belongs to one broker: name its id",
-        _ if is_upgrading => "not all brokers support this yet: finish the upgrade first",
-        _ => return Ok(()),
-    };
-    Err((
-        ErrorCode::INVALID_REQUEST,
-        format!("Cannot update these configs dynamically: [{}]; {why}", quoted(name)),
-    ))
 }
 
 /// Returns whether a store of the broker with this id was set at run time.

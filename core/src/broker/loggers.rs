@@ -1,10 +1,11 @@
 //! Requests that alter this broker's log levels (KIP-412; Kafka: `RuntimeLoggerManager`). The levels
 //! are not stored, and changing them needs no controller.
 
-use crate::broker::interface::Effect;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::step_context::StepContext;
-use crate::cluster::api_error::ApiError;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_step::interface::Effect;
+use quipu_step::step_context::StepContext;
+
 use crate::config::AlterOp;
 use crate::config::log_levels::{LogLevelError, LogLevels};
 use crate::quoted::quoted;
@@ -17,18 +18,19 @@ use crate::wire::resource_type::BROKER_LOGGER;
 
 /// Takes the loggers out of a request, and alters them. Returns their results, if it has any.
 pub(crate) fn alter_loggers(
-    metadata: &mut Metadata,
+    metadata: &Metadata,
+    log_levels: &mut LogLevels,
     step: &mut StepContext,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Option<IncrementalAlterConfigsResponse> {
-    let before = metadata.log_levels.clone();
+    let before = log_levels.clone();
     let mut responses = Vec::new();
 
     for resource in request.resources.extract_if(.., |asked| asked.resource_type == BROKER_LOGGER) {
-        let (error_code, error_message) = match altered(metadata, &resource) {
+        let (error_code, error_message) = match altered(metadata, log_levels, &resource) {
             Ok(_) if request.validate_only => (ErrorCode::NONE, None),
             Ok(levels) => {
-                metadata.log_levels = levels;
+                *log_levels = levels;
                 (ErrorCode::NONE, None)
             }
             Err((code, why)) => (code, Some(why)),
@@ -42,8 +44,8 @@ pub(crate) fn alter_loggers(
         });
     }
 
-    if metadata.log_levels != before {
-        step.emit(Effect::LogLevels(metadata.log_levels.clone()));
+    if *log_levels != before {
+        step.emit(Effect::LogLevels(log_levels.clone()));
     }
     (!responses.is_empty())
         .then(|| IncrementalAlterConfigsResponse { responses, ..Default::default() })
@@ -65,9 +67,13 @@ pub(crate) fn check_broker(metadata: &Metadata, name: &str) -> Result<(), ApiErr
 }
 
 /// Returns the levels after all alterations of a resource.
-fn altered(metadata: &Metadata, resource: &AlterConfigsResource) -> Result<LogLevels, ApiError> {
+fn altered(
+    metadata: &Metadata,
+    log_levels: &LogLevels,
+    resource: &AlterConfigsResource,
+) -> Result<LogLevels, ApiError> {
     check_broker(metadata, &resource.resource_name)?;
-    let mut levels = metadata.log_levels.clone();
+    let mut levels = log_levels.clone();
 
     for config in &resource.configs {
         let op = AlterOp::from_code(config.config_operation).ok_or(LogLevelError::Operation);

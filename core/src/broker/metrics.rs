@@ -3,21 +3,20 @@
 
 use std::sync::Arc;
 
+use quipu_coordinators::group::{GroupCursor, GroupOffsets};
+use quipu_coordinators::share::coordinator::{SharePartitionId, ShareProgress};
+use quipu_log::log::Log;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_metadata::cluster::remote::remote_log::RemoteLog;
+use quipu_metadata::quorum::Quorum;
+
 use crate::broker::Broker;
-use crate::broker::partitions::{kept_records, scrubber};
 use crate::broker::view::QuorumView;
-use crate::cluster::partition::PartitionState;
-use crate::cluster::remote::remote_log::RemoteLog;
-use crate::group::{GroupCursor, GroupOffsets};
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
-use crate::log::Log;
-use crate::quorum::Quorum;
-use crate::share::coordinator::{SharePartitionId, ShareProgress};
 
 pub use crate::broker::client_metrics::pushes::ClientPush;
-pub use crate::broker::counters::{Produced, ReplicaChanges};
-pub use crate::broker::partitions::scrub_state::ScrubProgress;
-pub use crate::broker::remote::state::RemoteCounts;
+pub use quipu_remote::RemoteCounts;
+pub use quipu_replicas::{Produced, ReplicaChanges, ScrubProgress};
 
 /// The figures of the broker as a whole.
 #[derive(Clone, Debug)]
@@ -176,44 +175,45 @@ impl Broker {
     /// Returns the figures of the broker as a whole.
     pub fn summary(&self) -> Summary {
         let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
-        let fullest = self.parts.logs.dirs.fullest();
-        let (dead_letters, dead_letter_failures) = self.parts.shares.dead_letter_counts();
+        let fullest = self.router.replicas.fullest_disk();
+        let (dead_letters, dead_letter_failures) =
+            self.router.coordinators.shares().dead_letter_counts();
 
         Summary {
             dead_letters,
             dead_letter_failures,
-            id: self.parts.metadata.me(),
+            id: self.router.metadata.me(),
             // A voter without a majority goes on naming the leader that it has given up.
             quorum: self.quorum().map(|view| QuorumView {
                 leader: view
                     .leader
-                    .filter(|_| self.parts.metadata_log.quorum().is_some_and(Quorum::has_leader)),
+                    .filter(|_| self.router.membership.quorum().is_some_and(Quorum::has_leader)),
                 ..view
             }),
             metadata: self
                 .log(LogId::METADATA)
                 .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
-            takes_part: self.parts.lifecycle.takes_part(&self.parts.metadata),
-            lost_votes: self.parts.metadata_log.lost_votes().report().map(str::to_string),
-            refusal: if self.parts.lifecycle.is_registered(&self.parts.metadata) {
+            takes_part: self.router.metadata.takes_part(),
+            lost_votes: self.router.membership.lost_votes().map(str::to_string),
+            refusal: if self.router.metadata.is_registered() {
                 String::new()
             } else {
-                self.parts.lifecycle.refused().to_owned()
+                self.router.membership.lifecycle().refused().to_owned()
             },
             active_brokers: brokers.clone().filter(|broker| !broker.fenced).count(),
             fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
-            changes: self.parts.logs.counters.changes,
-            tail_bytes: self.parts.logs.tails.used(),
-            disk: (fullest.free, fullest.total),
-            offline_dirs: self.parts.logs.dirs.offline_reports(),
-            is_disk_stalled: self.parts.logs.stall.is_stalled(),
-            scrub: scrubber::progress(&self.parts.logs),
-            set_aside_bytes: kept_records::kept_bytes(&self.parts.logs),
-            failing_logs: self.parts.logs.failing.lasting().len(),
-            remote: self.parts.remote.is_in_use().then_some(self.parts.remote.counts),
-            remote_problems: self.parts.remote.problems.all(),
-            refused_pushes: self.parts.client_metrics.pushes.refused,
+            changes: self.router.replicas.changes(),
+            tail_bytes: self.router.replicas.tail_bytes(),
+            disk: fullest,
+            offline_dirs: self.router.replicas.offline_dir_reports(),
+            is_disk_stalled: self.router.replicas.is_disk_stalled(),
+            scrub: self.router.replicas.scrub_progress(),
+            set_aside_bytes: self.router.replicas.kept_bytes(),
+            failing_logs: self.router.replicas.failing_logs().len(),
+            remote: self.router.remote.is_in_use().then_some(self.router.remote.counts()),
+            remote_problems: self.router.remote.problem_reports(),
+            refused_pushes: self.router.client_metrics.pushes.refused,
         }
     }
 
@@ -230,15 +230,8 @@ impl Broker {
             let shared = Arc::new(TopicMetrics {
                 name: topic.name.clone(),
                 id: topic.id,
-                produced: self
-                    .parts
-                    .logs
-                    .counters
-                    .produced
-                    .get(&topic.id)
-                    .copied()
-                    .unwrap_or_default(),
-                min_in_sync: self.parts.metadata.topic_config(topic.id).min_insync_replicas
+                produced: self.router.replicas.produced(topic.id),
+                min_in_sync: self.router.metadata.topic_config(topic.id).min_insync_replicas
                     as usize,
             });
 
@@ -255,9 +248,9 @@ impl Broker {
     }
 
     /// Returns the next groups that this broker coordinates. See
-    /// [`crate::group::Groups::offsets_page`].
+    /// [`quipu_coordinators::group::Groups::offsets_page`].
     pub fn group_offsets(&self, cursor: &mut GroupCursor, most: usize) -> Vec<GroupOffsets> {
-        self.parts.coordinators.groups.offsets_page(cursor, most)
+        self.router.coordinators.groups().offsets_page(cursor, most)
     }
 
     /// Returns up to `most` pairs of a share group and a partition that follow `after`, of those
@@ -267,12 +260,12 @@ impl Broker {
         after: Option<&SharePartitionId>,
         most: usize,
     ) -> Vec<ShareProgress> {
-        self.parts.coordinators.shares.progress_page(after, most)
+        self.router.coordinators.share_state().progress_page(after, most)
     }
 
     /// Returns the newest metrics of up to `most` clients that follow `after`.
     pub fn client_pushes(&self, after: Option<&ClientPush>, most: usize) -> Vec<Arc<ClientPush>> {
-        self.parts.client_metrics.pushes.page(after.map(|push| push.instance_id), most)
+        self.router.client_metrics.pushes.page(after.map(|push| push.instance_id), most)
     }
 
     fn of_partition(
@@ -281,7 +274,7 @@ impl Broker {
         index: i32,
         state: &PartitionState,
     ) -> PartitionMetrics {
-        let replica = self.parts.logs.partitions.get(&LogId { topic: topic.id, partition: index });
+        let replica = self.router.replicas.get(LogId { topic: topic.id, partition: index });
         let catalog = self.image().remote();
 
         PartitionMetrics {
@@ -300,9 +293,9 @@ impl Broker {
                 high: replica.log.high_watermark(),
                 end: replica.log.end(),
                 bytes: replica.log.segments().bytes(),
-                is_in_sync: state.isr.contains(&self.parts.metadata.me()),
-                is_new: state.adding.contains(&self.parts.metadata.me()),
-                is_offline: replica.offline.is_some(),
+                is_in_sync: state.isr.contains(&self.router.metadata.me()),
+                is_new: state.adding.contains(&self.router.metadata.me()),
+                is_offline: replica.is_offline(),
             }),
         }
     }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::api::describe_quorum;
+use quipu_metadata::cluster::topic_names;
+
 use crate::broker::metrics::PartitionMetrics;
-use crate::broker::parts::Parts;
 use crate::broker::{Broker, own_status};
-use crate::cluster::topic_names;
 use crate::health::finding::Expectations;
 use crate::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
 use crate::health::problem::Problem;
@@ -19,27 +18,27 @@ use crate::wire::messages::metadata::{
 impl Broker {
     /// Returns the problems that keep this broker from being ready.
     pub fn readiness_problems(&self) -> Vec<Problem> {
-        own_status::readiness(&self.parts)
+        own_status::readiness(&self.router.metadata, &self.router.replicas, &self.router.membership)
     }
 
     /// Returns its own status, and what it knows of the other brokers and of the quorum.
     pub fn observations(&self, now: Now) -> Observations {
-        let parts = &self.parts;
-        let quorum = match parts.metadata_log.quorum() {
+        let quorum = match self.router.membership.quorum() {
             Some(quorum) if quorum.is_leader() => {
-                let Parts { metadata, lifecycle, logs, .. } = parts;
-                let state =
-                    describe_quorum::metadata_quorum(metadata, lifecycle, logs, now, quorum);
+                let state = self.router.membership.describe_quorum(
+                    &self.router.metadata,
+                    &self.router.replicas,
+                    now,
+                    quorum,
+                );
 
                 QuorumState::Led(QuorumView { state, listeners: BTreeMap::new() })
             }
             Some(quorum) if quorum.has_leader() => QuorumState::LedElsewhere,
-            _ => {
-                QuorumState::Lost(describe_quorum::leaderless(&parts.metadata, &parts.metadata_log))
-            }
+            _ => QuorumState::Lost(self.router.membership.leaderless_quorum(&self.router.metadata)),
         };
 
-        let registered = parts.metadata.image().brokers().iter();
+        let registered = self.router.metadata.image().brokers().iter();
         let brokers = registered.filter_map(|(id, broker)| {
             let at = broker.endpoints.first().filter(|_| !broker.is_controller_only())?;
 
@@ -55,7 +54,7 @@ impl Broker {
         Observations {
             brokers: brokers.collect(),
             quorum,
-            reports: [(parts.metadata.me().0, own_status::status(parts, now))].into(),
+            reports: [(self.router.metadata.me().0, own_status::status(&self.router, now))].into(),
             silent: BTreeMap::new(),
             denied: Vec::new(),
         }

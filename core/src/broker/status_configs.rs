@@ -3,11 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::history::History;
+use quipu_coordinators::group::HISTORY;
+use quipu_membership::Membership;
+use quipu_remote::Remote;
+use quipu_replicas::Replicas;
+use quipu_step::history::History;
+
 use crate::broker::own_status;
-use crate::broker::parts::Parts;
+use crate::broker::router::Router;
 use crate::config::{ConfigEntry, Kind, Source};
-use crate::group::HISTORY;
 use crate::health::code::Code;
 use crate::health::problem::Problem;
 use crate::health::status::{BrokerStatus, STATUS};
@@ -117,14 +121,15 @@ const STATUS_DOC: &str =
 /// Returns the status values of this broker. Some are shown only if they are among the `names` that
 /// a request has.
 pub(crate) fn entries(
-    parts: &Parts,
+    router: &Router,
     history: &History,
     now: Now,
     names: &[String],
 ) -> Vec<ConfigEntry> {
-    let status = own_status::status(parts, now);
+    let Router { replicas, remote, membership, .. } = router;
+    let status = own_status::status(router, now);
     let is_named = |name: &str| names.iter().any(|named| named == name);
-    let mut entries = always_shown(parts, &status);
+    let mut entries = always_shown(replicas, remote, membership, &status);
 
     entries.extend(shown_by_name(&status).into_iter().filter(|entry| is_named(entry.name)));
     if is_named(STATUS) {
@@ -139,18 +144,22 @@ pub(crate) fn entries(
     entries
 }
 
-fn always_shown(parts: &Parts, status: &BrokerStatus) -> Vec<ConfigEntry> {
-    let Parts { metadata_log, lifecycle, logs, remote, .. } = parts;
+fn always_shown(
+    replicas: &Replicas,
+    remote: &Remote,
+    membership: &Membership,
+    status: &BrokerStatus,
+) -> Vec<ConfigEntry> {
     let view =
         |name, kind, code, between, doc| entry(name, kind, texts(status, code, between), doc);
     let is_stalled = status.problems.contains(&Problem::DiskStalled);
 
-    let ahead = lifecycle.clock_ahead_ms().map(|ms| ConfigEntry {
+    let ahead = membership.lifecycle().clock_ahead_ms().map(|ms| ConfigEntry {
         value: ms.map(|ms| ms.to_string()),
         ..entry(CLOCK_AHEAD, Kind::Long, String::new(), CLOCK_DOC)
     });
     let of_disk = [
-        entry(DISK_FREE, Kind::Long, logs.dirs.fullest().free.to_string(), DISK_DOC),
+        entry(DISK_FREE, Kind::Long, replicas.fullest_disk().0.to_string(), DISK_DOC),
         entry(STALLED, Kind::Boolean, is_stalled.to_string(), STALLED_DOC),
         view(FAILING, Kind::List, Code::LogFailing, ",", FAILING_DOC),
         view(DAMAGED, Kind::List, Code::LogDamaged, ",", DAMAGED_DOC),
@@ -160,10 +169,10 @@ fn always_shown(parts: &Parts, status: &BrokerStatus) -> Vec<ConfigEntry> {
     ];
 
     let mut entries: Vec<ConfigEntry> = ahead.into_iter().chain(of_disk).collect();
-    if logs.dirs.are_several() {
+    if replicas.has_several_dirs() {
         entries.push(view(OFFLINE_DIRS, Kind::String, Code::LogDirOffline, "\n", OFFLINE_DIRS_DOC));
     }
-    if metadata_log.quorum().is_some() {
+    if membership.quorum().is_some() {
         entries.push(entry(QUORUM, Kind::List, list(&status.quorum_voters), QUORUM_DOC));
     }
     if remote.is_in_use() {

@@ -3,8 +3,10 @@
 
 use std::vec::IntoIter;
 
-use crate::broker::interface::{Produce, ProduceTopic};
-use crate::record::check::{self, CheckContext, Rules, TopicRules};
+use quipu_step::interface::{Produce, ProduceTopic};
+
+use crate::record::check;
+use crate::record::check::{CheckContext, Rules, TopicRules};
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
 use crate::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};

@@ -4,12 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::broker::interface::Request;
+use quipu_step::interface::Request;
+
 use crate::caller::Client;
 use crate::security::quota_throttle_time::Throttles;
 use crate::security::quotas::{QuotaType, Quotas};
 use crate::time::Instant;
-use crate::wire::{self, ApiKey, Records, Response};
+use crate::wire;
+use crate::wire::{ApiKey, Records, Response};
 
 /// The longest that a new connection waits for its quota. Then it is closed (KIP-612).
 pub const CONNECTION_WAIT: Duration = Duration::from_secs(1);

@@ -3,16 +3,17 @@
 
 use bytes::Bytes;
 use quipu_base::request::answer_versions;
+use quipu_step::interface::{Request, Telemetry};
 
-use crate::broker::interface::{Request, Telemetry};
 use crate::exchange::batch_check_queue::Unchecked;
 use crate::exchange::replies::OpenRequest;
 use crate::exchange::telemetry;
 use crate::record::check::Rules;
 use crate::record::compress::Demand;
 use crate::time::Timestamp;
+use crate::wire;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, ApiKey, Response, Unreadable, api_versions};
+use crate::wire::{ApiKey, Response, Unreadable, api_versions};
 
 /// If batches may together decompress to more bytes than this, they are not checked in one go. The
 /// estimate is far too high for most codecs; in practice such a check takes a few milliseconds.

@@ -1,8 +1,9 @@
 //! Decompresses and decodes the metrics of a PushTelemetry request, outside the machine.
 
-use crate::broker::interface::Telemetry;
-use crate::record::Codec;
-use crate::record::compress::{self, CompressionError, Demand};
+use quipu_step::interface::Telemetry;
+
+use crate::record::compress::{CompressionError, Demand};
+use crate::record::{Codec, compress};
 use crate::wire::messages::push_telemetry::PushTelemetryRequest;
 use crate::wire::{ErrorCode, otlp};
 

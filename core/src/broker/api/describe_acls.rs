@@ -1,9 +1,10 @@
 //! DescribeAcls: the ACLs that match a filter.
 
-use crate::broker::authorization::refusals::refusal;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
-use crate::cluster::api_error::ApiError;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_step::authorization::refusals::refusal;
+use quipu_step::request_context::RequestContext;
+
 use crate::security::acl::{Acl, check_filter};
 use crate::security::acl_index::Acls;
 use crate::wire::ErrorCode;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::authorization::refusals::refusal;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
-use crate::cluster::api_error::ApiError;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_step::authorization::refusals::refusal;
+use quipu_step::request_context::RequestContext;
+
 use crate::security::quotas::{ENTITY_TYPES, Entity, Name, Quotas};
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_client_quotas::{

@@ -1,13 +1,11 @@
 //! DescribeCluster: the cluster id and the brokers.
 
-use crate::broker::api::metadata;
-use crate::broker::api::metadata::CLUSTER_OPERATIONS;
-use crate::broker::lifecycle::state::Lifecycle;
-use crate::broker::metadata::endpoints;
-use crate::broker::metadata::endpoints::Reached;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::metadata_log::state::MetadataLog;
-use crate::broker::request_context::RequestContext;
+use quipu_membership::Membership;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::endpoints::Reached;
+use quipu_step::request_context::RequestContext;
+
+use crate::broker::api::metadata::{CLUSTER_OPERATIONS, granted};
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -20,15 +18,14 @@ const BROKERS: i8 = 1;
 pub(crate) fn handle(
     context: RequestContext,
     metadata: &Metadata,
-    metadata_log: &MetadataLog,
-    lifecycle: &Lifecycle,
+    membership: &Membership,
     request: DescribeClusterRequest,
 ) {
     let mut response = DescribeClusterResponse {
         endpoint_type: request.endpoint_type,
-        cluster_id: lifecycle.identity().cluster_id.clone(),
-        controller_id: endpoints::advertised_controller(metadata, metadata_log),
-        cluster_authorized_operations: metadata::granted(
+        cluster_id: membership.lifecycle().identity().cluster_id.clone(),
+        controller_id: membership.advertised_controller(metadata).0,
+        cluster_authorized_operations: granted(
             request.include_cluster_authorized_operations,
             CLUSTER_OPERATIONS,
         ),

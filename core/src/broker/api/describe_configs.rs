@@ -4,21 +4,24 @@
 //! Kafka has no request for the history of a group or of the cluster, so those are configs which
 //! must be asked for by name.
 
-use crate::broker::controller::config_owners;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::parts::Parts;
-use crate::broker::request_context::RequestContext;
-use crate::broker::step_context::StepContext;
+use quipu_controller::config_owners;
+use quipu_coordinators::group::{Groups, HISTORY};
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::image::Configs;
+use quipu_metadata::cluster::records::ConfigOwner;
+use quipu_step::request_context::RequestContext;
+use quipu_step::step_context::StepContext;
+
+use crate::broker::router::Router;
 use crate::broker::{loggers, status_configs};
-use crate::cluster::api_error::ApiError;
-use crate::cluster::image::Configs;
-use crate::cluster::records::ConfigOwner;
 use crate::config::broker_table::broker_def;
-use crate::config::client_metrics;
 use crate::config::describe::{describe_group, describe_some_of_broker, describe_some_of_topic};
 use crate::config::listener_security::split_store_config;
-use crate::config::{BrokerConfig, ConfigEntry, Kind, Settings, Source, describe_broker};
-use crate::group::{Groups, HISTORY};
+use crate::config::log_levels::LogLevels;
+use crate::config::{
+    BrokerConfig, ConfigEntry, Kind, Settings, Source, client_metrics, describe_broker,
+};
 use crate::wire::ErrorCode;
 use crate::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -40,14 +43,15 @@ struct Details {
 }
 
 /// Handles DescribeConfigs.
-pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeConfigsRequest) {
+pub(crate) fn handle(context: RequestContext, router: &Router, request: DescribeConfigsRequest) {
+    let Router { metadata, .. } = router;
     let details = Details {
         has_synonyms: request.include_synonyms,
         has_documentation: request.include_documentation,
     };
 
     // With its encoded copy, a response then takes about an eighth of the memory.
-    let share = parts.metadata.memory_bytes().map_or(u64::MAX, |bytes| bytes / 16);
+    let share = metadata.memory_bytes().map_or(u64::MAX, |bytes| bytes / 16);
     let mut room = share.min(RESPONSE_BYTES) as usize;
     let mut results = Vec::with_capacity(request.resources.len());
 
@@ -58,7 +62,7 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         }
 
         let keys = asked.configuration_keys.as_ref().map_or(0, Vec::len);
-        let mut result = describe_resource(parts, context.step, asked, details);
+        let mut result = describe_resource(router, context.step, asked, details);
         result.configs.shrink_to_fit();
         let bytes: usize = result.configs.iter().map(memory_bytes).sum();
 
@@ -66,7 +70,7 @@ pub(crate) fn handle(context: RequestContext, parts: &Parts, request: DescribeCo
         results.push(result);
     }
 
-    context.reply(&parts.metadata, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
+    context.reply(metadata, DescribeConfigsResponse { throttle_time_ms: 0, results }.into());
 }
 
 fn memory_bytes(config: &DescribeConfigsResourceResult) -> usize {
@@ -118,18 +122,19 @@ fn unknown_configs(
 }
 
 fn describe_resource(
-    parts: &Parts,
+    router: &Router,
     step: &StepContext,
     asked: DescribeConfigsResource,
     show: Details,
 ) -> DescribeConfigsResult {
-    let described = match asked.resource_type {
-        GROUP => describe_group_configs(&parts.metadata, &parts.coordinators.groups, &asked, show),
-        BROKER_LOGGER => describe_loggers(&parts.metadata, &asked.resource_name),
-        CLIENT_METRICS => describe_subscription(&parts.metadata, &asked.resource_name, show),
-        _ => described(parts, step, &asked, show),
+    let Router { metadata, coordinators, log_levels, .. } = router;
+    let found = match asked.resource_type {
+        GROUP => describe_group_configs(metadata, coordinators.groups(), &asked, show),
+        BROKER_LOGGER => describe_loggers(metadata, log_levels, &asked.resource_name),
+        CLIENT_METRICS => describe_subscription(metadata, &asked.resource_name, show),
+        _ => described(router, step, &asked, show),
     };
-    let (error_code, error_message, configs) = match described {
+    let (error_code, error_message, configs) = match found {
         Ok(configs) => (ErrorCode::NONE, None, configs),
         Err((code, why)) => (code, Some(why), Vec::new()),
     };
@@ -152,17 +157,17 @@ fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
 }
 
 fn described(
-    parts: &Parts,
+    router: &Router,
     step: &StepContext,
     asked: &DescribeConfigsResource,
     show: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
-    let Parts { metadata, controller, .. } = parts;
+    let Router { metadata, controller, .. } = router;
     let DescribeConfigsResource { resource_type, resource_name: name, configuration_keys } = asked;
     let is_wanted = &|name: &str| wants(asked, name);
 
     let (entries, unknown) =
-        match config_owners::owner(metadata, controller, metadata.image(), *resource_type, name)? {
+        match controller.config_owner(metadata, metadata.image(), *resource_type, name)? {
             ConfigOwner::Topic(id) => {
                 let topic = metadata.image().topic_by_id(id);
                 (
@@ -175,7 +180,7 @@ fn described(
             ConfigOwner::Broker(id) if id == metadata.me() => {
                 let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
                 let named = configuration_keys.as_deref().unwrap_or_default();
-                entries.extend(status_configs::entries(parts, step.history(), step.now, named));
+                entries.extend(status_configs::entries(router, step.history(), step.now, named));
 
                 let mut own =
                     unknown_configs(metadata, ConfigOwner::Broker(id), Source::DynamicBroker);
@@ -230,18 +235,18 @@ fn described_config(entry: ConfigEntry, show: Details) -> DescribeConfigsResourc
 
 fn describe_loggers(
     metadata: &Metadata,
+    log_levels: &LogLevels,
     broker: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
     loggers::check_broker(metadata, broker)?;
 
-    let described =
-        metadata.log_levels.effective().map(|(logger, level)| DescribeConfigsResourceResult {
-            name: logger.into(),
-            value: Some(level.into()),
-            config_source: Source::Logger.code(),
-            documentation: None,
-            ..Default::default()
-        });
+    let described = log_levels.effective().map(|(logger, level)| DescribeConfigsResourceResult {
+        name: logger.into(),
+        value: Some(level.into()),
+        config_source: Source::Logger.code(),
+        documentation: None,
+        ..Default::default()
+    });
     Ok(described.collect())
 }
 

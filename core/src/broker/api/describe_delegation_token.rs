@@ -1,9 +1,10 @@
 //! DescribeDelegationToken (KIP-48): the tokens that a client may see.
 
-use crate::broker::authorization::delegation_tokens::Tokens;
-use crate::broker::authorization::refusals::refusal;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
+use quipu_metadata::Metadata;
+use quipu_step::authorization::delegation_tokens::Tokens;
+use quipu_step::authorization::refusals::refusal;
+use quipu_step::request_context::RequestContext;
+
 use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
 
 /// Handles DescribeDelegationToken.

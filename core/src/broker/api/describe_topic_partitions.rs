@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::image::Topic;
+use quipu_metadata::cluster::topic_names;
+use quipu_replicas::Replicas;
+use quipu_step::request_context::RequestContext;
+
 use crate::broker::api::metadata;
 use crate::broker::api::metadata::TOPIC_OPERATIONS;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::logs::Logs;
-use crate::broker::request_context::RequestContext;
 use crate::caller::Client;
-use crate::cluster::image::Topic;
-use crate::cluster::topic_names;
 use crate::ids::BrokerId;
 use crate::security::acl::{Operation, ResourceType};
 use crate::wire::ErrorCode;
@@ -23,7 +24,7 @@ use crate::wire::messages::describe_topic_partitions::{
 pub(crate) fn handle(
     context: RequestContext,
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     request: DescribeTopicPartitionsRequest,
 ) {
     if let Some(response) = refused(&request) {
@@ -47,7 +48,7 @@ pub(crate) fn handle(
         }
 
         let skip = if name == first { from_partition } else { 0 };
-        let (topic, more) = page(metadata, logs, &name, skip, left);
+        let (topic, more) = page(metadata, replicas, &name, skip, left);
 
         // A topic without partitions to show still counts as one, so that a page always ends.
         left -= topic.partitions.len().clamp(1, left);
@@ -65,7 +66,7 @@ pub(crate) fn handle(
 /// partition that is left out.
 fn page(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     name: &str,
     skip: usize,
     limit: usize,
@@ -91,7 +92,9 @@ fn page(
         name: Some(topic.name.clone()),
         topic_id: topic.id,
         is_internal: topic_names::stores_state(&topic.name, &topic.configs),
-        partitions: (skip..until).map(|index| page_entry(metadata, logs, topic, index)).collect(),
+        partitions: (skip..until)
+            .map(|index| page_entry(metadata, replicas, topic, index))
+            .collect(),
         topic_authorized_operations: TOPIC_OPERATIONS,
         ..Default::default()
     };
@@ -104,11 +107,11 @@ fn page(
 /// `KRaftMetadataCache.partitionMetadataForDescribeTopicResponse`).
 fn page_entry(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     topic: &Topic,
     index: usize,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let advertised = metadata::partition_entry(metadata, logs, topic, index);
+    let advertised = metadata::partition_entry(metadata, replicas, topic, index);
     DescribeTopicPartitionsResponsePartition {
         error_code: ErrorCode::NONE,
         partition_index: advertised.partition_index,

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::metadata::state::Metadata;
-use crate::broker::repeated_names;
-use crate::broker::request_context::RequestContext;
+use quipu_metadata::Metadata;
+use quipu_step::repeated_names;
+use quipu_step::request_context::RequestContext;
+
 use crate::quoted::quoted;
 use crate::security::scram::Scram;
 use crate::security::state::SecurityState;

@@ -1,18 +1,18 @@
 //! FindCoordinator: the coordinator of a group or a transactional id is the leader of the partition
 //! that stores it.
 
-use crate::broker::controller::{decide, topic_creation};
-use crate::broker::coordinators::coordinator_lookup;
-use crate::broker::coordinators::state::Coordinators;
-use crate::broker::coordinators::state_topic::StateTopic;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::leader_check::IN_DOUBT;
-use crate::broker::parts::Parts;
-use crate::broker::peers::forwarding;
-use crate::broker::request_context::RequestContext;
+use quipu_controller::ActiveController;
+use quipu_coordinators::Coordinators;
+use quipu_membership::Membership;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::creation_limits::Additions;
+use quipu_replicas::{IN_DOUBT, Replicas};
+use quipu_step::request_context::RequestContext;
+
+use crate::broker::router::node_view;
 use crate::caller::Client;
-use crate::cluster::api_error::ApiError;
-use crate::cluster::creation_limits::Additions;
 use crate::wire::ErrorCode;
 use crate::wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
@@ -24,9 +24,15 @@ const GROUP_KEY: i8 = 0;
 const TRANSACTION_KEY: i8 = 1;
 
 /// Handles FindCoordinator. The first request creates the topic of the coordinators.
-pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: FindCoordinatorRequest) {
-    let Parts { metadata, metadata_log, controller, forwards, logs, .. } = parts;
-
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    replicas: &Replicas,
+    controller: &mut ActiveController,
+    coordinators: &Coordinators,
+    membership: &Membership,
+    request: FindCoordinatorRequest,
+) {
     let mut additions = Additions::default();
     let topic = match request.key_type {
         GROUP_KEY => Ok(StateTopic::GroupOffsets),
@@ -38,47 +44,37 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: FindCo
     };
 
     let topic = topic.and_then(|topic| {
-        topic_creation::need_state_topic(
-            metadata,
-            metadata_log,
-            controller,
-            forwards,
-            context.step,
-            topic,
-            &mut additions,
-        )
-        .map(|()| topic)
+        controller
+            .need_state_topic(
+                metadata,
+                node_view(membership, replicas),
+                context.step,
+                topic,
+                &mut additions,
+            )
+            .map(|()| topic)
     });
 
     // A client that is sent to a coordinator in doubt would come back here for ever.
     let is_in_doubt = |key: &String| {
-        let log =
-            coordinator_lookup::log_of(metadata, &parts.coordinators, *topic.as_ref().ok()?, key)?;
-        Some(logs.is_in_doubt(logs.partitions.get(&log)?))
+        let log = coordinators.shard_log_of(metadata, *topic.as_ref().ok()?, key)?;
+        Some(replicas.is_in_doubt(replicas.get(log)?))
     };
-    if logs.lost_contact.is_some()
+    if replicas.has_lost_contact()
         && request.coordinator_keys.iter().filter_map(is_in_doubt).any(|it| it)
     {
         return context.step.close(context.to, IN_DOUBT);
     }
 
-    let coordinators = request
+    let found = request
         .coordinator_keys
         .into_iter()
-        .map(|key| coordinator(metadata, &parts.coordinators, key, context.client, &topic))
+        .map(|key| coordinator(metadata, coordinators, key, context.client, &topic))
         .collect();
 
-    let response = FindCoordinatorResponse { coordinators, ..Default::default() };
-    forwarding::ask_for_topics(metadata, metadata_log, forwards, context.step);
+    let response = FindCoordinatorResponse { coordinators: found, ..Default::default() };
 
-    decide::decide_and_answer(
-        context,
-        metadata,
-        controller,
-        logs,
-        additions.into_records(),
-        response.into(),
-    );
+    controller.decide_and_answer(context, metadata, additions.into_records(), response.into());
 }
 
 fn coordinator(
@@ -92,7 +88,7 @@ fn coordinator(
         let reached = if metadata.is_alone() {
             metadata.reached_by(from).pop()
         } else {
-            let leader = coordinator_lookup::coordinator_of(metadata, coordinators, topic, &key);
+            let leader = coordinators.coordinator_of(metadata, topic, &key);
             metadata.reached_by(from).into_iter().find(|(id, ..)| Some(*id) == leader)
         };
 

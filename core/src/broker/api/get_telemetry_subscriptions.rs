@@ -1,10 +1,11 @@
 //! GetTelemetrySubscriptions (KIP-714): a client gets an instance id, and the metrics that it should
 //! send.
 
+use quipu_metadata::Metadata;
+use quipu_step::request_context::RequestContext;
+
 use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
 use crate::record::Codec;
 use crate::wire::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,

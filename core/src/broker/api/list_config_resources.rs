@@ -1,7 +1,8 @@
 //! ListConfigResources: the resources whose configs DescribeConfigs can show (KIP-1142).
 
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
+use quipu_metadata::Metadata;
+use quipu_step::request_context::RequestContext;
+
 use crate::wire::ErrorCode;
 use crate::wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,

@@ -1,10 +1,11 @@
 //! ListPartitionReassignments (KIP-455): the moves of replicas that are in progress.
 
-use crate::broker::api::alter_partition_reassignments::Named;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
-use crate::cluster::partition::PartitionState;
-use crate::cluster::reassign::under_way;
+use quipu_controller::Named;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::partition::PartitionState;
+use quipu_metadata::cluster::reassign::under_way;
+use quipu_step::request_context::RequestContext;
+
 use crate::ids::BrokerId;
 use crate::wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,

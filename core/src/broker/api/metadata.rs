@@ -1,18 +1,16 @@
 //! Metadata: where clients find brokers, topics and leaders.
 
-use crate::broker::controller::{decide, topic_creation};
-use crate::broker::metadata::endpoints;
-use crate::broker::metadata::endpoints::Reached;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::partitions::logs::Logs;
-use crate::broker::parts::Parts;
-use crate::broker::peers::forwarding;
-use crate::broker::request_context::RequestContext;
-use crate::broker::step_context::StepContext;
-use crate::caller::Client;
-use crate::cluster::creation_limits::Additions;
-use crate::cluster::image::Topic;
-use crate::cluster::topic_names;
+use quipu_controller::{ActiveController, topic_creation};
+use quipu_membership::Membership;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::endpoints::Reached;
+use quipu_metadata::cluster::image::Topic;
+use quipu_metadata::cluster::topic_names;
+use quipu_replicas::Replicas;
+use quipu_step::peer::message::TopicShape;
+use quipu_step::request_context::RequestContext;
+
+use crate::broker::router::node_view;
 use crate::ids::{BrokerId, LogId, TopicId};
 use crate::wire::ErrorCode;
 use crate::wire::messages::metadata::{
@@ -39,45 +37,54 @@ struct Options {
 }
 
 /// Handles a metadata request; may create topics.
-pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: MetadataRequest) {
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &mut Metadata,
+    replicas: &Replicas,
+    controller: &mut ActiveController,
+    membership: &Membership,
+    request: MetadataRequest,
+) {
     let options = Options {
-        creates_topics: request.allow_auto_topic_creation
-            && parts.metadata.config().auto_create_topics,
+        creates_topics: request.allow_auto_topic_creation && metadata.config().auto_create_topics,
         topic_operations: granted(request.include_topic_authorized_operations, TOPIC_OPERATIONS),
     };
-    let mut additions = topic_creation::additions(&parts.metadata, &parts.logs);
+    let mut additions = topic_creation::additions(metadata, node_view(membership, replicas));
     let mut topics: Vec<MetadataResponseTopic> = if asks_for_all(&request, context.version_flags) {
-        let topics = parts.metadata.image().topics();
-        topics
-            .map(|t| topic_entry(&parts.metadata, &parts.logs, t, options.topic_operations))
-            .collect()
+        let topics = metadata.image().topics();
+        topics.map(|t| topic_entry(metadata, replicas, t, options.topic_operations)).collect()
     } else if let Some(refused) = refuse_ids(&request, context.version_flags) {
         refused
     } else {
+        let node = node_view(membership, replicas);
+        let mut create = |name: &str| {
+            context.step.audit().ask_first(name, context.client);
+            let shape = TopicShape::of(metadata.config());
+            controller.auto_create(metadata, node, context.step, name, shape, &mut additions)
+        };
+
         let asked = request.topics.unwrap_or_default();
         asked
             .iter()
-            .map(|t| asked_topic(parts, context.step, t, context.client, options, &mut additions))
+            .map(|topic| asked_topic(metadata, replicas, topic, options, &mut create))
             .collect()
     };
     if context.version_flags.metadata_omits_offline_replicas {
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(omit_offline_replicas);
     }
 
-    let Parts { metadata, metadata_log, controller, lifecycle, forwards, logs, waiting, .. } =
-        parts;
-
     let broker = |(BrokerId(node_id), host, port, rack): Reached| {
         let port = i32::from(port);
         MetadataResponseBroker { node_id, host, port, rack }
     };
     let response = MetadataResponse {
-        brokers: endpoints::listed(metadata, waiting, context.step.now.mono, context.client)
+        brokers: membership
+            .listed_brokers(metadata, context.step.now.mono, context.client)
             .into_iter()
             .map(broker)
             .collect(),
-        cluster_id: Some(lifecycle.identity().cluster_id.clone()),
-        controller_id: endpoints::advertised_controller(metadata, metadata_log),
+        cluster_id: Some(membership.lifecycle().identity().cluster_id.clone()),
+        controller_id: membership.advertised_controller(metadata).0,
         topics,
         cluster_authorized_operations: granted(
             request.include_cluster_authorized_operations,
@@ -89,23 +96,15 @@ pub(crate) fn handle(context: RequestContext, parts: &mut Parts, request: Metada
         context.step.warn(format!("a topic is not created on first use: {why}"));
     }
 
-    forwarding::ask_for_topics(metadata, metadata_log, forwards, context.step);
     // The response waits for the topics that are decided here. Those that the controller is asked
     // for get LEADER_NOT_AVAILABLE, and the next request finds them.
-    decide::decide_and_answer(
-        context,
-        metadata,
-        controller,
-        logs,
-        additions.into_records(),
-        response.into(),
-    );
+    controller.decide_and_answer(context, metadata, additions.into_records(), response.into());
 }
 
 /// Describes the topics in a response that has waited for their creation.
 pub(crate) fn add_created_topics(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     response: &mut MetadataResponse,
 ) {
     for entry in &mut response.topics {
@@ -113,7 +112,7 @@ pub(crate) fn add_created_topics(
         let created = entry.name.as_deref().and_then(|name| metadata.image().topic(name));
 
         if let Some(topic) = created.filter(|_| is_awaited) {
-            *entry = topic_entry(metadata, logs, topic, entry.topic_authorized_operations);
+            *entry = topic_entry(metadata, replicas, topic, entry.topic_authorized_operations);
         }
     }
 }
@@ -121,12 +120,13 @@ pub(crate) fn add_created_topics(
 /// Returns the metadata of a partition, as clients get it.
 pub(crate) fn partition_entry(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     topic: &Topic,
     index: usize,
 ) -> MetadataResponsePartition {
     let state = &topic.partitions[index];
-    let (error_code, offline_replicas) = partition_health(metadata, logs, topic.id, index as i32);
+    let (error_code, offline_replicas) =
+        partition_health(metadata, replicas, topic.id, index as i32);
     MetadataResponsePartition {
         error_code,
         partition_index: index as i32,
@@ -170,7 +170,7 @@ const fn bits(operations: &[u8]) -> i32 {
 
 fn topic_entry(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     topic: &Topic,
     topic_authorized_operations: i32,
 ) -> MetadataResponseTopic {
@@ -179,7 +179,7 @@ fn topic_entry(
         topic_id: topic.id,
         is_internal: topic_names::stores_state(&topic.name, &topic.configs),
         partitions: (0..topic.partitions.len())
-            .map(|index| partition_entry(metadata, logs, topic, index))
+            .map(|index| partition_entry(metadata, replicas, topic, index))
             .collect(),
         topic_authorized_operations,
         ..Default::default()
@@ -190,7 +190,7 @@ fn topic_entry(
 /// offline replicas.
 fn partition_health(
     metadata: &Metadata,
-    logs: &Logs,
+    replicas: &Replicas,
     topic: TopicId,
     partition: i32,
 ) -> (ErrorCode, Vec<i32>) {
@@ -201,7 +201,7 @@ fn partition_health(
     let mut offline: Vec<i32> =
         state.iter().flat_map(|s| &s.replicas).filter(|id| gone(id)).map(|id| id.0).collect();
     let mine = state.is_some_and(|s| s.leader == Some(metadata.me()));
-    if mine && logs.usable(metadata, log).is_err() {
+    if mine && replicas.usable(metadata, log).is_err() {
         offline.push(metadata.me().0);
     } else if state.is_some_and(|s| s.leader.is_some()) {
         return (ErrorCode::NONE, offline);
@@ -211,31 +211,27 @@ fn partition_health(
 }
 
 fn asked_topic(
-    parts: &mut Parts,
-    step: &mut StepContext,
+    metadata: &Metadata,
+    replicas: &Replicas,
     asked: &MetadataRequestTopic,
-    from: &Client,
     options: Options,
-    additions: &mut Additions,
+    create: &mut dyn FnMut(&str) -> ErrorCode,
 ) -> MetadataResponseTopic {
-    let image = parts.metadata.image();
+    let image = metadata.image();
     let Some(name) = asked.name.as_deref().filter(|_| asked.topic_id.is_zero()) else {
         return match image.topic_by_id(asked.topic_id) {
-            Some(topic) => {
-                topic_entry(&parts.metadata, &parts.logs, topic, options.topic_operations)
-            }
+            Some(topic) => topic_entry(metadata, replicas, topic, options.topic_operations),
             None => no_topic(None, asked.topic_id, ErrorCode::UNKNOWN_TOPIC_ID),
         };
     };
     if let Some(topic) = image.topic(name) {
-        return topic_entry(&parts.metadata, &parts.logs, topic, options.topic_operations);
+        return topic_entry(metadata, replicas, topic, options.topic_operations);
     }
 
     let code = if topic_names::refuse(name).is_some() {
         ErrorCode::INVALID_TOPIC_EXCEPTION
     } else if options.creates_topics {
-        step.audit().ask_first(name, from);
-        topic_creation::auto_create(parts, step, name, parts.metadata.topic_shape(), additions)
+        create(name)
     } else {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     };

@@ -1,11 +1,12 @@
 //! PushTelemetry (KIP-714): a client's metrics are kept for the metrics page.
 
+use quipu_metadata::Metadata;
+use quipu_step::interface::Telemetry;
+use quipu_step::request_context::RequestContext;
+
 use crate::broker::client_metrics::pushes::ClientPush;
 use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
-use crate::broker::interface::Telemetry;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
 use crate::wire::ErrorCode;
 use crate::wire::messages::push_telemetry::PushTelemetryResponse;
 

@@ -1,8 +1,9 @@
 //! SaslHandshake and SaslAuthenticate on a listener without SASL.
 
-use crate::broker::authorization::refusals::refusal;
-use crate::broker::metadata::state::Metadata;
-use crate::broker::request_context::RequestContext;
+use quipu_metadata::Metadata;
+use quipu_step::authorization::refusals::refusal;
+use quipu_step::request_context::RequestContext;
+
 use crate::wire::{ErrorCode, Request as Api};
 
 /// Refuses SaslHandshake and SaslAuthenticate. On a listener with SASL, the connection answers them

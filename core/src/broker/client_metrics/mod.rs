@@ -7,6 +7,6 @@
 //!
 //! What a client is asked for follows from the metadata alone, so it may push to any broker.
 
-pub(super) mod pushes;
-pub(super) mod state;
-pub(super) mod subscriptions;
+pub(crate) mod pushes;
+pub(crate) mod state;
+pub(crate) mod subscriptions;

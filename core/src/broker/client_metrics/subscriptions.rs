@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quipu_metadata::cluster::image::MetadataImage;
+
 use crate::caller::Client;
-use crate::cluster::image::MetadataImage;
 use crate::config::client_metrics::{
     ALL_METRICS, DEFAULT_INTERVAL_MS, MAX_SUBSCRIPTIONS, Subscription, SubscriptionConfigs,
 };

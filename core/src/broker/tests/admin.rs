@@ -63,7 +63,7 @@ fn validate_only_creates_no_topic() {
     let mut rig = Rig::new(&[]);
     let told = create(&mut rig, 7, plain("t", &[]), true);
     assert_eq!((told.error_code, told.num_partitions), (ErrorCode::NONE, 1));
-    assert!(rig.broker.parts.metadata.log_of("t", 0).is_err());
+    assert!(rig.broker.router.metadata.log_of("t", 0).is_err());
     let refused = create(&mut rig, 7, plain("t", &[("no.such.config", "1")]), true);
     assert_eq!(refused.error_code, ErrorCode::INVALID_CONFIG);
 }
@@ -166,7 +166,7 @@ fn topic_is_deleted_by_id() {
         assert_eq!((told.error_code, told.name.clone()), expected);
         assert_eq!(told.topic_id, topic_id);
     }
-    assert!(rig.broker.parts.metadata.log_of("t", 0).is_err());
+    assert!(rig.broker.router.metadata.log_of("t", 0).is_err());
 }
 
 #[test]

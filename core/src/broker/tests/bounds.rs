@@ -17,11 +17,11 @@ impl Rig {
     /// Changes the broker's internal bounds while it runs.
     pub(super) fn change_bounds(
         &mut self,
-        change: impl FnOnce(&mut crate::broker::bounds::Bounds),
+        change: impl FnOnce(&mut quipu_metadata::bounds::Bounds),
     ) {
-        let mut bounds = *self.broker.parts.metadata.bounds();
+        let mut bounds = *self.broker.router.metadata.bounds();
         change(&mut bounds);
-        self.broker.parts.metadata.set_bounds(bounds);
+        self.broker.router.metadata.set_bounds(bounds);
     }
 }
 
@@ -57,7 +57,7 @@ fn partition_limit_is_checked_before_a_topic_is_created() {
         assert_eq!(codes(create(&mut rig, &asked, validate_only)), [fine, refused, fine, refused]);
     }
     let names: BTreeSet<&str> =
-        rig.broker.parts.metadata.image().topics().map(|t| t.name.as_str()).collect();
+        rig.broker.router.metadata.image().topics().map(|t| t.name.as_str()).collect();
     assert_eq!(names, BTreeSet::from(["a", "c"]));
 }
 
@@ -102,7 +102,7 @@ fn repeated_topic_is_refused_and_unchanged() {
     let request = DeleteTopicsRequest { topics: vec![gone; MANY], ..Default::default() };
     let Response::DeleteTopics(r) = rig.ask(request) else { panic!() };
     assert!(r.responses.iter().all(|t| t.error_code == ErrorCode::INVALID_REQUEST));
-    assert_eq!(rig.broker.parts.metadata.image().topic("b").map(|t| t.partitions.len()), Some(1));
+    assert_eq!(rig.broker.router.metadata.image().topic("b").map(|t| t.partitions.len()), Some(1));
 }
 
 #[test]
@@ -132,14 +132,14 @@ fn repeated_resource_or_config_is_refused() {
     let told: Vec<_> =
         r.responses.iter().map(|r| (r.resource_name.as_str(), r.error_code)).collect();
     assert_eq!(told, [("a", ErrorCode::INVALID_REQUEST), ("b", ErrorCode::INVALID_REQUEST)]);
-    assert!(rig.broker.parts.metadata.image().topics().all(|t| t.configs.is_empty()));
+    assert!(rig.broker.router.metadata.image().topics().all(|t| t.configs.is_empty()));
 }
 
 #[test]
 fn partitions_beyond_the_memory_are_refused() {
     let mut rig = Rig::new(&[]);
     rig.create("old", 200, &[]);
-    rig.broker.parts.metadata.set_memory_bytes(Some(4 << 20));
+    rig.broker.router.metadata.set_memory_bytes(Some(4 << 20));
 
     let mut create = |name: &str, num_partitions| {
         let topic = CreatableTopic {

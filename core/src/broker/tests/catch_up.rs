@@ -1,12 +1,13 @@
 //! A follower that is behind: how many answers it needs, and how much it fetches ahead of its disk.
 
+use quipu_log::replica::messages::FetchResult;
+use quipu_step::interface::Backpressure;
+use quipu_step::peer::message::PeerMessage;
+
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::broker::interface::Backpressure;
 use crate::ids::Offset;
-use crate::peer::message::PeerMessage;
-use crate::replica::messages::FetchResult;
 
 #[test]
 fn one_answer_has_records_of_many_partitions_from_disk() {

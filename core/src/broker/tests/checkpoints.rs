@@ -1,7 +1,8 @@
 //! Checkpoints of many logs run in steps, with appends in between.
 
+use quipu_step::interface::Input;
+
 use super::{Rig, batch};
-use crate::broker::interface::Input;
 use crate::ids::LaneId;
 use crate::storage::ops::{StoreOp, Stored};
 

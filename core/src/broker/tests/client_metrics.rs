@@ -1,19 +1,20 @@
 //! Subscriptions to client metrics, and what a broker keeps of the pushes.
 
+use quipu_step::interface::{Request, Telemetry};
+
 use super::Rig;
 use super::config_requests::*;
 use super::start::restart;
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::broker::interface::{Request, Telemetry};
 use crate::caller::Client;
 use crate::wire::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
-use crate::wire::otlp::{self, Metrics, Series};
+use crate::wire::otlp::{Metrics, Series};
 use crate::wire::resource_type::CLIENT_METRICS;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{ErrorCode, Response};
+use crate::wire::{ErrorCode, Response, otlp};
 
 const NONE: ErrorCode = ErrorCode::NONE;
 const INSTANCE: [u8; 16] = [1; 16];

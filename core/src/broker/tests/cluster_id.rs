@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::registered_broker::PeerAddress;
+use quipu_step::step_context::StepContext;
+
 use super::{Rig, identity, recovered};
-use crate::broker::step_context::StepContext;
-use crate::cluster::records::MetadataRecord;
-use crate::cluster::registered_broker::PeerAddress;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;
@@ -25,7 +26,7 @@ fn as_broker(id: &str, records: &[MetadataRecord]) -> Rig {
         batch.stamp(Offset(offset as i64), Default::default());
     }
     let logs = if batches.is_empty() { vec![] } else { vec![recovered(LogId::METADATA, &batches)] };
-    let election = crate::quorum::ElectionState::default().encode().into();
+    let election = quipu_metadata::quorum::ElectionState::default().encode().into();
     let settings = [THREE[0], ("node.id", id), ("quipu.peer.listen", "d:9192")];
     let mut rig = Rig::over_kept(&settings, logs, (Ok(Some(election)), 42));
     rig.disk.insert(LogId::METADATA, batches);

@@ -1,7 +1,8 @@
 //! Log compaction as the broker orders it: which log, up to where, and one step at a time.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+
 use super::*;
-use crate::cluster::features::FeatureLevel;
 use crate::storage::compaction::progress::{CleanerError, Compaction, Progress, Summary};
 use crate::storage::ops::{CleanedSegment, SegmentSpan};
 use crate::wire::ErrorCode;
@@ -88,7 +89,7 @@ fn new_segment_is_in_its_place_before_the_next_step() {
         result: Ok(Progress::Cleaned { bytes: 100, segment: segment.clone() }),
     });
     assert!(rig.cleans.is_empty(), "the disk is busy");
-    let before = rig.broker.parts.logs.partitions[&log].log.segments().bytes();
+    let before = rig.broker.log(log).unwrap().segments().bytes();
     let done = rig.queued.pop().expect("an operation").0;
     let replaced = vec![(log, segment)];
     let free_bytes = 1 << 40;
@@ -105,10 +106,7 @@ fn new_segment_is_in_its_place_before_the_next_step() {
         total_bytes,
     };
     rig.step(Input::Stored { lane: LaneId(0), result: Ok(stored) });
-    assert_eq!(
-        rig.broker.parts.logs.partitions[&log].log.segments().bytes(),
-        before - before / 5 + 10
-    );
+    assert_eq!(rig.broker.log(log).unwrap().segments().bytes(), before - before / 5 + 10);
 
     assert!(rig.cleans.is_empty(), "the old segment still takes its space");
     assert!(matches!(rig.queued.last(), Some((_, StoreOp::Checkpoint { .. }))));
@@ -184,13 +182,13 @@ fn nothing_is_compacted_until_every_broker_reads_gaps() {
     for (level, begins) in [(FeatureLevel::FIRST, false), (FeatureLevel::GAPS, true)] {
         let mut one = trio::Trio::of(1);
         one.add(0);
-        one.rigs[0].broker.parts.metadata.set_supported_level(level);
+        one.rigs[0].broker.router.metadata.set_supported_level(level);
         one.run(8_000);
         one.rigs[0].create("a", 1, COMPACT);
         one.run(1_000);
         fill(&mut one.rigs[0], "a", 5);
         one.run(60_000);
-        assert_eq!(one.rigs[0].broker.parts.metadata.image().level(), level);
+        assert_eq!(one.rigs[0].broker.router.metadata.image().level(), level);
         assert_eq!(begun(&mut one.rigs[0]).is_some(), begins);
     }
 }

@@ -1,10 +1,10 @@
 //! A broker that no controller answers sends its clients away, unless it still has its followers.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::interface::{Produce, ProduceTopic, Request};
+
 use super::batch;
 use super::trio::Trio;
-use crate::broker::interface::{Produce, ProduceTopic, Request};
-use crate::broker::own_status;
-use crate::cluster::features::FeatureLevel;
 use crate::health::problem::Problem;
 use crate::ids::ProducerId;
 use crate::record::BatchBuilder;
@@ -159,7 +159,13 @@ fn broken_link_between_running_brokers_is_reported_while_it_lasts() {
     let follower = trio.others()[1];
     let brokers = [leader, follower].map(|at| at as i32 + 1);
     let reports = |trio: &Trio| {
-        let status = own_status::status(&trio.rigs[follower].broker.parts, trio.rigs[follower].now);
+        let status = trio.rigs[follower]
+            .broker
+            .observations(trio.rigs[follower].now)
+            .reports
+            .into_values()
+            .next()
+            .unwrap();
         status.problems.contains(&Problem::LinkDown { brokers })
     };
 

@@ -1,8 +1,9 @@
 //! Clients that ask for the leader just after it has died.
 
+use quipu_step::interface::{Caller, Client, Input, Request};
+
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::broker::interface::{Caller, Client, Input, Request};
 use crate::ids::BrokerId;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::metadata::MetadataRequest;

@@ -1,10 +1,11 @@
 //! DeleteRecords on three brokers: the answer comes once no deleted record can come back with
 //! another leader.
 
+use quipu_step::interface::Caller;
+
 use super::replicas::create;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::interface::Caller;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
@@ -151,8 +152,8 @@ fn deletion_at_a_deposed_leader_is_refused() {
 
 #[test]
 fn deletion_fails_when_the_disk_fails() {
-    use crate::broker::interface::Input;
     use crate::ids::LaneId;
+    use quipu_step::interface::Input;
     let (mut trio, _, leads, [slow, _]) = trio();
     trio.rigs[slow].prompt = false;
     let to = delete(&mut trio, leads, &[(0, 3)], 60_000);

@@ -1,16 +1,16 @@
 //! DescribeQuorum: whichever broker is asked, the leader of the metadata quorum reports the
 //! progress of its voters.
 
+use quipu_log::replica::divergence::OffsetAndEpoch;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::quorum::Voter;
+use quipu_metadata::quorum::messages::{Body, Fetch, Message, QuorumRequest};
+use quipu_step::interface::Input;
+use quipu_step::peer::message::PeerMessage;
+
 use super::Rig;
 use super::trio::Trio;
-use crate::broker::controller::decide::decide;
-use crate::broker::interface::Input;
-use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use crate::peer::message::PeerMessage;
-use crate::quorum::Voter;
-use crate::quorum::messages::{Body, Fetch, Message, QuorumRequest};
-use crate::replica::divergence::OffsetAndEpoch;
 use crate::wire::messages::describe_cluster::DescribeClusterRequest;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use crate::wire::messages::describe_quorum::{
@@ -221,18 +221,11 @@ fn removed_voter_is_not_reported_after_the_leader_is_lost() {
     let left = others[1];
     trio.crash(removed);
     trio.run(3_000);
-    trio.act(leader, |parts, step| {
-        let mut voters = parts.metadata.image().voters().clone();
-        voters.remove(&BrokerId(removed as i32 + 1)).expect("it is a voter");
-        let cluster_id =
-            parts.metadata.image().cluster_id().expect("the quorum is formed").to_owned();
-        decide(
-            &mut parts.metadata,
-            &mut parts.logs,
-            step,
-            vec![MetadataRecord::QuorumFormed { cluster_id, voters }],
-        );
-    });
+    let image = trio.rigs[leader].broker.image();
+    let mut voters = image.voters().clone();
+    voters.remove(&BrokerId(removed as i32 + 1)).expect("it is a voter");
+    let cluster_id = image.cluster_id().expect("the quorum is formed").to_owned();
+    trio.decide_records(vec![MetadataRecord::QuorumFormed { cluster_id, voters }]);
     trio.run(1_000);
     trio.crash(leader);
     trio.run(20_000);

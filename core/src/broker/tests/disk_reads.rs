@@ -1,11 +1,12 @@
 //! The reads from the disk of a test's broker.
 
+use quipu_step::interface::Input;
+use quipu_step::share::dead_letters::DeadLetterOrder;
+
 use super::Rig;
-use crate::broker::interface::Input;
 use crate::disk::{DiskError, DiskErrorKind};
 use crate::ids::{LoadId, LogRange};
 use crate::record::Batch;
-use crate::share::dead_letters::DeadLetterOrder;
 use crate::storage::error::ReadError;
 use crate::storage::reader::Chunks;
 

@@ -1,19 +1,17 @@
 //! Disks that hang, fill up or fail reads: the broker notices, others take over, and it comes back
 //! by itself.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::partition::PartitionChange;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_step::interface::{Input, Note};
+
 use super::groups::{commit, committed, offset};
 use super::replicas::{create, ends, leader_of};
 use super::start::restart;
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::coordinators::shard_loading::reload_shard;
-use crate::broker::interface::{Input, Note};
-use crate::broker::lifecycle::heartbeats::begin_new_run;
-use crate::broker::partitions::disk_errors::take_offline;
-use crate::broker::partitions::roles::take_role;
-use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
-use crate::storage::ops::LogFailure;
 use crate::wire::messages::list_transactions::ListTransactionsRequest;
 use crate::wire::messages::metadata::MetadataRequest;
 use crate::wire::{ErrorCode, Response};
@@ -99,7 +97,7 @@ fn failed_load_of_each_coordinator_is_retried() {
         rig.pass_ms(20_000);
         let (_, tries) = rig.unreadable.take().unwrap();
         assert!((10..20).contains(&tries), "{topic} was tried {tries} times");
-        assert_eq!(rig.broker.parts.logs.failing.lasting(), [rig.log(topic, 0)].into());
+        assert_eq!(rig.broker.router.replicas.failing_logs(), [rig.log(topic, 0)].into());
 
         rig.pass_ms(2_000);
         assert_eq!(rig.broker.summary().failing_logs, 0, "{topic} is loaded");
@@ -288,7 +286,9 @@ fn broker_that_cannot_register_again_sends_clients_away() {
     trio.cut_off.insert(stranded);
     trio.run(8_000);
 
-    trio.act(stranded, begin_new_run);
+    trio.act(stranded, |router, step| {
+        router.membership.begin_new_run(&mut router.metadata, &mut router.replicas, step)
+    });
     for _ in 0..2 {
         trio.rigs[stranded].send(MetadataRequest::default());
         trio.run(2_000);
@@ -385,7 +385,9 @@ fn coordinator_that_cannot_load_hands_over() {
     assert_eq!(committed(trio.rigs[0].answer(asked)), ErrorCode::NONE);
 
     trio.rigs[0].unreadable = Some((shard, 0));
-    trio.act(0, |parts, step| reload_shard(parts, step, shard));
+    trio.act(0, |router, step| {
+        router.coordinators.reload_shard(&router.metadata, &mut router.replicas, step, shard)
+    });
     trio.run(10_000);
     assert_eq!(offset(&mut trio.rigs[1]), (ErrorCode::NONE, Some(7)));
     assert_eq!(trio.rigs[0].broker.summary().failing_logs, 0);
@@ -398,14 +400,14 @@ fn leader_of_an_offline_log_resigns_in_the_next_epoch() {
     let at = trio.others()[0];
     let log = led_by(&mut trio, at);
 
-    trio.act(at, |parts, step| {
-        take_offline(parts, step, &LogFailure { log, full: false, message: "damaged".into() });
-
-        let mut state = parts.metadata.image().partition(log).unwrap().clone();
-        state.leader = None;
-        state.leader_epoch.0 += 1;
-        take_role(parts, step, log, &state);
-    });
+    trio.rigs[at].fail(log);
+    let change = PartitionChange { leader: Some(None), ..PartitionChange::default() };
+    trio.decide_records(vec![MetadataRecord::PartitionChanged {
+        topic: log.topic,
+        partition: log.partition,
+        change,
+    }]);
+    trio.run(100);
 
     assert!(!trio.rigs[at].broker.leads(log));
 }
@@ -426,9 +428,7 @@ fn leader_after_offline_log(missed: usize) -> Option<usize> {
         trio.run(300);
     }
 
-    trio.act(0, |parts, step| {
-        take_offline(parts, step, &LogFailure { log, full: false, message: "damaged".into() });
-    });
+    trio.rigs[0].fail(log);
     trio.restart(1);
     trio.run(10_000);
 

@@ -1,9 +1,10 @@
 //! Clients that ask the wrong broker are told the leader (KIP-951), and consumers read from the
 //! replica in their rack (KIP-392).
 
+use quipu_step::interface::Input;
+
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::interface::Input;
 use crate::ids::{LeaderEpoch, LogId, Offset};
 use crate::storage::ops::Found;
 use crate::time::Timestamp;
@@ -178,7 +179,7 @@ fn consumer_is_sent_to_an_in_sync_replica_in_its_rack() {
     assert_eq!(preferred(&mut trio, 10, near), (-1, true), "it would not understand");
     // The near replica has been the leader once, and has deleted records that the leader still has.
     let log = trio.rigs[near].log("t", 0);
-    trio.act(near, |parts, step| parts.logs.trim(step, log, Offset(1)));
+    trio.act(near, |router, step| router.replicas.trim(step, log, Offset(1)));
     trio.run(1_000);
     assert_eq!(
         preferred(&mut trio, 12, near),

@@ -1,7 +1,8 @@
 //! A disk that is full, nearly full, or dead.
 
+use quipu_step::interface::{Input, Note};
+
 use super::{Rig, batch, idempotent};
-use crate::broker::interface::{Input, Note};
 use crate::ids::{LaneId, WriteSequence};
 use crate::storage::ops::Stored;
 use crate::wire::messages::delete_records as dr;

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use quipu_step::interface::{Caller, Client, Input, Request};
+
 use super::{Rig, batch};
-use crate::broker::interface::{Caller, Client, Input, Request};
 use crate::ids::ConnId;
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, ForgottenTopic};
 use crate::wire::version_flags::VersionFlags;

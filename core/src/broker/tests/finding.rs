@@ -1,16 +1,18 @@
 //! Metadata, DescribeCluster and FindCoordinator: how clients find brokers, topics, ids and
 //! coordinators.
 
+use quipu_step::interface::{Client, Request};
+
 use super::start::restart;
 use super::{Rig, batch};
-use crate::broker::interface::{Client, Request};
 use crate::ids::TopicId;
+use crate::wire;
 use crate::wire::messages::describe_cluster::DescribeClusterRequest;
 use crate::wire::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
 use crate::wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest};
 use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, ErrorCode, Response};
+use crate::wire::{ErrorCode, Response};
 
 fn named(names: &[&str]) -> MetadataRequest {
     let topic =
@@ -188,7 +190,7 @@ fn offsets_topic_gets_its_own_configs() {
         }
         let found = metadata(&mut rig, named(&["__consumer_offsets"]));
         assert_eq!((found.topics[0].partitions.len(), found.topics[0].is_internal), (7, true));
-        let config = rig.broker.parts.metadata.topic_config(found.topics[0].topic_id);
+        let config = rig.broker.router.metadata.topic_config(found.topics[0].topic_id);
         assert!(config.compacts && !config.deletes, "offsets must not age away");
     }
 }

@@ -1,9 +1,10 @@
 //! Requests that a broker forwards to the active controller are answered, and handled only once.
 
+use quipu_step::peer::message::PeerMessage;
+
 use super::snapshots::delete;
 use super::trio::Trio;
 use crate::ids::BrokerId;
-use crate::peer::message::PeerMessage;
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 #[test]

@@ -3,15 +3,13 @@
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::replication::apply_truncation::restart_follower;
-use crate::broker::step_context::StepContext;
 use crate::ids::{LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 fn is_active(trio: &Trio, at: usize) -> bool {
-    trio.rigs[at].broker.parts.metadata_log.quorum().is_some_and(|quorum| quorum.is_leader())
+    trio.rigs[at].broker.router.membership.quorum().is_some_and(|quorum| quorum.is_leader())
 }
 
 #[test]
@@ -85,6 +83,26 @@ fn follower_fetches_again_after_a_full_disk() {
     assert_eq!(ends(&trio, log), [(Offset(2), Offset(2)); 3]);
 }
 
+/// Lets a follower miss seven records that its leader deletes, until it has asked its disk to restart the log.
+fn fall_behind_the_log_start(trio: &mut Trio, follower: usize, leader: usize, log: LogId) {
+    trio.cut_off.insert(follower);
+    trio.run(15_000);
+    trio.rigs[leader].produce("t", -1, batch(&["a"; 7]));
+    trio.run(100);
+    trio.act(leader, |router, step| router.replicas.trim(step, log, Offset(7)));
+
+    trio.cut_off.clear();
+    trio.rigs[follower].prompt = false;
+    for _ in 0..2_000 {
+        trio.rigs[follower].complete(&[]);
+        trio.run(10);
+        if trio.rigs[follower].queued.iter().any(|(_, op)| matches!(op, StoreOp::Restart { .. })) {
+            return;
+        }
+    }
+    panic!("the follower does not restart its log");
+}
+
 #[test]
 fn truncation_without_room_is_retried_after_a_pause() {
     for begins_anew in [false, true] {
@@ -93,22 +111,17 @@ fn truncation_without_room_is_retried_after_a_pause() {
         let log = trio.rigs[0].log("t", 0);
         let leader = leader_of(&trio, 0, log).expect("somebody leads it");
         let follower = (leader + 1) % 3;
-        trio.rigs[follower].prompt = false;
-        if !begins_anew {
+        if begins_anew {
+            fall_behind_the_log_start(&mut trio, follower, leader, log);
+        } else {
+            trio.rigs[follower].prompt = false;
             trio.rigs[leader].produce("t", 1, batch(&["a", "b"]));
             trio.run(100);
         }
         let rig = &mut trio.rigs[follower];
         let is_cut =
             |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Truncate { .. }));
-        if begins_anew {
-            let now = rig.now;
-            let mut out = Vec::new();
-            let parts = &mut rig.broker.parts;
-            let step = &mut StepContext::new(now, &mut rig.broker.outbox, &mut out);
-            restart_follower(&mut parts.logs, step, log, Offset(7), "its leader begins there");
-            out.into_iter().for_each(|effect| rig.effect(effect));
-        } else {
+        if !begins_anew {
             rig.complete(&[log]);
             assert!(is_cut(rig), "the records that found no room go");
         }

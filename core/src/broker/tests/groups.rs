@@ -1,12 +1,12 @@
 //! Group coordinators and their log: answers wait for it, and fail if it fails or cannot be read.
 
 use bytes::Bytes;
+use quipu_step::interface::Note;
 
 use super::Rig;
 use super::replicas::leader_of;
 use super::start::restart;
 use super::trio::Trio;
-use crate::broker::interface::Note;
 use crate::ids::{LeaderEpoch, LogId};
 use crate::record::Codec;
 use crate::record::build::BatchBuilder;

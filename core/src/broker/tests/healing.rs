@@ -1,11 +1,12 @@
 //! The balancer heals whatever an operator has chosen, and says what holds it up.
 
+use quipu_metadata::cluster::balancer::command::COMMAND;
+use quipu_metadata::cluster::balancer::status::{BalancerStatus, STATUS};
+use quipu_metadata::cluster::features::FeatureLevel;
+
 use super::batch;
 use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
-use crate::cluster::balancer::command::COMMAND;
-use crate::cluster::balancer::status::{BalancerStatus, STATUS};
-use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId};
 use crate::wire::Response;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -42,7 +43,12 @@ fn obstacles(trio: &mut Trio) -> String {
     let Response::DescribeConfigs(response) = response else { panic!("another answer") };
 
     let values = response.results[0].configs.iter().filter_map(|it| it.value.as_deref());
-    format!("{:?}", BalancerStatus::decode(values).expect("a status").obstacles)
+    format!(
+        "{:?}",
+        BalancerStatus::decode(values)
+            .unwrap_or_else(|| panic!("no status: {response:?}"))
+            .obstacles
+    )
 }
 
 /// Returns why a command to the balancer is refused.

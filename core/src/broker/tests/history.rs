@@ -1,10 +1,11 @@
 //! What operators see of a failover: the history with its reasons, and the log end of each replica.
 
+use quipu_coordinators::group::HISTORY;
+use quipu_step::history::ClusterEvent;
+
 use super::Rig;
 use super::samples::batch;
 use super::trio::Trio;
-use crate::broker::history::ClusterEvent;
-use crate::group::HISTORY;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use crate::wire::messages::elect_leaders::ElectLeadersRequest;
 use crate::wire::messages::list_offsets::{

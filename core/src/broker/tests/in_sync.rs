@@ -4,7 +4,6 @@
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::broker::metadata_log::driver::drive_quorum;
 use crate::ids::{BrokerId, Offset};
 use crate::wire::error::ErrorCode;
 
@@ -15,8 +14,8 @@ fn make_active(trio: &mut Trio, at: usize) {
         if leader == at {
             return;
         }
-        trio.act(leader, |parts, step| {
-            drive_quorum(parts, step, |quorum, now, _, out| quorum.resign(now, out))
+        trio.act(leader, |router, step| {
+            router.membership.resign(&mut router.metadata, &mut router.replicas, step)
         });
         trio.run(2_000);
     }

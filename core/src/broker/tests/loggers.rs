@@ -10,7 +10,7 @@ use crate::wire::resource_type::{BROKER_LOGGER, TOPIC};
 fn logger_has_its_own_level_or_its_parents() {
     let mut rig = Rig::new(&[]);
     for name in ["net", "net.peer"] {
-        rig.broker.parts.metadata.log_levels.add(name);
+        rig.broker.router.log_levels.add(name);
     }
 
     for (change, levels) in [

@@ -1,9 +1,10 @@
 //! What the machine reports for metrics: pages that miss nothing, and counts of changes.
 
+use quipu_coordinators::group::GroupCursor;
+
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::group::GroupCursor;
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,

@@ -68,23 +68,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use found::recovered;
+use quipu_step::interface::{Caller, Client, Effect, Input, Note, Request};
+use quipu_step::peer::message::PeerMessage;
 use samples::{batch, idempotent, io_error};
 
 use crate::broker::Broker;
-use crate::broker::interface::{Caller, Client, Effect, Input, Note, Request};
 use crate::config::{BrokerConfig, Settings};
 use crate::ids::{
     BrokerId, ConnId, LaneId, LeaderEpoch, LoadId, LogId, LogRange, LookupId, Offset, WriteSequence,
 };
-use crate::peer::message::PeerMessage;
 use crate::record::Batch;
 use crate::storage::compaction::progress::CleanerOrder;
-use crate::storage::ops::BothSlotsDamaged;
-use crate::storage::ops::{Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored};
+use crate::storage::ops::{
+    BothSlotsDamaged, Identity, LogFailure, Lookup, Recovered, RecoveredLog, StoreOp, Stored,
+};
 use crate::time::{Instant, Now, Timestamp};
+use crate::wire;
+use crate::wire::Response;
 use crate::wire::by_id::newest_version;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, Response};
 
 /// A broker with a disk that completes operations when the test says so.
 struct Rig {
@@ -93,6 +95,8 @@ struct Rig {
     effects: Vec<Effect>,
     /// Operations that are sent and not completed yet.
     queued: Vec<(WriteSequence, StoreOp)>,
+    /// The last operation that was completed.
+    done: WriteSequence,
     disk: BTreeMap<LogId, Vec<Batch>>,
     /// The end of the metadata when each log was created, where the disk stores that.
     known: BTreeMap<LogId, (Offset, LeaderEpoch)>,
@@ -201,6 +205,7 @@ impl Rig {
             now: Now { mono: Instant(1_000_000), wall: Timestamp(1_700_000_000_000) },
             effects: Vec::new(),
             queued: Vec::new(),
+            done: WriteSequence(0),
             disk: BTreeMap::new(),
             known: BTreeMap::new(),
             election: None,
@@ -279,6 +284,7 @@ impl Rig {
         let round = std::mem::take(&mut self.queued);
         let Some((done, _)) = round.last() else { return };
         let done = *done;
+        self.done = done;
         let mut failed: Vec<LogFailure> = Vec::new();
         for (_, op) in round {
             match op {
@@ -338,7 +344,7 @@ impl Rig {
 
     /// Completes all operations, but reports a damaged log.
     fn fail(&mut self, log: LogId) {
-        let done = self.queued.last().unwrap().0;
+        let done = self.queued.last().map_or(self.done, |(mark, _)| *mark);
         self.queued.clear();
         let failed =
             vec![LogFailure { log, full: false, message: "00.log is shorter than it was".into() }];

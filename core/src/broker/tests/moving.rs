@@ -1,9 +1,10 @@
 //! Operators move leaders and replicas in a cluster of three: elections, reassignments, and
 //! unregistered brokers.
 
+use quipu_metadata::cluster::partition::PartitionState;
+
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::cluster::partition::PartitionState;
 use crate::ids::{BrokerId, LogId, Offset};
 use crate::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -247,7 +248,7 @@ fn leader_serves_a_new_replica_once_it_knows_it() {
     );
     // The lost message is sent again after this time, without waiting for a periodic task.
     trio.run(
-        i64::try_from(trio.rigs[leads].broker.parts.metadata.config().quorum.request_timeout_ms)
+        i64::try_from(trio.rigs[leads].broker.router.metadata.config().quorum.request_timeout_ms)
             .unwrap()
             + 500,
     );

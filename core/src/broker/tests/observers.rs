@@ -1,15 +1,15 @@
 //! Brokers without a vote: they join, store and lead partitions, die, come back, and leave for
 //! good.
 
+use quipu_metadata::cluster::broker_registration;
+use quipu_metadata::cluster::view::ControllerView;
+use quipu_metadata::quorum::Quorum;
+use quipu_step::interface::Input;
+
 use super::replicas::{commit, committed, coordinator, create, ends, leader_of};
 use super::trio::{Trio, address};
 use super::{Rig, batch};
-use crate::broker::controller::decide::decide;
-use crate::broker::interface::Input;
-use crate::cluster::broker_registration;
-use crate::cluster::view::ControllerView;
 use crate::ids::{BrokerId, LogId, Offset};
-use crate::quorum::Quorum;
 use crate::wire::Response;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::create_topics::{
@@ -75,7 +75,7 @@ fn writes(all: &mut Trio, at: usize, topic: &str, offset: i64) {
 #[test]
 fn observer_joins_and_is_known_to_all() {
     let mut all = Trio::new();
-    let epoch = |all: &Trio| all.rigs[0].broker.parts.metadata_log.quorum().map(Quorum::epoch);
+    let epoch = |all: &Trio| all.rigs[0].broker.router.membership.quorum().map(Quorum::epoch);
     let before = epoch(&all);
     all.add(FOURTH);
     assert_eq!(all.rigs[FOURTH].broker.me().address, Some(address(4)));
@@ -142,7 +142,7 @@ fn observer_follows_another_at_its_registered_address() {
 fn new_controller_keeps_observers_registered() {
     let mut all = four();
     let log = place(&mut all, FOURTH, "t", &[4, 1, 2, 3]);
-    let run = |all: &Trio| all.rigs[FOURTH].broker.parts.lifecycle.run();
+    let run = |all: &Trio| all.rigs[FOURTH].broker.router.metadata.run();
     let before = run(&all);
     for (in_order, refused) in [(false, false), (true, false), (false, true), (true, true)] {
         let leader = all.leader();
@@ -169,7 +169,7 @@ fn new_controller_keeps_observers_registered() {
         assert_eq!(isr(&all, 0, log), [1, 2, 3, 4]);
     }
     assert_eq!(run(&all), before);
-    assert!(!all.rigs[FOURTH].broker.parts.metadata_log.quorum().unwrap().is_leader());
+    assert!(!all.rigs[FOURTH].broker.router.membership.quorum().unwrap().is_leader());
 }
 
 #[test]
@@ -265,12 +265,9 @@ fn unregistered_observer_may_join_again() {
     all.crash(FOURTH);
     all.run(4_000);
     let leader = all.leader();
-    all.act(leader, |parts, step| {
-        let view =
-            ControllerView { image: parts.metadata.draft(), config: parts.metadata.config() };
-        let records = broker_registration::unregister(&view, BrokerId(4)).expect("it is fenced");
-        decide(&mut parts.metadata, &mut parts.logs, step, records);
-    });
+    let metadata = &all.rigs[leader].broker.router.metadata;
+    let view = ControllerView { image: metadata.draft(), config: metadata.config() };
+    all.decide_records(broker_registration::unregister(&view, BrokerId(4)).expect("it is fenced"));
     all.run(1_000);
     for at in 0..3 {
         assert!(!all.rigs[at].broker.image().brokers().contains_key(&BrokerId(4)));

@@ -1,10 +1,11 @@
 //! Broken links between live brokers: the messages on them are lost, and no request waits for them
 //! to time out.
 
+use quipu_step::interface::Input;
+
 use super::batch;
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
-use crate::broker::interface::Input;
 use crate::ids::BrokerId;
 use crate::wire::error::ErrorCode;
 

@@ -1,8 +1,9 @@
 //! Brokers that share one metadata log: all of them learn what one decides, whichever of them dies.
 
+use quipu_step::interface::Note;
+
 use super::replicas::coordinator;
 use super::trio::Trio;
-use crate::broker::interface::Note;
 use crate::ids::{BrokerId, LeaderEpoch, LogId};
 use crate::record::Batch;
 use crate::wire::Response;
@@ -17,7 +18,7 @@ fn committed_metadata_and_voters_are_known_to_all() {
     trio.decide(10);
     trio.run(3_000);
     assert_eq!(trio.known(), [10, 10, 10]);
-    let images: Vec<_> = trio.rigs.iter().map(|rig| rig.broker.parts.metadata.image()).collect();
+    let images: Vec<_> = trio.rigs.iter().map(|rig| rig.broker.router.metadata.image()).collect();
     assert_eq!(images[0].voters().len(), 3);
     assert_eq!(images[0].encode(), images[1].encode());
     assert_eq!(images[0].encode(), images[2].encode());
@@ -71,9 +72,8 @@ fn metadata_is_committed_once_a_majority_has_synced_it() {
 fn metadata_on_a_leaders_full_disk_is_committed_everywhere_or_nowhere() {
     let mut trio = Trio::new();
     let first = trio.leader();
-    let epoch = |trio: &Trio| {
-        trio.rigs[trio.leader()].broker.parts.metadata_log.quorum().map(|q| q.epoch())
-    };
+    let epoch =
+        |trio: &Trio| trio.rigs[trio.leader()].broker.router.membership.quorum().map(|q| q.epoch());
     let before = epoch(&trio);
     trio.others().into_iter().for_each(|at| trio.rigs[at].prompt = false);
     trio.rigs[first].prompt = false;
@@ -141,7 +141,8 @@ fn voter_with_an_emptied_disk_gets_its_vote_back() {
         trio.run(8_000);
         trio.restart_over(wiped, None);
         trio.run(12_000);
-        let directory = trio.rigs[wiped].broker.parts.lifecycle.identity().directory_id;
+        let directory =
+            trio.rigs[wiped].broker.router.membership.lifecycle().identity().directory_id;
         for rig in &trio.rigs {
             let voters = rig.broker.image().voters();
             assert_eq!(voters.len(), 3);
@@ -169,7 +170,7 @@ fn emptied_voter_has_no_vote_before_it_has_caught_up() {
     trio.restart_over(wiped, None);
     trio.run(20_000);
     assert!(
-        !trio.rigs[leader].broker.parts.metadata_log.quorum().unwrap().is_leader(),
+        !trio.rigs[leader].broker.router.membership.quorum().unwrap().is_leader(),
         "one vote of three is no majority"
     );
     trio.restart(other);

@@ -1,9 +1,10 @@
 //! Fetch, ListOffsets and epochs: what consumers see, and when.
 
+use quipu_step::interface::Input;
+
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::interface::Input;
 use crate::config::broker_table::RACK_SELECTOR;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::storage::ops::{Found, Lookup};

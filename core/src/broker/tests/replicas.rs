@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_step::interface::Input;
+
 use super::trio::Trio;
 use super::{Rig, batch};
-use crate::broker::interface::Input;
-use crate::cluster::records::MetadataRecord;
 use crate::ids::{BrokerId, LaneId, LogId, Offset};
 use crate::storage::ops::StoreOp;
 use crate::wire::Response;
@@ -15,11 +16,10 @@ use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::init_producer_id::InitProducerIdRequest;
 use crate::wire::messages::metadata::MetadataRequest;
-use crate::wire::messages::offset_commit as commit;
-use crate::wire::messages::offset_fetch as fetch;
 use crate::wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
+use crate::wire::messages::{offset_commit as commit, offset_fetch as fetch};
 
 pub(super) fn create(trio: &mut Trio, at: usize, name: &str, partitions: i32) {
     let topic = CreatableTopic {
@@ -102,7 +102,7 @@ fn clients_get_no_empty_metadata_after_a_full_restart() {
     trio.run(8_000);
     for (rig, to) in trio.rigs.iter_mut().zip(asked) {
         let Response::Metadata(told) = rig.answer(to) else { panic!("not an answer to Metadata") };
-        let me = rig.broker.parts.metadata.me().0;
+        let me = rig.broker.router.metadata.me().0;
         assert!(
             told.brokers.iter().any(|broker| broker.node_id == me),
             "{me} is told of: {:?}",
@@ -118,8 +118,8 @@ fn all_registered_brokers_are_listed_if_none_is_active() {
     let rig = &mut trio.rigs[0];
     let runs = rig.broker.image().brokers().iter().map(|(id, r)| (*id, r.incarnation));
     for (broker, incarnation) in runs.collect::<Vec<_>>() {
-        let (next, epoch) = rig.broker.parts.metadata.position();
-        rig.broker.parts.metadata.replay(
+        let (next, epoch) = rig.broker.router.metadata.position();
+        rig.broker.router.metadata.replay(
             &MetadataRecord::BrokerFenced { broker, incarnation },
             next,
             epoch,
@@ -217,7 +217,7 @@ fn hanging_controller_gets_no_second_session() {
     }
     // This is the fetch time-out of the quorum and an election, without another session time-out.
     let took = trio.now.since(since).as_millis();
-    let config = trio.rigs[other].broker.parts.metadata.config();
+    let config = trio.rigs[other].broker.router.metadata.config();
     let quorum = u128::from(config.quorum.fetch_timeout_ms + config.quorum.election_timeout_ms);
     assert!(took < quorum + config.cluster.session_ms as u128 / 2, "{took} ms");
 }
@@ -279,7 +279,7 @@ pub(super) fn coordinator(trio: &mut Trio, at: usize) -> Option<usize> {
     (found.error_code == ErrorCode::NONE).then_some(found.node_id as usize - 1)
 }
 
-pub(super) fn commit(rig: &mut Rig, offset: i64) -> crate::broker::interface::Caller {
+pub(super) fn commit(rig: &mut Rig, offset: i64) -> quipu_step::interface::Caller {
     let partition =
         commit::OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
     rig.send(commit::OffsetCommitRequest {

@@ -1,15 +1,17 @@
 //! The requests that most tests send.
 
+use quipu_step::interface::{Caller, Produce, ProduceTopic, Request};
+
 use super::Rig;
-use crate::broker::interface::{Caller, Produce, ProduceTopic, Request};
 use crate::ids::LogId;
 use crate::record::Batch;
 use crate::record::check::Refused;
+use crate::wire;
 use crate::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use crate::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use crate::wire::messages::produce::PartitionProduceResponse;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, ApiKey, Response};
+use crate::wire::{ApiKey, Response};
 
 impl Rig {
     pub(super) fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
@@ -39,7 +41,7 @@ impl Rig {
     }
 
     pub(super) fn log(&self, topic: &str, partition: i32) -> LogId {
-        self.broker.parts.metadata.log_of(topic, partition).unwrap()
+        self.broker.router.metadata.log_of(topic, partition).unwrap()
     }
 
     pub(super) fn produce(&mut self, topic: &str, acks: i16, batch: Batch) -> Caller {
@@ -80,7 +82,7 @@ impl Rig {
             ..Default::default()
         };
         let topic_id =
-            self.broker.parts.metadata.image().topic(topic).map(|t| t.id).unwrap_or_default();
+            self.broker.router.metadata.image().topic(topic).map(|t| t.id).unwrap_or_default();
         FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,

@@ -1,9 +1,10 @@
 //! The scrubber reads the replicas that stay before a replication factor is lowered.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+
 use super::batch;
 use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
-use crate::cluster::features::FeatureLevel;
 
 #[test]
 fn unreadable_replica_holds_back_only_its_own_partition() {

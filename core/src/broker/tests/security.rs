@@ -1,22 +1,24 @@
 //! ACLs that change under a client, the audit log of denials, delegation tokens, and the quota on
 //! mutations.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::interface::{Caller, Client, Input, Note, Request};
+
 use super::transaction_failover::greet;
 use super::trio::Trio;
 use super::{Rig, batch};
 use crate::broker::StoreChange;
-use crate::broker::interface::{Caller, Client, Input, Note, Request};
 use crate::caller::FormerUser;
-use crate::cluster::features::FeatureLevel;
 use crate::config::security::AUTHORIZERS;
-use crate::security::acl::Operation::{self, Read, Write};
-use crate::security::acl::PatternType::{self, Literal, Prefixed};
-use crate::security::acl::Permission::{self, Allow, Deny};
-use crate::security::acl::ResourceType;
+use crate::security::acl::Operation::{Read, Write};
+use crate::security::acl::PatternType::{Literal, Prefixed};
+use crate::security::acl::Permission::{Allow, Deny};
+use crate::security::acl::{Operation, PatternType, Permission, ResourceType};
 use crate::security::scram::Scram;
 use crate::security::state::ScramName;
+use crate::wire;
 use crate::wire::version_flags::VersionFlags;
-use crate::wire::{self, ErrorCode, Response, messages as m};
+use crate::wire::{ErrorCode, Response, messages as m};
 
 const SECURED: [(&str, &str); 3] = [
     ("authorizer.class.name", AUTHORIZERS[0]),

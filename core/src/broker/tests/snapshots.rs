@@ -1,13 +1,13 @@
 //! Brokers that trim their metadata logs: a broker that has fallen behind continues from the
 //! leader's snapshot and applies it.
 
-use super::Rig;
-use super::batch;
+use quipu_step::interface::{Input, Note};
+use quipu_step::peer::message::{PeerMessage, ToController};
+
 use super::replicas::create;
 use super::trio::Trio;
-use crate::broker::interface::{Input, Note};
+use super::{Rig, batch};
 use crate::ids::{LogId, Offset};
-use crate::peer::message::{PeerMessage, ToController};
 use crate::storage::ops::StoreOp;
 use crate::wire::error::ErrorCode;
 use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
@@ -188,11 +188,15 @@ fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     let mut trio = Trio::new();
     let away = trio.others()[0];
     let leader = trio.leader();
-    let me = trio.rigs[away].broker.parts.metadata.me();
+    let me = trio.rigs[away].broker.router.metadata.me();
     trio.cut_off.insert(away);
     // This registration was sent before the current run began, and arrives late.
-    let mut late =
-        trio.rigs[away].broker.parts.lifecycle.registration(&trio.rigs[away].broker.parts.metadata);
+    let mut late = trio.rigs[away]
+        .broker
+        .router
+        .membership
+        .lifecycle()
+        .registration(&trio.rigs[away].broker.router.metadata);
     late.incarnation ^= 1;
     trio.rigs[leader].step(Input::Peer {
         from: me,
@@ -202,7 +206,7 @@ fn broker_registers_again_after_a_snapshot_with_an_older_run() {
     trio.cut_off.clear();
     trio.run(10_000);
     assert!(told(&trio.rigs[away], RESTARTS_AT_THE_LEADERS), "{:?}", trio.rigs[away].notes);
-    let run = trio.rigs[away].broker.parts.lifecycle.run().0;
+    let run = trio.rigs[away].broker.router.metadata.run().0;
     let known = &trio.rigs[leader].broker.image().brokers()[&me];
     assert!(known.incarnation == run && !known.fenced, "{known:?}");
 }

@@ -1,11 +1,16 @@
 //! Starts on existing data: the metadata log is replayed, leader epochs advance, and stray logs are
 //! removed.
 
+use quipu_metadata::cache::delta::MetadataDelta;
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::quorum::ElectionState;
+use quipu_step::interface::{Input, Note};
+use quipu_step::step_context::StepContext;
+
 use super::{Rig, batch, recovered};
-use crate::broker::interface::{Input, Note};
-use crate::cluster::image::MetadataImage;
+use crate::broker::Broker;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
-use crate::quorum::ElectionState;
 use crate::record::Batch;
 use crate::storage::ops::{RecoveredLog, StoreOp};
 use crate::wire::ErrorCode;
@@ -39,7 +44,7 @@ fn topics_configs_and_records_survive_a_restart() {
     rig.wake();
     assert!(rig.broker.status().ready);
     assert_eq!(rig.log("t", 2).topic, id);
-    assert_eq!(rig.broker.parts.metadata.topic_config(id).retention_ms, Some(1234));
+    assert_eq!(rig.broker.router.metadata.topic_config(id).retention_ms, Some(1234));
     let to = rig.produce("t", -1, batch(&["c"]));
     assert_eq!(rig.produced(to).base_offset, 2);
     let epochs: Vec<LeaderEpoch> =
@@ -74,6 +79,37 @@ fn stray_logs_are_removed_or_set_aside_and_missing_ones_created() {
         ops.iter().any(|op| matches!(op, StoreOp::Create { log, .. } if *log == wanted)),
         "{ops:?}"
     );
+}
+
+#[test]
+fn snapshot_without_a_topic_does_not_prove_its_deletion_during_a_start() {
+    for is_snapshot in [false, true] {
+        let mut rig = Rig::new(&[]);
+        let lost = LogId { topic: TopicId([9; 16]), partition: 0 };
+        rig.disk.insert(lost, Vec::new());
+        rig.known.insert(lost, (Offset(3), LeaderEpoch(7)));
+
+        let mut rig = restart(rig);
+        let records = (!is_snapshot).then(|| vec![MetadataRecord::TopicDeleted { id: lost.topic }]);
+        let delta = MetadataDelta {
+            records,
+            deleted_topics: vec![(lost.topic, None)],
+            ..MetadataDelta::default()
+        };
+        let Broker { router, outbox } = &mut rig.broker;
+        router.apply(&mut StepContext::new(rig.now, outbox, &mut Vec::new()), &delta);
+
+        rig.prompt = false;
+        rig.wake();
+        rig.complete(&[]);
+        rig.complete(&[]);
+
+        let is_kept = rig
+            .queued
+            .iter()
+            .any(|(_, op)| matches!(op, StoreOp::SetAside { log } if *log == lost));
+        assert_eq!(is_kept, is_snapshot, "{:?}", rig.queued);
+    }
 }
 
 #[test]
@@ -209,8 +245,8 @@ fn gap_between_snapshot_and_metadata_log_prevents_the_start() {
 fn behind_its_snapshot() -> (Rig, (Offset, LeaderEpoch, bytes::Bytes)) {
     let mut rig = Rig::new(&[]);
     ["t", "u"].into_iter().for_each(|topic| rig.create(topic, 1, &[]));
-    let (at, epoch) = rig.broker.parts.metadata.position();
-    let snapshot = (at, epoch, bytes::Bytes::from(rig.broker.parts.metadata.image().encode()));
+    let (at, epoch) = rig.broker.router.metadata.position();
+    let snapshot = (at, epoch, bytes::Bytes::from(rig.broker.router.metadata.image().encode()));
     rig.disk.get_mut(&LogId::METADATA).expect("the metadata log").truncate(1);
     (restart_with(rig, snapshot.clone()), snapshot)
 }
@@ -237,7 +273,7 @@ fn metadata_log_that_ends_before_its_snapshot_restarts_after_it() {
     let mut next = restart_with(rig, snapshot);
     next.wake();
     assert!(!next.notes.iter().any(|n| matches!(n, Note::Warn(_))), "{:?}", next.notes);
-    let topics = ["t", "u", "v"].map(|topic| next.broker.parts.metadata.log_of(topic, 0).is_ok());
+    let topics = ["t", "u", "v"].map(|topic| next.broker.router.metadata.log_of(topic, 0).is_ok());
     assert_eq!(topics, [true; 3]);
 }
 
@@ -252,13 +288,13 @@ fn restart_of_the_metadata_log_precedes_every_append() {
         panic!("{:?}", rig.queued)
     };
     assert_eq!((to, of), (at, epoch));
-    let log = &rig.broker.parts.logs.partitions[&LogId::METADATA].log;
+    let log = rig.broker.log(LogId::METADATA).unwrap();
     assert_eq!(
         (log.start(), log.high_watermark(), log.end(), log.flushed()),
         (at, at, at, Offset(0))
     );
     rig.complete(&[]);
-    assert_eq!(rig.broker.parts.logs.partitions[&LogId::METADATA].log.flushed(), at);
+    assert_eq!(rig.broker.log(LogId::METADATA).unwrap().flushed(), at);
 }
 
 #[test]
@@ -270,7 +306,7 @@ fn voter_counts_up_to_its_snapshot_while_its_log_restarts() {
     let voters = [("node.id", "1"), ("quipu.voters", "1@a:1,2@b:1,3@c:1")];
     let mut rig = Rig::over_kept(&voters, vec![metadata], (Ok(alone.election.clone()), 42));
     rig.wake();
-    let log = &rig.broker.parts.logs.partitions[&LogId::METADATA].log;
+    let log = rig.broker.log(LogId::METADATA).unwrap();
     let newest = log.epochs().last().map(|last| (last.epoch, last.start));
     assert_eq!((newest, log.end()), (Some((snapshot.1, snapshot.0)), snapshot.0));
 }

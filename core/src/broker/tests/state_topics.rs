@@ -1,9 +1,10 @@
 //! The topics in which coordinators store their state.
 
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_metadata::cluster::topic_names::SHARE_STATE;
+
 use super::txn_requests::find;
 use super::{Rig, batch};
-use crate::broker::coordinators::state_topic::StateTopic;
-use crate::cluster::topic_names::SHARE_STATE;
 use crate::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use crate::wire::messages::find_coordinator::FindCoordinatorRequest;
 use crate::wire::messages::incremental_alter_configs::{
@@ -26,7 +27,7 @@ fn small_segments_of_coordinators_are_allowed() {
         });
         rig.ask(find("x"));
         for topic in ["__consumer_offsets", "__transaction_state"] {
-            let config = rig.broker.parts.metadata.topic_config(rig.log(topic, 0).topic);
+            let config = rig.broker.router.metadata.topic_config(rig.log(topic, 0).topic);
             assert_eq!(config.segment_bytes, bytes, "{topic}");
         }
     }
@@ -65,7 +66,7 @@ fn own_topic_with_the_name_of_the_share_state_stays_its_users() {
 
     // An operator can give the topic to share groups, and take it back.
     let is_coordinator =
-        |rig: &mut Rig| rig.broker.parts.coordinators.check_shard(StateTopic::ShareState, 2);
+        |rig: &mut Rig| rig.broker.router.coordinators.check_shard(StateTopic::ShareState, 2);
     assert_eq!(is_coordinator(&mut rig), Err(ErrorCode::NOT_COORDINATOR));
 
     rig.ask(set_cleanup_policy("compact"));

@@ -1,7 +1,8 @@
 //! Requests that name topics by id: Produce 13, OffsetCommit 10 and OffsetFetch 10.
 
+use quipu_step::interface::{Produce, ProduceTopic, Request};
+
 use super::{Rig, batch};
-use crate::broker::interface::{Produce, ProduceTopic, Request};
 use crate::ids::TopicId;
 use crate::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use crate::wire::messages::offset_commit::{

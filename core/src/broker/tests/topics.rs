@@ -73,7 +73,7 @@ fn null_requests_all_topics() {
     assert_eq!(metadata(&mut rig, named(&[], false)).topics.len(), 0);
     let oldest = VersionFlags::of(ApiKey::Metadata, 0);
     let to =
-        rig.send_as("old", crate::broker::interface::Request::Api(named(&[], true).into()), oldest);
+        rig.send_as("old", quipu_step::interface::Request::Api(named(&[], true).into()), oldest);
     let Response::Metadata(all) = rig.answer(to) else { panic!() };
     assert_eq!(all.topics.len(), 1);
 }
@@ -115,7 +115,9 @@ fn added_partitions_are_writable_at_once() {
         panic!()
     };
     assert_eq!(r.results[0].error_code, ErrorCode::NONE, "{:?}", r.results[0].error_message);
-    assert!(rig.broker.parts.logs.usable(&rig.broker.parts.metadata, rig.log("t", 2)).is_ok());
+    assert!(
+        rig.broker.router.replicas.usable(&rig.broker.router.metadata, rig.log("t", 2)).is_ok()
+    );
 }
 
 #[test]
@@ -193,8 +195,7 @@ fn retention_moves_the_log_start() {
         rig.produce("large", 1, batch(&[&value]));
     }
     rig.pass_ms(2_000);
-    let start =
-        |rig: &Rig, topic| rig.broker.parts.logs.partitions[&rig.log(topic, 0)].log.start().0;
+    let start = |rig: &Rig, topic| rig.broker.log(rig.log(topic, 0)).unwrap().start().0;
     assert_eq!(start(&rig, "aged"), 0);
     assert!((1..6).contains(&start(&rig, "large")), "{}", start(&rig, "large"));
     rig.pass_ms(7_000);

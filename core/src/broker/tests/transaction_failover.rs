@@ -1,14 +1,15 @@
 //! Transactions in a cluster: coordinators, leaders and messages that are lost on the way.
 
+use quipu_log::replica::messages::Incarnation;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_step::interface::{Caller, Input, ProduceTopic, Request};
+use quipu_step::peer::handshake::{Me, PeerIdentity, SPEAKS};
+use quipu_step::peer::message::{PeerMessage, RequestId};
+
 use super::replicas::{create, leader_of};
 use super::trio::Trio;
 use super::txn_requests::*;
-use crate::broker::interface::{Caller, Input, ProduceTopic, Request};
-use crate::cluster::features::FeatureLevel;
 use crate::ids::{BrokerId, LogId, Offset};
-use crate::peer::handshake::{Me, PeerIdentity, SPEAKS};
-use crate::peer::message::{PeerMessage, RequestId};
-use crate::replica::messages::Incarnation;
 use crate::wire::messages::unregister_broker::UnregisterBrokerRequest;
 use crate::wire::version_flags::VersionFlags;
 use crate::wire::{ApiKey, ErrorCode, Response};

@@ -1,17 +1,19 @@
 //! Transactions on a single broker: what consumers see of them, and which writes are refused.
 
+use quipu_step::interface::Request;
+
 use super::Rig;
 use super::start::restart;
 use super::txn_requests::*;
-use crate::broker::interface::Request;
 use crate::wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use crate::wire::messages::describe_transactions::DescribeTransactionsRequest;
 use crate::wire::messages::fetch::FetchRequest;
 use crate::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use crate::wire::messages::offset_fetch::OffsetFetchRequestTopics;
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use crate::wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 use crate::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use crate::wire::records::Records;
 use crate::wire::version_flags::VersionFlags;

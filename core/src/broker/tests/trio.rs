@@ -1,25 +1,27 @@
 //! A simulated cluster, usually of three brokers. All messages between them are encoded as frames.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_step::interface::Input;
+use quipu_step::peer::frame;
+use quipu_step::peer::message::PeerMessage;
+use quipu_step::request_context::RequestContext;
+use quipu_step::step_context::StepContext;
 
 use super::{Rig, recovered};
-
-use crate::broker::controller::decide::decide;
-use crate::broker::interface::Input;
-use crate::broker::metadata_log::snapshots::keep_own_snapshot;
-use crate::broker::parts::Parts;
-use crate::broker::settle::settle;
-use crate::broker::step_context::StepContext;
-use crate::cluster::features::FeatureLevel;
-use crate::cluster::records::MetadataRecord;
+use crate::broker::router::Router;
+use crate::caller::ReplyTo;
 use crate::ids::{BrokerId, LogId};
-use crate::peer::frame;
-use crate::peer::message::PeerMessage;
 use crate::storage::ops::RecoveredLog;
 use crate::time::Instant;
 use crate::wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
 };
+use crate::wire::messages::metadata::MetadataResponse;
+use crate::wire::version_flags::VersionFlags;
 
 /// Runs with lower numbers are the first ones of their brokers.
 const FIRST_RESTART: u64 = 1_000;
@@ -64,8 +66,9 @@ fn start(
     let all: Vec<String> = (1..=voters).map(|id| format!("{id}@{}", address(id))).collect();
     // An empty disk gets a new directory id.
     let new = if run < FIRST_RESTART { [at as u8 + 1; 16] } else { u128::from(run).to_le_bytes() };
-    let directory =
-        before.as_ref().map_or(new, |rig| rig.broker.parts.lifecycle.identity().directory_id);
+    let directory = before
+        .as_ref()
+        .map_or(new, |rig| rig.broker.router.membership.lifecycle().identity().directory_id);
     let starts = before.as_ref().map_or_else(Default::default, |rig| rig.starts.clone());
     let (disk, election, snapshot, metadata_start) = before.map_or_else(Default::default, |rig| {
         (rig.disk, rig.election, rig.snapshot, rig.metadata_start)
@@ -214,7 +217,7 @@ impl Trio {
 
     pub(super) fn leader(&self) -> usize {
         let leads = |at: &usize| {
-            self.rigs[*at].broker.parts.metadata_log.quorum().is_some_and(|q| q.is_leader())
+            self.rigs[*at].broker.router.membership.quorum().is_some_and(|q| q.is_leader())
         };
         let leaders: Vec<usize> = self.up().into_iter().filter(leads).collect();
         assert_eq!(leaders.len(), 1, "one of them leads");
@@ -228,40 +231,47 @@ impl Trio {
 
     /// Lets the leader decide that all producer ids below this one are given out.
     pub(super) fn decide(&mut self, next: i64) {
-        let leader = self.leader();
-        self.act(leader, |parts, step| {
-            decide(
-                &mut parts.metadata,
-                &mut parts.logs,
+        self.decide_records(vec![MetadataRecord::ProducerIdsAllocated { next }]);
+    }
+
+    /// Lets the leader decide any records.
+    pub(super) fn decide_records(&mut self, records: Vec<MetadataRecord>) {
+        self.act(self.leader(), |router, step| {
+            let context = RequestContext {
                 step,
-                vec![MetadataRecord::ProducerIdsAllocated { next }],
+                to: ReplyTo::Internal(0),
+                client: &Arc::default(),
+                version_flags: VersionFlags::default(),
+            };
+            router.controller.decide_and_answer(
+                context,
+                &mut router.metadata,
+                records,
+                MetadataResponse::default().into(),
             );
         });
     }
 
     /// Lets a broker store a snapshot of its metadata.
     pub(super) fn keep_snapshot(&mut self, at: usize) {
-        self.act(at, |parts, step| {
-            keep_own_snapshot(&parts.metadata, &mut parts.metadata_log, &mut parts.logs, step)
+        self.act(at, |router, step| {
+            router.membership.store_snapshot(&router.metadata, &mut router.replicas, step)
         });
     }
 
     /// Raises the feature level, which is 1 at the start.
     pub(super) fn raise_level(&mut self, level: FeatureLevel) {
-        self.act(self.leader(), |parts, step| {
-            let raised = MetadataRecord::FeatureLevelRaised { level };
-            decide(&mut parts.metadata, &mut parts.logs, step, vec![raised]);
-        });
+        self.decide_records(vec![MetadataRecord::FeatureLevelRaised { level }]);
         self.run(1_000);
     }
 
-    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Parts, &mut StepContext)) {
+    pub(super) fn act(&mut self, at: usize, act: impl FnOnce(&mut Router, &mut StepContext)) {
         let rig = &mut self.rigs[at];
         let mut out = Vec::new();
-        let parts = &mut rig.broker.parts;
+        let router = &mut rig.broker.router;
         let step = &mut StepContext::new(rig.now, &mut rig.broker.outbox, &mut out);
-        act(parts, step);
-        settle(parts, step);
+        act(router, step);
+        router.settle(step);
         out.into_iter().for_each(|effect| rig.effect(effect));
         if rig.prompt {
             rig.complete(&[]);
@@ -269,7 +279,7 @@ impl Trio {
     }
 
     pub(super) fn known(&self) -> Vec<i64> {
-        self.rigs.iter().map(|rig| rig.broker.parts.metadata.image().next_producer_id()).collect()
+        self.rigs.iter().map(|rig| rig.broker.router.metadata.image().next_producer_id()).collect()
     }
 
     pub(super) fn crash(&mut self, at: usize) {

@@ -1,6 +1,7 @@
 //! The requests of a transactional producer, built by hand.
 
-use crate::broker::interface::{Produce, ProduceTopic, Request};
+use quipu_step::interface::{Produce, ProduceTopic, Request};
+
 use crate::ids::ProducerId;
 use crate::record::{Batch, BatchBuilder};
 use crate::time::Timestamp;

@@ -1,9 +1,10 @@
 //! Replication while the leader's disk cannot be read for a follower.
 
+use quipu_step::interface::Note;
+
 use super::batch;
 use super::replicas::{create, ends, leader_of};
 use super::trio::Trio;
-use crate::broker::interface::Note;
 use crate::ids::Offset;
 
 #[test]

@@ -1,9 +1,10 @@
 //! UnregisterController, and what a cluster refuses while it has brokers of an older release.
 
+use quipu_metadata::cluster::features::FeatureLevel;
+
 use super::config_requests::{SET, alter, results};
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use crate::cluster::features::FeatureLevel;
 use crate::ids::BrokerId;
 use crate::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use crate::wire::messages::unregister_controller::UnregisterControllerRequest;
@@ -50,7 +51,7 @@ fn controller_is_unregistered_after_its_vote_and_a_broker_stays() {
 fn older_release_gets_neither_new_requests_nor_new_records() {
     let mut trio = Trio::new();
     for rig in &mut trio.rigs {
-        rig.broker.parts.metadata.set_supported_level(FeatureLevel::FORMER_USERS);
+        rig.broker.router.metadata.set_supported_level(FeatureLevel::FORMER_USERS);
     }
     greet(&mut trio, 0..3);
     assert_eq!(trio.rigs[0].broker.image().level(), FeatureLevel::FORMER_USERS);

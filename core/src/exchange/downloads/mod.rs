@@ -10,8 +10,9 @@ mod read_ahead;
 use std::ops::Range;
 use std::sync::Arc;
 
+use quipu_step::interface::Input;
+
 use crate::broker::Location;
-use crate::broker::interface::Input;
 use crate::exchange::downloads::block_cache::{BlockCache, Lookup, Need, Part, PartId};
 use crate::exchange::downloads::read_ahead::ReadAhead;
 use crate::ids::{LogRange, Offset};

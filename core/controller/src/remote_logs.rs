@@ -1,0 +1,94 @@
+//! Deciding the changes of remote logs and of the store's state ([`quipu_metadata::cluster::remote::changes`]).
+
+use std::collections::BTreeSet;
+
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::remote::catalog::RemoteRecord;
+use quipu_metadata::cluster::remote::changes::RemoteProposal;
+use quipu_metadata::cluster::remote::store_state::StoreChange;
+use quipu_protocol::ids::{Offset, TopicId};
+use quipu_step::step_context::StepContext;
+use quipu_storage::remote::keys::Owner;
+
+use crate::ActiveController;
+use crate::decide::decide_some;
+
+/// Decides proposals as the active controller, or as a standalone broker.
+pub(crate) fn decide_changes(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    step: &mut StepContext,
+    proposals: &[RemoteProposal],
+) {
+    if !metadata.draft_has_feature(FeatureLevel::REMOTE_STORAGE) {
+        return;
+    }
+
+    let mut records = Vec::new();
+    if metadata.draft().remote().owner.is_none() {
+        let owner = Owner { id: TopicId(step.draw_bytes()), generation: 0 };
+        records.push(MetadataRecord::Remote(RemoteRecord::Identified(owner)));
+
+        if metadata.draft_has_feature(FeatureLevel::SAFEGUARDS) {
+            let at = metadata.log_end();
+            records.push(MetadataRecord::RemoteStore { at, change: StoreChange::New.into() });
+        }
+    }
+
+    // A second change of a partition is judged by the state after the first.
+    let mut changed = BTreeSet::new();
+    for proposal in proposals {
+        if !changed.insert(proposal.log) {
+            decide_some(metadata, controller, step, std::mem::take(&mut records));
+            changed = BTreeSet::from([proposal.log]);
+        }
+
+        if metadata.draft().accepts(proposal) {
+            let RemoteProposal { log, change, .. } = *proposal;
+            let at = metadata.log_end();
+            records.push(MetadataRecord::Remote(RemoteRecord::Changed { log, at, change }));
+        }
+    }
+
+    decide_some(metadata, controller, step, records);
+}
+
+/// Decides a change of the store's state, if the metadata allows it.
+pub(crate) fn decide_for_store(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    step: &mut StepContext,
+    change: StoreChange,
+) {
+    let records = Vec::from_iter(record_for_store(metadata, change));
+    decide_some(metadata, controller, step, records);
+}
+
+/// Returns the record for such a change, which must be decided next.
+pub(crate) fn record_for_store(metadata: &Metadata, change: StoreChange) -> Option<MetadataRecord> {
+    let at = metadata.log_end();
+    let is_allowed = metadata.draft_has_feature(FeatureLevel::SAFEGUARDS)
+        && metadata.draft().accepts_for_store(at, &change);
+
+    is_allowed.then(|| MetadataRecord::RemoteStore { at, change: change.into() })
+}
+
+/// Lets the numbers of manifests go on above one that a broker has found, unless that broker only lags.
+/// Only a broker from before feature level 14 asks for that.
+pub(crate) fn overtake_manifest(
+    metadata: &mut Metadata,
+    controller: &mut ActiveController,
+    step: &mut StepContext,
+    number: Offset,
+) {
+    let at = metadata.log_end();
+    let catalog = metadata.draft().remote();
+
+    let is_older = !metadata.draft_has_feature(FeatureLevel::SAFEGUARDS);
+    if is_older && catalog.owner.is_some() && number > catalog.manifests.at(at) {
+        let record = MetadataRecord::Remote(RemoteRecord::ManifestOvertaken { at, number });
+        decide_some(metadata, controller, step, vec![record]);
+    }
+}

@@ -1,0 +1,150 @@
+//! WriteTxnMarkers: the end of a transaction is written to its partitions. The request comes from
+//! the transaction's coordinator, or from an operator who aborts a transaction that hangs.
+
+use std::collections::BTreeMap;
+
+use quipu_log::replica::Role;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::{LogId, ProducerId};
+use quipu_protocol::producer_state::transactions::MarkerCheck;
+use quipu_protocol::record::commit_link::CommitLink;
+use quipu_protocol::record::control::{Marker, Outcome};
+use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+use quipu_replicas::{CommitWait, Replicas};
+use quipu_step::request_context::RequestContext;
+use quipu_step::step_context::StepContext;
+
+use crate::Coordinators;
+use crate::peer_requests::broker_requests::PATIENCE_MS;
+use crate::runtime::decisions;
+
+/// A marker that is to be written to several partitions.
+struct MarkerOrder<'a> {
+    marker: Marker,
+    raises_epoch: bool,
+    links: &'a BTreeMap<LogId, CommitLink>,
+}
+
+/// Handles WriteTxnMarkers. The response waits until the markers are committed.
+pub(crate) fn handle(
+    context: RequestContext,
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    request: WriteTxnMarkersRequest,
+    links: &[(LogId, CommitLink)],
+) {
+    let links = BTreeMap::from_iter(links.iter().copied());
+
+    let mut response = WriteTxnMarkersResponse::default();
+    let mut logs = Vec::new();
+
+    for marker in request.markers {
+        let order = MarkerOrder {
+            marker: parse(&marker),
+            raises_epoch: marker.transaction_version >= 2,
+            links: &links,
+        };
+        let mut topics = Vec::new();
+
+        for topic in marker.topics {
+            let write = |index: i32| {
+                let written = write_marker(
+                    metadata,
+                    replicas,
+                    coordinators,
+                    context.step,
+                    &topic.name,
+                    index,
+                    &order,
+                );
+                logs.extend(written.ok());
+                let error_code = written.err().unwrap_or(ErrorCode::NONE);
+                WritableTxnMarkerPartitionResult { partition_index: index, error_code }
+            };
+
+            let partitions = topic.partition_indexes.into_iter().map(write).collect();
+            topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+        }
+
+        response.markers.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+    }
+
+    let deadline = context.step.now.mono.after_ms(PATIENCE_MS);
+    let take_back = decisions::taken_back;
+    let waiting =
+        CommitWait { to: context.to, response: response.into(), logs, deadline, take_back };
+    replicas.answer_once_committed(metadata, context.step, waiting);
+}
+
+/// Appends a marker to a partition. Returns the log, which must be committed up to its end.
+fn write_marker(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    step: &mut StepContext,
+    topic: &str,
+    index: i32,
+    order: &MarkerOrder,
+) -> Result<LogId, ErrorCode> {
+    let MarkerOrder { marker, raises_epoch, links } = *order;
+    if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+
+    let log = metadata.log_of(topic, index)?;
+    let min_isr = metadata.min_isr(log);
+    let partition = replicas.usable(metadata, log).map_err(|(code, _)| code)?;
+
+    if let Role::Leads(leading) = &partition.role {
+        leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
+    }
+
+    let shards = StateTopic::named(topic).filter(|of| metadata.shard_log(*of, index).is_some());
+    if let Some(topic) = shards {
+        coordinators.check_shard(topic, index)?;
+    }
+
+    match partition.log.producers().check_marker(&marker, raises_epoch) {
+        MarkerCheck::Next => {}
+        // The first marker may not be committed yet.
+        MarkerCheck::Repeated => return Ok(log),
+        MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
+        MarkerCheck::CoordinatorFenced { .. } => {
+            return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
+        }
+    }
+
+    // Only the index of aborted transactions is built from the headers of markers.
+    let is_plain =
+        marker.outcome == Outcome::Commit && metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
+    let now = step.corrected_wall.unwrap_or(step.now.wall);
+    let batch = match links.get(&log) {
+        Some(link) => marker.build_linked(now, link),
+        None if is_plain => marker.build(now),
+        None => partition.log.marker(marker, now),
+    };
+
+    let end = replicas.append(metadata, step, log, batch).end;
+    if let Some(topic) = shards {
+        coordinators.transaction_ended(topic, index, &marker, end);
+    }
+
+    Ok(log)
+}
+
+fn parse(marker: &WritableTxnMarker) -> Marker {
+    Marker {
+        producer_id: ProducerId(marker.producer_id),
+        producer_epoch: marker.producer_epoch,
+        coordinator_epoch: marker.coordinator_epoch,
+        outcome: if marker.transaction_result { Outcome::Commit } else { Outcome::Abort },
+        ends: None,
+    }
+}

@@ -1,0 +1,290 @@
+//! The coordinators of groups, transactions and share state, and the delivery of records to share groups.
+//!
+//! [`group`], [`transaction`] and [`share`] decide records and answers. `runtime` appends those to
+//! the coordinators' logs, and replays the logs that this broker begins to lead. What only the
+//! active controller can do leaves as an [`Event`].
+
+#![forbid(unsafe_code)]
+
+mod api;
+pub mod coordinator;
+pub mod group;
+mod peer_requests;
+mod runtime;
+pub mod share;
+mod share_partitions;
+pub mod transaction;
+
+pub use share_partitions::Shares;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quipu_base::config::BrokerConfig;
+use quipu_base::topic_names::SHARE_STATE;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::delta::MetadataDelta;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_protocol::ids::{BrokerId, ConnId, LogId, Offset};
+use quipu_protocol::time::Instant;
+use quipu_replicas::Replicas;
+use quipu_step::interface::HeldRequest;
+use quipu_step::peer::message::ToController;
+use quipu_step::pending_replies::ReceivedRequest;
+use quipu_step::step_context::{StepContext, earliest};
+
+use crate::api::list_transactions;
+use crate::group::Groups;
+use crate::peer_requests::broker_requests::BrokerRequests;
+use crate::peer_requests::broker_responses;
+use crate::runtime::concurrent_transactions::ConcurrentTransactions;
+use crate::runtime::listings::Listings;
+use crate::runtime::producer_ids::ProducerIds;
+use crate::runtime::streams_topics::TopicCreations;
+use crate::runtime::undecided_markers::UndecidedMarkers;
+use crate::runtime::unverified_writes::UnverifiedWrites;
+use crate::runtime::{
+    configs, groups, shard_loading, share_state, transactions, verify_transaction,
+};
+use crate::share::coordinator::{ShareCoordinator, Verdict};
+use crate::share_partitions::partitions;
+use crate::transaction::Transactions;
+
+/// The coordinators on this broker.
+pub struct Coordinators {
+    /// The shards led here whose logs were not completely on disk when this broker began to lead,
+    /// with their log end offsets at that time.
+    pub(crate) shards_behind: BTreeMap<LogId, Offset>,
+    pub(crate) groups: Groups,
+    pub(crate) transactions: Transactions,
+    pub(crate) concurrent_transactions: ConcurrentTransactions,
+    pub(crate) listings: Listings,
+    pub(crate) undecided_markers: UndecidedMarkers,
+    pub(crate) share_state: ShareCoordinator,
+    /// The share coordinator's answers that wait until a log is committed up to an offset.
+    pub(crate) share_verdicts: BTreeMap<LogId, VecDeque<(Offset, ReceivedRequest, Verdict)>>,
+    pub(crate) topic_creations: TopicCreations,
+    /// The seed of the ids that the group coordinator draws.
+    pub(crate) seed: u64,
+    pub(crate) producer_ids: ProducerIds,
+    /// The shards whose replay has failed, and when it begins again.
+    shard_retries: BTreeMap<LogId, Instant>,
+    unverified: UnverifiedWrites,
+    /// The share groups that read partitions which this broker leads.
+    shares: Shares,
+    requests: BrokerRequests,
+    events: VecDeque<Event>,
+}
+
+/// What the coordinators need from the rest of the broker.
+#[derive(Debug)]
+pub enum Event {
+    /// The active controller must get this message. It may be this broker.
+    ToController(Box<ToController>),
+    /// `__share_group_state` must be created, unless it exists.
+    NeedsShareStateTopic,
+    /// This CreateTopics request must be served, on behalf of a group's member. [`Coordinators::topics_created`] gets the response.
+    CreateTopics(Box<HeldRequest>),
+    /// A broker has not answered a request in time.
+    TimedOut(BrokerId),
+}
+
+impl Coordinators {
+    /// Creates the coordinators of a broker that has read nothing yet.
+    pub fn new(config: &BrokerConfig, seed: u64) -> Coordinators {
+        Coordinators {
+            groups: Groups::new(
+                configs::group_config(config, seed),
+                config.groups.offsets_partitions,
+            ),
+            transactions: Transactions::new(
+                configs::transaction_config(config),
+                config.transactions.partitions,
+            ),
+            concurrent_transactions: ConcurrentTransactions::default(),
+            listings: Listings::default(),
+            undecided_markers: UndecidedMarkers::default(),
+            share_state: ShareCoordinator::new(config.groups.share.partitions),
+            share_verdicts: BTreeMap::new(),
+            shard_retries: BTreeMap::new(),
+            unverified: UnverifiedWrites::default(),
+            shares: Shares::default(),
+            requests: BrokerRequests::default(),
+            events: VecDeque::new(),
+            topic_creations: TopicCreations::default(),
+            seed,
+            shards_behind: BTreeMap::new(),
+            producer_ids: ProducerIds::default(),
+        }
+    }
+}
+
+impl Coordinators {
+    /// Takes the oldest event.
+    #[inline]
+    pub fn next_event(&mut self) -> Option<Event> {
+        self.events.pop_front()
+    }
+
+    /// Returns the group coordinator.
+    pub fn groups(&self) -> &Groups {
+        &self.groups
+    }
+
+    /// Returns the transaction coordinator.
+    pub fn transactions(&self) -> &Transactions {
+        &self.transactions
+    }
+
+    /// Returns the share coordinator.
+    pub fn share_state(&self) -> &ShareCoordinator {
+        &self.share_state
+    }
+
+    /// Returns the share groups that read partitions which this broker leads.
+    pub fn shares(&self) -> &Shares {
+        &self.shares
+    }
+
+    /// Follows a change of the committed metadata. The logs of deleted topics are closed by now, and
+    /// those of new ones are not open yet.
+    pub fn apply(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        delta: &MetadataDelta,
+    ) {
+        // Groups drop their offsets in a deleted topic, unless `__consumer_offsets` is gone as well.
+        for (_, name) in &delta.deleted_topics {
+            if let Some(name) =
+                name.as_ref().filter(|_| metadata.shard_log(StateTopic::GroupOffsets, 0).is_some())
+            {
+                groups::group_topic_deleted(metadata, replicas, self, step, name);
+            }
+        }
+
+        let has_share_state = || {
+            metadata
+                .shard_log(StateTopic::ShareState, 0)
+                .is_some_and(|log| !replicas.logs_of(log.topic).is_empty())
+        };
+        if !delta.deleted_topics.is_empty() && has_share_state() {
+            share_state::prune_share_state(metadata, replicas, self, step, None);
+        }
+
+        for topic in &delta.new_state_topics {
+            shard_loading::count_shards(metadata, self, *topic);
+        }
+        if let Some(topic) =
+            metadata.image().topic(SHARE_STATE).filter(|_| delta.has_other_share_state)
+        {
+            shard_loading::share_state_topic_changed(metadata, replicas, self, step, topic.id);
+        }
+
+        if let Some(block) = &delta.producer_ids {
+            transactions::producer_ids_granted(
+                metadata,
+                replicas,
+                self,
+                step,
+                block.start,
+                block.end,
+            );
+        }
+    }
+
+    /// Handles a new high watermark of a partition.
+    #[inline]
+    pub fn committed(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        log: LogId,
+        high_watermark: Offset,
+    ) {
+        self.shard_committed(replicas, log, high_watermark);
+        transactions::decisions_committed(metadata, replicas, self, step, log, high_watermark);
+        share_state::share_state_committed(self, step, log, high_watermark);
+        self.shares.log_changed(log);
+    }
+
+    /// Handles a partition that this broker no longer serves. `shard_of` is its topic, if a coordinator has that.
+    pub fn resigned(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        log: LogId,
+        shard_of: Option<StateTopic>,
+    ) {
+        self.shares.log_changed(log);
+
+        if let Some(topic) = shard_of {
+            self.resign_shard(metadata, replicas, step, topic, log);
+        }
+    }
+
+    /// Does the work of one share partition that has changed. Returns false if there is none.
+    #[inline]
+    pub fn settle_next_share(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+    ) -> bool {
+        let Some(key) = self.shares.touched.pop_first() else { return false };
+
+        partitions::settle_share(metadata, replicas, self, step, &key);
+        true
+    }
+
+    /// Returns when [`Coordinators::wake`] is needed next.
+    #[inline]
+    pub fn next_deadline(&self, metadata: &Metadata) -> Option<Instant> {
+        let at_any_time =
+            earliest([self.shard_retries.values().copied().min(), self.shares.alarms.next()]);
+        if !metadata.is_ready() {
+            return at_any_time;
+        }
+
+        earliest([
+            at_any_time,
+            self.groups.next_deadline(),
+            self.transactions.next_deadline(),
+            self.concurrent_transactions.next_deadline(),
+            self.listings.next_deadline(),
+            self.requests.first_deadline(),
+            self.unverified.next_retry(),
+        ])
+    }
+
+    /// Handles what is due.
+    pub fn wake(&mut self, metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+        shard_loading::retry_shard_loads(metadata, replicas, self, step);
+        partitions::wake_shares(metadata, replicas, self, step);
+
+        if metadata.is_ready() {
+            groups::wake_groups(metadata, replicas, self, step);
+            transactions::wake_transactions(metadata, replicas, self, step);
+            list_transactions::wake(metadata, replicas, self, step);
+            broker_responses::wake_broker_requests(metadata, replicas, self, step);
+            verify_transaction::wake_unverified_writes(metadata, replicas, self, step);
+        }
+    }
+
+    /// Drops the requests and sessions of a closed connection.
+    pub fn connection_closed(&mut self, metadata: &Metadata, conn: ConnId) {
+        self.shares.gone(metadata, conn);
+        self.groups.gone(conn);
+        self.transactions.gone(conn);
+        self.concurrent_transactions.gone(conn);
+        self.producer_ids.gone(conn);
+        self.listings.gone(conn);
+        self.unverified.gone(conn);
+    }
+
+    fn ask_controller(&mut self, message: ToController) {
+        self.events.push_back(Event::ToController(Box::new(message)));
+    }
+}

@@ -1,0 +1,85 @@
+//! The markers that wait for a commit, and the requests that carry markers to the leaders of
+//! partitions.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quipu_metadata::Metadata;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::messages::write_txn_markers::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
+
+use crate::transaction::{Markers, Partitions, Verdict};
+
+/// The markers that wait until the decision about their transaction is committed, by the log that
+/// stores it. Each has the end of the decision.
+#[derive(Debug, Default)]
+pub(crate) struct UndecidedMarkers(pub(crate) BTreeMap<LogId, VecDeque<(Offset, Markers)>>);
+
+impl UndecidedMarkers {
+    pub(crate) fn next_committed(&mut self, log: LogId, high: Offset) -> Option<Markers> {
+        let waiting = self.0.get_mut(&log)?;
+        let next = waiting.pop_front_if(|(end, _)| *end <= high);
+        if waiting.is_empty() {
+            self.0.remove(&log);
+        }
+        next.map(|(_, markers)| markers)
+    }
+
+    /// Forgets the markers of a shard that this broker no longer leads. The next coordinator sends
+    /// them.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.0.remove(&log);
+    }
+}
+
+/// Splits markers by the leaders of their partitions. Under `None` are the partitions without a
+/// leader. Deleted partitions are left out.
+pub(crate) fn by_leader(
+    metadata: &Metadata,
+    markers: &Markers,
+) -> BTreeMap<Option<BrokerId>, Partitions> {
+    let mut parts: BTreeMap<Option<BrokerId>, Partitions> = BTreeMap::new();
+    for (name, indexes) in &markers.partitions {
+        let Some(topic) = metadata.image().topic(name) else { continue };
+        for index in indexes {
+            let state = usize::try_from(*index).ok().and_then(|index| topic.partitions.get(index));
+            if let Some(state) = state {
+                let part = parts.entry(state.leader).or_default();
+                part.entry(name.clone()).or_default().insert(*index);
+            }
+        }
+    }
+
+    parts
+}
+
+/// Returns the partitions that are only in the first set.
+pub(crate) fn without(all: &Partitions, some: &Partitions) -> Partitions {
+    let mut left = all.clone();
+    for (topic, indexes) in some {
+        if let Some(of_topic) = left.get_mut(topic) {
+            of_topic.retain(|index| !indexes.contains(index));
+        }
+    }
+
+    left.retain(|_, indexes| !indexes.is_empty());
+    left
+}
+
+pub(crate) fn request(markers: &Markers, coordinator_epoch: i32) -> WriteTxnMarkersRequest {
+    let topics = markers.partitions.iter().map(|(name, indexes)| WritableTxnMarkerTopic {
+        name: name.clone(),
+        partition_indexes: indexes.iter().copied().collect(),
+    });
+    let marker = WritableTxnMarker {
+        producer_id: markers.producer.id.0,
+        producer_epoch: markers.producer.epoch,
+        transaction_result: markers.verdict == Verdict::Commit,
+        topics: topics.collect(),
+        coordinator_epoch,
+        transaction_version: markers.transaction_version as i8,
+    };
+
+    WriteTxnMarkersRequest { markers: vec![marker] }
+}

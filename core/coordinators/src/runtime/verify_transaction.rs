@@ -1,0 +1,401 @@
+//! Before the first write of a transaction to a partition, the transaction's coordinator confirms
+//! that the partition belongs to it, or adds it (KIP-890). Otherwise a late write could begin a
+//! transaction that nobody ends.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_protocol::ids::{Offset, ProducerId};
+use quipu_protocol::producer_state::Admission;
+use quipu_protocol::record::BatchHeader;
+use quipu_protocol::wire::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+};
+use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
+use quipu_replicas::{Refusals, Replicas};
+use quipu_step::interface::Produce;
+use quipu_step::reply::reply;
+use quipu_step::request_context::RequestContext;
+use quipu_step::step_context::StepContext;
+
+use crate::Coordinators;
+use crate::peer_requests::broker_requests::{self, RequestPurpose};
+use crate::runtime::groups;
+use crate::runtime::unverified_writes::{TopicPartition, TransactionCheck, TxnWrite, Verification};
+
+/// The longest time to wait before the coordinator is asked again while it ends the producer's
+/// previous transaction (Kafka: `add.partitions.to.txn.retry.backoff.ms`). The first times are
+/// shorter: the markers need little more than a write to disk.
+const LONGEST_WAIT_MS: i64 = 20;
+
+/// How often it is asked again. Then the client has to retry.
+const MAX_RETRIES: u32 = 12;
+
+impl Coordinators {
+    /// Appends the records of a transaction, once its coordinator has confirmed their partitions.
+    pub fn produce_in_transaction(
+        &mut self,
+        context: RequestContext,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        produce: Produce,
+    ) {
+        let RequestContext { step, to, client, version_flags } = context;
+        let write = TxnWrite::Produce { to, from: Arc::clone(client), version_flags, produce };
+
+        self.write_in_transaction(metadata, replicas, step, write);
+    }
+
+    /// Handles a write in a transaction: at once, or after the transaction's coordinator has
+    /// confirmed it.
+    pub(crate) fn write_in_transaction(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        write: TxnWrite,
+    ) {
+        if let Some(write) = self.unverified.queue(write) {
+            ask_coordinator(metadata, replicas, self, step, write, 0);
+        }
+    }
+}
+
+/// Continues a write after the response of the transaction's coordinator, or without one. Then
+/// the writes behind it follow.
+pub(crate) fn write_verified(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    step: &mut StepContext,
+    id: &str,
+    response: Option<Response>,
+) {
+    let Some(verification) = coordinators.unverified.take(id) else { return };
+    let answers = match response {
+        Some(Response::AddPartitionsToTxn(response)) => codes(response),
+        _ => BTreeMap::new(),
+    };
+    let adds =
+        verification.write.as_ref().is_some_and(|write| write.version_flags().txn_adds_partitions);
+    let ends = answers.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
+
+    if adds && ends && verification.attempts < MAX_RETRIES {
+        // The producer's previous transaction gets its markers now.
+        let wait_ms = LONGEST_WAIT_MS.min(1 << verification.attempts);
+        let until = step.now.mono.after_ms(wait_ms);
+        return coordinators.unverified.postpone(id, verification, until);
+    }
+
+    let Verification { question, write, behind, .. } = verification;
+    if let Some(write) = write {
+        let refused = validate_write(metadata, replicas, coordinators, &write, &question, &answers);
+
+        finish_write(metadata, replicas, coordinators, step, write, &refused);
+    }
+
+    behind
+        .into_iter()
+        .for_each(|next| coordinators.write_in_transaction(metadata, replicas, step, next));
+}
+
+/// Returns whether a batch would begin a transaction in its partition, and with it the offset
+/// of the producer's last marker there. Returns `None` also for batches that will be refused
+/// for another reason.
+fn begins_transaction(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    topic: &str,
+    index: i32,
+    batch: &BatchHeader,
+) -> Option<Option<Offset>> {
+    let log = metadata.log_of(topic, index).ok()?;
+    let producers = replicas.surely_led(metadata, log).ok()?.log.producers();
+    let is_open = producers.transactions().open_of(batch.producer_id).is_some()
+        && producers.newest_epoch(batch.producer_id) == Some(batch.producer_epoch);
+    let begins = batch.is_transactional()
+        && !is_open
+        && !matches!(producers.check(batch), Admission::Duplicate(_));
+
+    begins
+        .then(|| producers.transactions().last_marker_of(batch.producer_id).map(|last| last.offset))
+}
+
+/// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked
+/// before.
+fn ask_coordinator(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    step: &mut StepContext,
+    write: TxnWrite,
+    attempts: u32,
+) {
+    let question = match &write {
+        TxnWrite::Produce { produce, .. } => question_about_records(metadata, replicas, produce),
+        TxnWrite::Offsets { request, .. } => {
+            question_about_offsets(metadata, replicas, coordinators, request)
+        }
+    };
+    let Some(question) = question else {
+        return finish_write(metadata, replicas, coordinators, step, write, &Refusals::new());
+    };
+
+    let id = write.transactional_id().to_owned();
+    let request = request(id.clone(), &question, !write.version_flags().txn_adds_partitions);
+    coordinators.unverified.wait(write, question, attempts);
+
+    let coordinator = coordinators.coordinator_of(metadata, StateTopic::Transactions, &id);
+
+    let is_sent = coordinator.is_some_and(|coordinator| {
+        broker_requests::ask_broker(
+            metadata,
+            &mut coordinators.requests,
+            step,
+            coordinator,
+            &request,
+            RequestPurpose::Verify(id.clone()),
+        )
+        .is_ok()
+    });
+
+    if !is_sent {
+        write_verified(metadata, replicas, coordinators, step, &id, None);
+    }
+}
+
+/// Returns what the coordinator must confirm before these records are appended, or `None` if
+/// they continue transactions that are open.
+fn question_about_records(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    produce: &Produce,
+) -> Option<TransactionCheck> {
+    let mut partitions = BTreeMap::new();
+    let mut producer = None;
+    for (topic, index, header) in headers(produce) {
+        if let Some(marker) = begins_transaction(metadata, replicas, topic, index, header) {
+            producer = producer.or(Some((header.producer_id, header.producer_epoch)));
+            partitions.insert((topic.to_owned(), index), marker);
+        }
+    }
+
+    Some(TransactionCheck { producer: producer?, partitions })
+}
+
+/// Returns what the coordinator must confirm before these offsets are written: that the
+/// partition which stores the group belongs to the transaction.
+fn question_about_offsets(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    coordinators: &Coordinators,
+    request: &TxnOffsetCommitRequest,
+) -> Option<TransactionCheck> {
+    let producer = (ProducerId(request.producer_id), request.producer_epoch);
+    let partitions =
+        [offsets_place(metadata, replicas, coordinators, &request.group_id, producer.0)].into();
+    Some(TransactionCheck { producer, partitions })
+}
+
+fn offsets_place(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    coordinators: &Coordinators,
+    group: &str,
+    producer: ProducerId,
+) -> (TopicPartition, Option<Offset>) {
+    let topic = StateTopic::GroupOffsets;
+    let shard = coordinators.groups.shard_of(group);
+    let log = metadata.shard_log(topic, shard).and_then(|log| replicas.get(log));
+    let last = log.and_then(|p| p.log.producers().transactions().last_marker_of(producer));
+    ((topic.name().to_owned(), shard), last.map(|last| last.offset))
+}
+
+/// Asks the coordinators again that were ending a transaction.
+pub(crate) fn wake_unverified_writes(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    step: &mut StepContext,
+) {
+    while let Some(Verification { write, behind, attempts, .. }) =
+        coordinators.unverified.next_due(step.now.mono)
+    {
+        if let Some(write) = write {
+            ask_coordinator(metadata, replicas, coordinators, step, write, attempts + 1);
+        }
+        behind
+            .into_iter()
+            .for_each(|next| coordinators.write_in_transaction(metadata, replicas, step, next));
+    }
+}
+
+/// Returns the partitions of a write that the coordinator has not confirmed, each with the
+/// error.
+fn validate_write(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    coordinators: &Coordinators,
+    write: &TxnWrite,
+    question: &TransactionCheck,
+    answers: &BTreeMap<TopicPartition, ErrorCode>,
+) -> Refusals {
+    let (id, epoch) = question.producer;
+    // Partitions whose transaction has ended meanwhile, or whose batch has another producer.
+    let mut stale = Vec::new();
+
+    // Partitions that needed no confirmation before. Meanwhile their transaction has ended, or
+    // this broker leads them.
+    let mut unasked = Vec::new();
+
+    match write {
+        TxnWrite::Produce { produce, .. } => {
+            for (topic, index, header) in headers(produce) {
+                let place = (topic.to_owned(), index);
+                let now = begins_transaction(metadata, replicas, topic, index, header);
+                let Some(before) = question.partitions.get(&place) else {
+                    unasked.extend(now.map(|_| place));
+                    continue;
+                };
+
+                let is_same = (header.producer_id, header.producer_epoch) == (id, epoch);
+                if !is_same || now.is_some_and(|now| now != *before) {
+                    stale.push(place);
+                }
+            }
+        }
+        TxnWrite::Offsets { request, .. } => {
+            let (place, now) =
+                offsets_place(metadata, replicas, coordinators, &request.group_id, id);
+            stale.extend(Some(place).filter(|place| question.partitions.get(place) != Some(&now)));
+        }
+    }
+
+    let validated = question.partitions.keys().chain(&unasked).filter_map(|place| {
+        let (code, why) = refusal_of(answers.get(place).copied(), stale.contains(place))?;
+        Some((place.clone(), (write.version_flags().txn_error(code), why)))
+    });
+    validated.collect()
+}
+
+fn finish_write(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    coordinators: &mut Coordinators,
+    step: &mut StepContext,
+    write: TxnWrite,
+    refused: &Refusals,
+) {
+    match write {
+        TxnWrite::Produce { to, from, version_flags, produce } => {
+            let context = RequestContext { step, to, client: &from, version_flags };
+            replicas.append_records(context, metadata, produce, refused);
+        }
+        TxnWrite::Offsets { to, from, version_flags, request } => match refused.values().next() {
+            Some((code, _)) => {
+                let response =
+                    crate::group::refusal(&Api::TxnOffsetCommit(request), offsets_error(*code));
+                reply(metadata, step, to, response);
+            }
+            None => {
+                let context = RequestContext { step, to, client: &from, version_flags };
+                groups::offset_request(
+                    context,
+                    metadata,
+                    replicas,
+                    coordinators,
+                    Api::TxnOffsetCommit(request),
+                );
+            }
+        },
+    }
+}
+
+/// Returns the headers of all valid batches in a request, with their partitions.
+fn headers(produce: &Produce) -> impl Iterator<Item = (&str, i32, &BatchHeader)> {
+    produce.topics.iter().flat_map(|topic| {
+        let batches = topic
+            .partitions
+            .iter()
+            .filter_map(|(index, batch)| Some((*index, batch.as_ref().ok()?)));
+        batches.map(|(index, batch)| (topic.name.as_str(), index, batch.header()))
+    })
+}
+
+fn request(transactional_id: String, question: &TransactionCheck, verify_only: bool) -> Api {
+    let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
+    for (name, index) in question.partitions.keys() {
+        match topics.last_mut().filter(|last| last.name == *name) {
+            Some(last) => last.partitions.push(*index),
+            None => topics
+                .push(AddPartitionsToTxnTopic { name: name.clone(), partitions: vec![*index] }),
+        }
+    }
+
+    let transaction = AddPartitionsToTxnTransaction {
+        transactional_id,
+        producer_id: question.producer.0.0,
+        producer_epoch: question.producer.1,
+        verify_only,
+        topics,
+    };
+
+    AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() }.into()
+}
+
+/// Returns the error code of each partition in the coordinator's response.
+fn codes(response: AddPartitionsToTxnResponse) -> BTreeMap<TopicPartition, ErrorCode> {
+    let topics = response
+        .results_by_transaction
+        .into_iter()
+        .flat_map(|transaction| transaction.topic_results);
+    let partitions = topics.flat_map(|topic| {
+        let name = topic.name;
+        let results = topic.results_by_partition.into_iter();
+        results.map(move |result| {
+            ((name.clone(), result.partition_index), result.partition_error_code)
+        })
+    });
+
+    partitions.collect()
+}
+
+/// Returns the error for a write, or `None` if it belongs to the open transaction. Errors of the
+/// coordinator that pass by themselves become one that every producer retries (Kafka:
+/// `AddPartitionsToTxnManager`).
+fn refusal_of(answer: Option<ErrorCode>, is_stale: bool) -> Option<ApiError> {
+    let (code, why) = match answer {
+        Some(ErrorCode::NONE) if !is_stale => return None,
+        Some(ErrorCode::NONE) => (
+            ErrorCode::TRANSACTION_ABORTABLE,
+            "the transaction of this batch has ended, or has another producer",
+        ),
+        Some(ErrorCode::PRODUCER_FENCED) => (
+            ErrorCode::INVALID_PRODUCER_EPOCH,
+            "the transaction has timed out, or a newer producer has the transactional id",
+        ),
+        Some(ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::INVALID_TXN_STATE) => (
+            ErrorCode::TRANSACTION_ABORTABLE,
+            "the partition does not belong to the producer's open transaction",
+        ),
+        Some(code) if !code.retriable() && code != ErrorCode::CONCURRENT_TRANSACTIONS => {
+            (code, "the transaction coordinator refuses the write")
+        }
+        _ => {
+            let why = "the transaction coordinator cannot confirm the transaction now; try again";
+            (ErrorCode::NOT_ENOUGH_REPLICAS, why)
+        }
+    };
+
+    Some((code, why.to_owned()))
+}
+
+/// Returns the error for TxnOffsetCommit, whose clients do not know errors of partitions.
+fn offsets_error(code: ErrorCode) -> ErrorCode {
+    if code == ErrorCode::NOT_ENOUGH_REPLICAS { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code }
+}

@@ -1,0 +1,74 @@
+//! Where a share group begins in a partition that is new to it (`share.auto.offset.reset`).
+
+use quipu_base::config::group_protocols::ShareRules;
+use quipu_base::config::group_table::OffsetReset;
+use quipu_metadata::Metadata;
+use quipu_protocol::ids::LookupId;
+use quipu_protocol::time::Timestamp;
+use quipu_replicas::{Looked, Replicas, Wanted};
+use quipu_step::step_context::StepContext;
+use quipu_storage::ops::Lookup;
+
+use crate::Coordinators;
+use crate::share_partitions::{Key, Shares, reads};
+
+/// Applies `share.auto.offset.reset` to a group that has no place in a partition yet.
+pub(crate) fn find_share_start(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    shares: &mut Shares,
+    step: &mut StepContext,
+    key: &Key,
+    rules: &ShareRules,
+) {
+    let replica = &replicas[key.0];
+    let below = if rules.reads_committed {
+        replica.log.last_stable_offset()
+    } else {
+        replica.log.high_watermark()
+    };
+
+    let start = match rules.reset {
+        OffsetReset::Earliest => metadata.image().remote().log_start(&replica.log),
+        _ if !replica.knows_end() || shares.lookups.values().any(|(of, _)| of == key) => {
+            return;
+        }
+        OffsetReset::Latest => below,
+        OffsetReset::Ago(ms) => {
+            let since = Timestamp(step.now.wall.0.saturating_sub(ms).max(0));
+
+            let wanted = Wanted { log: key.0, what: Lookup::AtOrAfter(since), below };
+
+            shares
+                .lookups
+                .insert(replicas.search_by_time(metadata, step, wanted), (key.clone(), below));
+            return;
+        }
+    };
+
+    shares.records(key).into_iter().for_each(|records| records.skip(-1..start.0));
+}
+
+impl Coordinators {
+    /// Handles the result of such a search by time.
+    pub fn share_start_found(
+        &mut self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        lookup: LookupId,
+        result: Looked,
+    ) {
+        let shares = &mut self.shares;
+        let Some((key, end)) = shares.lookups.remove(&lookup) else { return };
+
+        match (result, shares.records(&key).filter(|records| !records.has_begun())) {
+            (Ok(found), Some(records)) => {
+                records.skip(-1..found.map_or(end, |found| found.offset).0)
+            }
+            (other, _) => {
+                reads::share_read_failed(metadata, replicas, shares, step, key, other.err())
+            }
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! ShareFetch and ShareAcknowledge: their sessions and their acknowledgements.
+
+use std::sync::Arc;
+
+use quipu_base::caller::ReplyTo;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
+use quipu_protocol::ids::{ConnId, LogId};
+use quipu_protocol::time::Instant;
+use quipu_protocol::wire::messages::share_fetch::{AcknowledgementBatch, ShareFetchRequest};
+use quipu_protocol::wire::{ErrorCode, Response};
+use quipu_replicas::Replicas;
+use quipu_step::reply::reply;
+use quipu_step::request_context::RequestContext;
+use quipu_step::step_context::StepContext;
+
+use crate::group::{MAX_ID_BYTES, MAX_SHARE_ID_BYTES};
+use crate::share::in_flight::are_valid;
+use crate::share::sessions::{CLOSES, OPENS, SessionId};
+use crate::share_partitions::acquire::{self, acquire};
+use crate::share_partitions::{Alarm, Change, Key, ShareApi, ShareRequest, Shares, Wants};
+
+/// The longest that a fetch waits for records.
+const MAX_WAIT_MS: i32 = 30_000;
+
+/// The most bytes of a response, unless its first batch has more.
+const MAX_BYTES: i32 = 1 << 20;
+
+/// `share.acquire.mode=record_limit` (KIP-1206).
+const RECORD_LIMIT: i8 = 1;
+
+impl Shares {
+    /// Drops the requests of a closed connection, and releases the records of its sessions.
+    pub(crate) fn gone(&mut self, metadata: &Metadata, conn: ConnId) {
+        self.sessions.of(conn).into_iter().for_each(|id| self.close_session(metadata, id));
+        let own: Vec<_> =
+            self.requests.extract_if(.., |_, request| request.to.is_on(conn)).collect();
+        own.iter().for_each(|(number, request)| self.forget(*number, request));
+
+        for (number, _) in self.refusals.extract_if(.., |_, (to, _)| to.is_on(conn)) {
+            self.alarms.cancel(&Alarm::Refusal(number));
+        }
+
+        // A change that is under way is completed, so that members stay out until then.
+        self.offset_requests
+            .values_mut()
+            .for_each(|request| request.to = request.to.filter(|to| !to.is_on(conn)));
+    }
+
+    /// Refuses a fetch once its wait is over. A client without a session asks again at once, and
+    /// would keep a processor busy. Its connection bounds the requests that wait.
+    pub(crate) fn refuse_later(
+        &mut self,
+        now: Instant,
+        to: ReplyTo,
+        wait_ms: i32,
+        refusal: Response,
+    ) {
+        let number = self.next_number();
+
+        self.refusals.insert(number, (to, refusal));
+        self.alarms.set(Alarm::Refusal(number), now.after_ms(wait_ms.clamp(0, MAX_WAIT_MS).into()));
+    }
+
+    /// Sends a refusal whose wait is over.
+    pub(crate) fn send_refusal(
+        &mut self,
+        metadata: &Metadata,
+        step: &mut StepContext,
+        number: u64,
+    ) {
+        if let Some((to, refusal)) = self.refusals.remove(&number) {
+            reply(metadata, step, to, refusal);
+        }
+    }
+
+    /// Validates a request, and brings its session up to date.
+    fn take_up(
+        &mut self,
+        metadata: &Metadata,
+        conn: ConnId,
+        r: &ShareFetchRequest,
+        api: ShareApi,
+    ) -> Result<SessionId, ApiError> {
+        let (group, member) = validate(r, api)?;
+        let id = self
+            .sessions
+            .take_up(
+                conn,
+                group,
+                member,
+                r.share_session_epoch,
+                metadata.config().groups.share.max_sessions,
+            )
+            .map_err(explained)?;
+
+        let forgotten = r.forgotten_topics_data.iter().flat_map(|t| {
+            t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
+        });
+
+        for log in self
+            .sessions
+            .update(id, named(r).map(|(log, _)| log).filter(|_| api == ShareApi::Fetch), forgotten)
+            .map_err(explained)?
+        {
+            // An operator may have reset the group while it was empty. A write finds that out.
+            self.records(&(log, group.into())).into_iter().for_each(|records| records.version += 1);
+        }
+
+        Ok(id)
+    }
+
+    fn close_session(&mut self, metadata: &Metadata, id: SessionId) {
+        let Some(session) = self.sessions.close(id) else { return };
+        let rules = metadata.share_rules(&session.group);
+        for log in session.locked {
+            self.records(&(log, session.group.clone()))
+                .into_iter()
+                .for_each(|records| records.unlock(&rules, |by, _| by == id));
+        }
+    }
+}
+
+pub(crate) fn share_request(
+    context: &mut RequestContext,
+    metadata: &Metadata,
+    replicas: &Replicas,
+    shares: &mut Shares,
+    r: &ShareFetchRequest,
+    api: ShareApi,
+) -> Result<(), ApiError> {
+    let RequestContext { step, to, client: from, .. } = context;
+    let to = *to;
+    let id = shares.take_up(metadata, to.connection(), r, api)?;
+    let number = shares.next_number();
+    let session = shares.sessions.get_mut(id).expect("it was just taken up");
+    let group = session.group.clone();
+    let earlier = std::mem::replace(&mut session.request, number);
+    let fetches =
+        !r.is_renew_ack && r.share_session_epoch != CLOSES && r.max_records.min(r.max_bytes) > 0;
+    let logs = if fetches { session.in_turn() } else { Vec::new() };
+    shares.stop_fetching(metadata, step, earlier);
+    let wants = Some(wants(r, metadata.config().fetch_max_bytes));
+    let from = Arc::clone(from);
+
+    shares.requests.insert(
+        number,
+        ShareRequest {
+            to,
+            from,
+            group: group.clone(),
+            session: id,
+            api,
+            wants,
+            batch_size: batch_size(r),
+            logs,
+            parts: Default::default(),
+            base_offsets: Default::default(),
+            unstored: Default::default(),
+        },
+    );
+    for (log, batches) in named(r) {
+        let key = (log, group.clone());
+        let acknowledged = Acknowledged { batches, renews: r.is_renew_ack };
+        let result = acknowledge(metadata, replicas, shares, step, number, &key, acknowledged);
+        let part = shares.requests.get_mut(&number).expect("it is not answered yet").part(log);
+
+        if let Err((code, why)) = result {
+            (part.acknowledge_error_code, part.acknowledge_error_message) =
+                (code, Some(why.into()));
+        }
+    }
+
+    if r.share_session_epoch == CLOSES {
+        shares.close_session(metadata, id);
+    }
+    shares.alarms.set(
+        Alarm::Request(number),
+        step.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()),
+    );
+    acquire(metadata, replicas, shares, step, number, None);
+    if r.max_wait_ms <= 0 || !fetches {
+        shares.stop_fetching(metadata, step, number);
+    }
+    Ok(())
+}
+
+/// The acknowledgements of a request for one partition.
+struct Acknowledged<'a> {
+    batches: &'a [AcknowledgementBatch],
+    /// Whether they may renew locks.
+    renews: bool,
+}
+
+fn acknowledge(
+    metadata: &Metadata,
+    replicas: &Replicas,
+    shares: &mut Shares,
+    step: &mut StepContext,
+    number: u64,
+    key: &Key,
+    acknowledged: Acknowledged,
+) -> Result<(), (ErrorCode, &'static str)> {
+    let Acknowledged { batches, renews } = acknowledged;
+    if batches.is_empty() {
+        return Ok(());
+    }
+
+    let rules = metadata.share_rules(&key.1);
+    let ShareRequest { session, from, .. } = &shares.requests[&number];
+    let session = *session;
+    let from = Arc::clone(from);
+    if !are_valid(batches, renews) {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "Acknowledgements must be in order and of known types.",
+        ));
+    }
+    if !are_valid(batches, rules.renews) {
+        let why = "Renewals need share.renew.acknowledge.enable=true in the group's configs.";
+        return Err((ErrorCode::INVALID_RECORD_STATE, why));
+    }
+
+    acquire::check_share_log(metadata, replicas, step, &from, key.0)
+        .map_err(|code| (code, code.message()))?;
+    let records = shares.records(key).ok_or(ErrorCode::INVALID_RECORD_STATE);
+    let why = "The member does not hold these records. If it needs more time, raise \
+               share.record.lock.duration.ms.";
+
+    records
+        .and_then(|records| records.acknowledge(session, batches, step.now.mono, &rules))
+        .map_err(|code| (code, why))?;
+    shares.await_storage(number, key, Change::Acknowledged);
+    Ok(())
+}
+
+fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[AcknowledgementBatch])> {
+    r.topics.iter().flat_map(|t| {
+        t.partitions.iter().map(|p| {
+            (
+                LogId { topic: t.topic_id, partition: p.partition_index },
+                &p.acknowledgement_batches[..],
+            )
+        })
+    })
+}
+
+/// Validates a request, and returns its group and its member.
+fn validate(r: &ShareFetchRequest, api: ShareApi) -> Result<(&str, &str), ApiError> {
+    let [group, member] = [&r.group_id, &r.member_id].map(|id| id.as_deref().unwrap_or_default());
+    if !(1..=MAX_SHARE_ID_BYTES).contains(&group.len())
+        || !(1..=MAX_ID_BYTES).contains(&member.len())
+    {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            format!(
+                "GroupId must have 1 to {MAX_SHARE_ID_BYTES} bytes, and MemberId 1 to \
+                 {MAX_ID_BYTES}."
+            ),
+        ));
+    } else if r.share_session_epoch == OPENS && api != ShareApi::Fetch {
+        return Err(explained(ErrorCode::INVALID_SHARE_SESSION_EPOCH));
+    } else if r.share_session_epoch == OPENS && named(r).any(|(_, batches)| !batches.is_empty()) {
+        return Err((
+            ErrorCode::INVALID_REQUEST,
+            "The first request of a session cannot acknowledge.".into(),
+        ));
+    }
+
+    Ok((group, member))
+}
+
+fn explained(code: ErrorCode) -> ApiError {
+    match code {
+        ErrorCode::SHARE_SESSION_LIMIT_REACHED => {
+            (code, "Raise group.share.max.share.sessions, or add brokers.".into())
+        }
+        _ => (code, code.message().into()),
+    }
+}
+
+fn batch_size(r: &ShareFetchRequest) -> i64 {
+    let is_set = r.batch_size > 0 && r.share_acquire_mode != RECORD_LIMIT;
+    if is_set { r.batch_size.into() } else { i64::MAX }
+}
+
+fn wants(r: &ShareFetchRequest, most_bytes: i32) -> Wants {
+    let bytes = r.max_bytes.min(most_bytes).clamp(0, MAX_BYTES) as usize;
+    Wants {
+        records: r.max_records.into(),
+        bytes,
+        is_strict: r.share_acquire_mode == RECORD_LIMIT,
+        has_some: false,
+    }
+}

@@ -1,0 +1,86 @@
+//! The context for handling one input in a shard, and the timers of transactional ids.
+
+use std::collections::BTreeMap;
+
+use quipu_base::caller::ReplyTo;
+use quipu_protocol::ids::ProducerId;
+use quipu_protocol::time::Now;
+use quipu_protocol::wire::Response;
+
+use super::config::TransactionConfig;
+use super::records::{Id, stored};
+use super::shard::{Alarm, Ending, Markers, Shard};
+use super::state::{EndedBy, Transaction, Verdict};
+use crate::coordinator::timers::Alarms;
+use crate::coordinator::{Answer, Decision};
+
+/// The result of one input to the transaction coordinator.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// The records to append and apply at once, and the answers to send once they are committed.
+    pub decision: Decision,
+    /// The markers to write once the log of their shard is committed up to its current end,
+    /// including the records of this decision.
+    pub markers: Vec<Markers>,
+}
+
+impl Outcome {
+    /// Adds an answer. It is sent once the records of these shards are committed.
+    pub(crate) fn answer(
+        &mut self,
+        to: ReplyTo,
+        response: impl Into<Response>,
+        after: impl IntoIterator<Item = i32>,
+    ) {
+        let after = after.into_iter().collect();
+        self.decision.replies.push(Answer { to, response: response.into(), after });
+    }
+}
+
+/// The context for handling one input in one shard.
+pub(crate) struct ShardContext<'a> {
+    pub now: Now,
+    pub config: &'a TransactionConfig,
+    pub shard: i32,
+    pub transactions: &'a BTreeMap<Id, Transaction>,
+    pub alarms: &'a mut Alarms<Alarm>,
+    pub endings: &'a mut BTreeMap<Id, Ending>,
+    /// The number of the last transaction that ended here.
+    pub ended: &'a mut u64,
+    pub out: &'a mut Outcome,
+}
+
+impl<'a> ShardContext<'a> {
+    /// Creates the context for a shard.
+    pub(crate) fn new(
+        now: Now,
+        config: &'a TransactionConfig,
+        shard: i32,
+        state: &'a mut Shard,
+        ended: &'a mut u64,
+        out: &'a mut Outcome,
+    ) -> ShardContext<'a> {
+        let Shard { transactions, alarms, endings, .. } = state;
+        ShardContext { now, config, shard, transactions, alarms, endings, ended, out }
+    }
+
+    /// Stores the next state of an id, sets its timer, and sends its markers if it has just ended.
+    pub(crate) fn store(&mut self, id: &Id, next: &Transaction) {
+        self.out.decision.records.push((self.shard, stored(id, next)));
+        self.endings.remove(id);
+        self.follow_up(id, next);
+    }
+
+    /// Ends a transaction, and returns its new state.
+    pub(crate) fn end(
+        &mut self,
+        id: &Id,
+        verdict: Verdict,
+        by: EndedBy,
+        next_id: Option<ProducerId>,
+    ) -> Transaction {
+        let next = self.transactions[id].ended(verdict, by, next_id, self.now.wall);
+        self.store(id, &next);
+        next
+    }
+}

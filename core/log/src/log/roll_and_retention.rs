@@ -1,0 +1,563 @@
+//! Rolling and retention: decides from the sizes and timestamps of a log's segments when they are
+//! full and when they expire.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quipu_protocol::ids::Offset;
+use quipu_protocol::record::BatchHeader;
+use quipu_protocol::record::control::is_marker;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::ops::{CleanedSegment, SegmentSpan};
+
+/// The limits at which a new segment is rolled (`segment.bytes`, `segment.ms`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RollParams {
+    /// The largest size in bytes.
+    pub bytes: u64,
+    /// The longest time between the first record of a segment and a new one, in milliseconds. If
+    /// records have no timestamps, the times of the writes count.
+    pub age_ms: i64,
+}
+
+/// The retention limits of a log (`retention.ms`, `retention.bytes`); `None` for no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retention {
+    /// The longest time since a segment's largest timestamp, in milliseconds. If its records have
+    /// no timestamps, the time of its last write counts.
+    pub age_ms: Option<i64>,
+    /// The largest size of the log in bytes.
+    pub bytes: Option<u64>,
+}
+
+/// The segments of a log in order. The last one is the active segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Segments {
+    segments: Vec<Segment>,
+    must_roll: bool,
+    /// For each batch that is not flushed yet, the active segment before it. A truncation restores
+    /// it.
+    unflushed: VecDeque<Before>,
+}
+
+/// The most markers of transactions in a segment, so that the list of its aborted transactions fits
+/// into memory.
+const MAX_MARKERS: u32 = 1 << 16;
+
+/// A segment, with the times at which this broker began it and last wrote to it; -1 if not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Segment {
+    span: SegmentSpan,
+    begun_at: Timestamp,
+    written_at: Timestamp,
+    /// The number of markers of transactions that were appended since the broker has started.
+    markers: u32,
+    /// Whether its size includes deleted records before its base offset.
+    is_overstated: bool,
+}
+
+/// The state of the active segment before a batch was appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Before {
+    batch: Offset,
+    /// The log end offset before the batch. It is lower than the base offset of the batch if there
+    /// is a gap.
+    end: Offset,
+    active: Segment,
+    must_roll: bool,
+}
+
+const NONE: Timestamp = Timestamp(-1);
+/// How far a timestamp must be ahead of the clock to count as wrong, in milliseconds.
+const FUTURE_MS: i64 = 60_000;
+
+impl Segments {
+    /// Returns the segments of a new log: one empty segment.
+    pub fn empty() -> Segments {
+        Segments::begun_at(Offset(0))
+    }
+
+    /// Returns the segments of a new log that starts at this offset: one empty segment.
+    pub fn begun_at(start: Offset) -> Segments {
+        Segments {
+            segments: vec![Segment::at(start)],
+            must_roll: false,
+            unflushed: VecDeque::new(),
+        }
+    }
+
+    /// Returns the segments of a recovered log. `written` contains the last write times of segments
+    /// without timestamps.
+    pub fn recovered(spans: &[SegmentSpan], written: &BTreeMap<Offset, Timestamp>) -> Segments {
+        assert!(!spans.is_empty(), "a log without a segment");
+        let segment = |span: &SegmentSpan| {
+            let written_at = written.get(&span.base).copied().unwrap_or(NONE);
+            Segment {
+                span: *span,
+                begun_at: written_at,
+                written_at,
+                markers: 0,
+                is_overstated: false,
+            }
+        };
+
+        Segments {
+            segments: spans.iter().map(segment).collect(),
+            must_roll: false,
+            unflushed: VecDeque::new(),
+        }
+    }
+
+    /// Adds a batch with its size to a log that ends at `end`, to a new segment if the active one
+    /// is full (Kafka: `LogSegment.shouldRoll`). Returns true if a new segment was rolled. It
+    /// begins at `end`, even if there is a gap before the batch.
+    pub fn append(
+        &mut self,
+        end: Offset,
+        batch: &BatchHeader,
+        size: u64,
+        roll_params: RollParams,
+        now: Timestamp,
+    ) -> bool {
+        let roll = self.is_full(batch, size, roll_params, now);
+        let active = *self.active();
+        let must_roll = self.must_roll;
+        self.unflushed.push_back(Before { batch: batch.base_offset, end, active, must_roll });
+        self.must_roll = false;
+
+        if roll {
+            self.segments.push(Segment::at(end));
+        }
+
+        let active = self.active_mut();
+        if active.begun_at == NONE {
+            active.begun_at = now;
+        }
+
+        active.written_at = now;
+        active.markers += u32::from(is_marker(batch));
+        let span = &mut active.span;
+
+        if span.bytes == 0 {
+            span.first_timestamp = batch.max_timestamp;
+        }
+
+        span.bytes += size;
+        span.max_timestamp = span.max_timestamp.max(batch.max_timestamp);
+        roll
+    }
+
+    fn is_full(
+        &self,
+        batch: &BatchHeader,
+        size: u64,
+        roll_params: RollParams,
+        now: Timestamp,
+    ) -> bool {
+        let Segment { span, begun_at, markers, .. } = self.active();
+        if span.bytes == 0 {
+            return false;
+        }
+
+        let (first, newest) = match (span.first_timestamp.0, batch.max_timestamp) {
+            (..0, _) => (*begun_at, now),
+            (0.., Timestamp(..0)) => (span.first_timestamp, now),
+            (0.., newest) => (span.first_timestamp, newest),
+        };
+
+        let aged = first != NONE && newest.0.saturating_sub(first.0) > roll_params.age_ms;
+        let too_far = batch.last_offset() - span.base > i64::from(i32::MAX);
+        let large = span.bytes + size > roll_params.bytes;
+        self.must_roll || aged || too_far || large || *markers >= MAX_MARKERS
+    }
+
+    /// Makes the next append roll a new segment, unless the active one is empty.
+    pub fn roll_next(&mut self) {
+        self.must_roll = true;
+    }
+
+    /// Drops the saved states of batches below `to`, which are flushed now.
+    pub fn flushed(&mut self, to: Offset) {
+        while self.unflushed.pop_front_if(|before| before.batch < to).is_some() {}
+    }
+
+    /// Removes everything at or beyond `end`. For batches that were not flushed, the previous state
+    /// is restored exactly. If a segment begins at `end` and existed before the truncated batches,
+    /// it stays, empty. If flushed batches are truncated, the new size of the last segment is not
+    /// known, and its old size is kept.
+    pub fn truncate(&mut self, end: Offset) {
+        let first = self.unflushed.partition_point(|before| before.batch < end);
+        let cut = self.unflushed.drain(first..).next().filter(|cut| cut.end <= end);
+        let newest = cut.map_or(end, |cut| cut.active.span.base);
+
+        while self.segments.len() > 1 && self.active().span.base > newest {
+            self.segments.pop();
+        }
+
+        let active = self.active_mut();
+        match cut {
+            Some(cut) if active.span.base == cut.active.span.base => *active = cut.active,
+            // The segment before it has been trimmed meanwhile.
+            Some(_) => *active = Segment::at(active.span.base),
+            None if active.span.base == end => *active = Segment::at(end),
+            None => {}
+        }
+
+        self.must_roll |= cut.is_some_and(|cut| cut.must_roll);
+    }
+
+    /// Removes the segments that are entirely below `start`. The active segment stays.
+    pub fn trim(&mut self, start: Offset) {
+        let below = self.segments.windows(2).take_while(|w| w[1].span.base <= start).count();
+        self.segments.drain(..below);
+    }
+
+    /// Returns the new log start offset according to the retention limits, or `None` if nothing
+    /// expires, for a log that ends at `end` (Kafka: `UnifiedLog.deleteOldSegments`). By time, even
+    /// the active segment can expire. By size, a segment expires if the segments after it are still
+    /// at least as large as the limit; with a limit of 0, all segments expire.
+    pub fn expired(&self, keep: Retention, now: Timestamp, end: Offset) -> Option<Offset> {
+        self.expired_by(keep, now, end, Segment::newest)
+    }
+
+    /// Does the same for the local part of a tiered log. Its records stay in the remote storage, so a
+    /// timestamp in the future keeps no segment on the disk.
+    pub fn expired_locally(&self, keep: Retention, now: Timestamp, end: Offset) -> Option<Offset> {
+        let newest = |segment: &Segment| match segment.written_at {
+            _ if segment.newest().0 <= now.0.saturating_add(FUTURE_MS) => segment.newest(),
+            NONE => Timestamp(0),
+            written_at => written_at,
+        };
+
+        self.expired_by(keep, now, end, newest)
+    }
+
+    fn expired_by(
+        &self,
+        keep: Retention,
+        now: Timestamp,
+        end: Offset,
+        newest: impl Fn(&Segment) -> Timestamp,
+    ) -> Option<Offset> {
+        let mut size = self.bytes();
+        let mut start = None;
+        for (i, segment) in self.segments.iter().enumerate() {
+            let span = &segment.span;
+            let newest = newest(segment);
+            let old =
+                keep.age_ms.is_some_and(|ms| newest != NONE && now.0.saturating_sub(newest.0) > ms);
+            let large = keep.bytes.is_some_and(|limit| size - span.bytes >= limit);
+            if span.bytes == 0 || !(old || large) {
+                break;
+            }
+
+            size -= span.bytes;
+            start = Some(self.segments.get(i + 1).map_or(end, |next| next.span.base));
+        }
+
+        start
+    }
+
+    /// Returns the closed segments in order, each with the offset where the next one begins.
+    pub fn closed(&self) -> impl Iterator<Item = (&SegmentSpan, Offset)> {
+        self.segments.windows(2).map(|two| (&two[0].span, two[1].span.base))
+    }
+
+    /// Returns the base offsets of the segments that begin at or after `from`.
+    pub fn bases_from(&self, from: Offset) -> impl Iterator<Item = Offset> {
+        let first = self.segments.partition_point(|segment| segment.span.base < from);
+        self.segments[first..].iter().map(|segment| segment.span.base)
+    }
+
+    /// Lets the first segment begin at `base` at the earliest. It keeps its size.
+    pub(super) fn begin_at(&mut self, base: Offset) {
+        let first = self.segments[0].span.base;
+        let saved = self.unflushed.iter_mut().map(|before| &mut before.active);
+
+        for segment in saved.chain(self.segments.first_mut()).filter(|it| it.span.base == first) {
+            segment.span.base = first.max(base);
+            segment.is_overstated |= base > first;
+        }
+    }
+
+    /// Puts a compacted segment in the place of those that it was written from, unless they have
+    /// been trimmed.
+    pub fn replace(&mut self, new: &CleanedSegment) {
+        let from = self.segments.partition_point(|s| s.span.base < new.span.base);
+        let to = self.segments.partition_point(|s| s.span.base < new.end);
+        let Some(last) = self.segments[from..to].last() else { return };
+
+        // Without timestamps, retention goes by the time of the last write, which was not that of
+        // the compaction.
+        let written_at = last.written_at.max(last.span.max_timestamp);
+        let segment = Segment { span: new.span, written_at, ..*last };
+        self.segments.splice(from..to, [segment]);
+    }
+
+    /// Returns the greatest timestamp of all records, or -1.
+    pub fn max_timestamp(&self) -> Timestamp {
+        self.segments.iter().map(|segment| segment.span.max_timestamp).fold(NONE, Ord::max)
+    }
+
+    /// Returns the total size of all segments in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.segments.iter().map(|s| s.span.bytes).sum()
+    }
+
+    /// Returns the size of the segments that have no record before `from`, in bytes.
+    pub fn bytes_from(&self, from: Offset) -> u64 {
+        let counts = |segment: &&Segment| segment.span.base >= from && !segment.is_overstated;
+        self.segments.iter().filter(counts).map(|s| s.span.bytes).sum()
+    }
+
+    /// Returns an upper bound of the bytes from `from` on, or `enough` if that is less.
+    pub fn most_bytes_from(&self, from: Offset, enough: u64) -> u64 {
+        let first = self.segments.partition_point(|segment| segment.span.base <= from);
+        let mut bytes = 0;
+
+        for segment in &self.segments[first.saturating_sub(1)..] {
+            bytes += segment.span.bytes;
+            if bytes >= enough {
+                return enough;
+            }
+        }
+        bytes
+    }
+
+    fn active(&self) -> &Segment {
+        self.segments.last().expect("a log has a segment")
+    }
+
+    fn active_mut(&mut self) -> &mut Segment {
+        self.segments.last_mut().expect("a log has a segment")
+    }
+}
+
+impl Segment {
+    /// Returns the time from which its age counts, or -1.
+    fn newest(&self) -> Timestamp {
+        if self.span.max_timestamp.0 >= 0 { self.span.max_timestamp } else { self.written_at }
+    }
+
+    /// Returns an empty segment.
+    fn at(base: Offset) -> Segment {
+        let span = SegmentSpan { base, bytes: 0, first_timestamp: NONE, max_timestamp: NONE };
+        Segment { span, begun_at: NONE, written_at: NONE, markers: 0, is_overstated: false }
+    }
+}
+
+/// The former name of [`RollParams`].
+#[deprecated(note = "renamed to `RollParams`")]
+pub type Shape = RollParams;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quipu_protocol::ids::{LeaderEpoch, ProducerId};
+    use quipu_protocol::record::BatchBuilder;
+
+    fn segments(sizes_and_times: &[(u64, i64)]) -> Segments {
+        let span = |(i, (bytes, at)): (usize, &(u64, i64))| SegmentSpan {
+            base: Offset(i as i64 * 10),
+            bytes: *bytes,
+            first_timestamp: Timestamp(*at),
+            max_timestamp: Timestamp(*at),
+        };
+
+        Segments::recovered(
+            &sizes_and_times.iter().enumerate().map(span).collect::<Vec<_>>(),
+            &BTreeMap::new(),
+        )
+    }
+
+    fn keep(age_ms: Option<i64>, bytes: Option<u64>) -> Retention {
+        Retention { age_ms, bytes }
+    }
+
+    #[test]
+    fn retention_by_size_keeps_at_least_what_was_asked() {
+        let s = segments(&[(100, 0), (100, 0), (100, 0)]);
+        assert_eq!(s.expired(keep(None, Some(150)), Timestamp(0), Offset(30)), Some(Offset(10)));
+        assert_eq!(s.expired(keep(None, Some(200)), Timestamp(0), Offset(30)), Some(Offset(10)));
+        assert_eq!(s.expired(keep(None, Some(201)), Timestamp(0), Offset(30)), None);
+        assert_eq!(
+            s.expired(keep(None, Some(0)), Timestamp(0), Offset(30)),
+            Some(Offset(30)),
+            "nothing is to be kept"
+        );
+    }
+
+    #[test]
+    fn deleted_records_of_a_moved_segment_do_not_count_as_local() {
+        let mut moved = segments(&[(100, 0), (30, 0)]);
+        assert_eq!(moved.bytes_from(Offset(0)), 130);
+
+        moved.begin_at(Offset(7));
+        assert_eq!(moved.bytes_from(Offset(7)), 30);
+    }
+
+    #[test]
+    fn retention_by_time_takes_the_active_segment_too_but_stops_at_the_first_young_one() {
+        let s = segments(&[(100, 1_000), (100, 9_000), (100, 2_000)]);
+        assert_eq!(
+            s.expired(keep(Some(5_000), None), Timestamp(10_000), Offset(30)),
+            Some(Offset(10))
+        );
+        assert_eq!(
+            s.expired(keep(Some(5_000), None), Timestamp(20_000), Offset(30)),
+            Some(Offset(30))
+        );
+        assert_eq!(s.expired(keep(Some(5_000), None), Timestamp(3_000), Offset(30)), None);
+    }
+
+    fn header(at: i64, timestamp: i64) -> BatchHeader {
+        let mut builder = BatchBuilder::new();
+        builder.push(Timestamp(timestamp), None, Some(b"v"));
+        let mut batch = builder.build();
+        batch.stamp(Offset(at), LeaderEpoch(0));
+        *batch.header()
+    }
+
+    #[test]
+    fn what_is_cut_off_before_it_was_durable_is_as_if_it_had_never_been() {
+        let roll_params = RollParams { bytes: 250, age_ms: i64::MAX };
+        for (flushed, cut) in (0..6).flat_map(|f| (f..6).map(move |c| (f, c))) {
+            let mut s = Segments::empty();
+            s.roll_next();
+            let mut states = vec![s.clone()];
+
+            for at in 0..5 {
+                s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0));
+                states.push(s.clone());
+            }
+
+            s.flushed(Offset(flushed));
+            s.truncate(Offset(cut));
+            let wanted = &states[cut as usize];
+            assert_eq!(
+                (&s.segments, s.must_roll),
+                (&wanted.segments, wanted.must_roll),
+                "{flushed} {cut}"
+            );
+
+            let again = (cut..5).map(|at| {
+                s.append(Offset(at), &header(at, 10 - at), 100, roll_params, Timestamp(0))
+            });
+            assert_eq!(
+                again.filter(|rolled| *rolled).count(),
+                s.segments.len() - wanted.segments.len()
+            );
+            assert_eq!(s.segments, states[5].segments, "{flushed} {cut}");
+        }
+    }
+
+    #[test]
+    fn a_segment_whose_elder_was_trimmed_is_empty_once_its_only_batch_is_cut_off() {
+        let roll_params = RollParams { bytes: 100, age_ms: i64::MAX };
+        let mut s = Segments::empty();
+        let rolls =
+            [0, 1].map(|at| s.append(Offset(at), &header(at, 1), 100, roll_params, Timestamp(0)));
+        assert_eq!(rolls, [false, true]);
+        s.flushed(Offset(1));
+        s.trim(Offset(1));
+        s.truncate(Offset(1));
+        assert_eq!(s.segments, [Segment::at(Offset(1))]);
+    }
+
+    #[test]
+    fn an_empty_segment_that_a_start_has_found_stays_when_its_first_batch_is_cut_off_and_the_one_before_it_is_as_it_was()
+     {
+        let found =
+            [(100, 7), (0, -1)].into_iter().enumerate().map(|(i, (bytes, at))| SegmentSpan {
+                base: Offset(i as i64 * 10),
+                bytes,
+                first_timestamp: Timestamp(at),
+                max_timestamp: Timestamp(at),
+            });
+
+        let found: Vec<SegmentSpan> = found.collect();
+        let mut s = Segments::recovered(&found, &BTreeMap::new());
+        let found = s.clone();
+        s.append(
+            Offset(10),
+            &header(10, 1),
+            50,
+            RollParams { bytes: 250, age_ms: i64::MAX },
+            Timestamp(0),
+        );
+
+        s.truncate(Offset(10));
+        assert_eq!(s, found, "the batch found no room");
+        s.truncate(Offset(10));
+        assert_eq!(s, found, "and there was nothing to cut");
+    }
+
+    #[test]
+    fn segments_without_timestamps_go_by_when_they_were_written() {
+        let keep = keep(Some(5_000), None);
+        let mut s = Segments::empty();
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: 1_000 };
+        let rolls = [(0, 10_000), (1, 11_000), (2, 11_001), (3, 11_500)];
+        let rolls = rolls.map(|(at, now)| {
+            s.append(Offset(at), &header(at, -1), 100, roll_params, Timestamp(now))
+        });
+
+        assert_eq!(rolls, [false, false, true, false]);
+        assert_eq!(s.expired(keep, Timestamp(16_000), Offset(4)), None);
+        assert_eq!(s.expired(keep, Timestamp(16_001), Offset(4)), Some(Offset(2)));
+        assert_eq!(s.expired(keep, Timestamp(16_501), Offset(4)), Some(Offset(4)));
+
+        // One timestamp in a segment is enough: the time of the write then no longer counts, as in
+        // Kafka.
+        s.append(Offset(4), &header(4, 7), 100, roll_params, Timestamp(11_600));
+        assert_eq!(s.expired(keep, Timestamp(16_001), Offset(5)), Some(Offset(5)));
+    }
+
+    #[test]
+    fn after_a_start_segments_without_timestamps_go_by_their_files() {
+        let found = segments(&[(100, -1), (100, -1)]);
+        let spans: Vec<SegmentSpan> = found.segments.iter().map(|s| s.span).collect();
+        let written =
+            BTreeMap::from([(Offset(0), Timestamp(1_000)), (Offset(10), Timestamp(2_000))]);
+        let mut s = Segments::recovered(&spans, &written);
+
+        assert_eq!(
+            s.expired(keep(Some(500), None), Timestamp(1_501), Offset(20)),
+            Some(Offset(10))
+        );
+        assert_eq!(
+            found.expired(keep(Some(500), None), Timestamp(i64::MAX), Offset(20)),
+            None,
+            "not known"
+        );
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: 1_000 };
+
+        assert!(s.append(Offset(20), &header(20, -1), 100, roll_params, Timestamp(3_001)));
+    }
+
+    #[test]
+    fn segment_is_rolled_after_so_many_markers_that_their_index_stays_small() {
+        let roll_params = RollParams { bytes: u64::MAX, age_ms: i64::MAX };
+        let marker =
+            BatchHeader { producer_id: ProducerId(7), attributes: 0b11_0000, ..header(0, 1) };
+        let mut s = Segments::empty();
+        let rolled: Vec<i64> = (0..3 * i64::from(MAX_MARKERS))
+            .filter(|at| {
+                s.append(
+                    Offset(*at),
+                    &BatchHeader { base_offset: Offset(*at), ..marker },
+                    1,
+                    roll_params,
+                    Timestamp(0),
+                )
+            })
+            .collect();
+
+        assert_eq!(rolled, [1 << 16, 2 << 16]);
+    }
+
+    #[test]
+    fn a_clock_that_jumps_back_expires_nothing() {
+        let s = segments(&[(100, 9_000)]);
+        assert_eq!(s.expired(keep(Some(5), None), Timestamp(i64::MIN), Offset(10)), None);
+    }
+}

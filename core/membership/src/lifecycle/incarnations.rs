@@ -1,0 +1,148 @@
+//! The runs of a broker that the cluster may know, as the broker's directory stores them.
+//!
+//! Each run is stored beside the election state before it registers. A long run also marks its
+//! directory from time to time, and marks are stored like runs. A directory that lacks the newest
+//! one that the cluster knows is an older copy. Marks count up from their run, so that every
+//! controller can tell a late report of a mark from a new one.
+
+use bytes::Bytes;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_metadata::quorum::{ElectionState, Quorum};
+use quipu_protocol::time::Instant;
+use quipu_replicas::Replicas;
+use quipu_step::step_context::StepContext;
+use quipu_storage::ops::BothSlotsDamaged;
+
+use crate::Membership;
+use crate::metadata_log::driver::drive_quorum;
+
+/// Handles the end of a write of the election state: a run that waited for it registers, and a
+/// new mark is reported.
+pub(crate) fn runs_kept(metadata: &Metadata, membership: &mut Membership, step: &mut StepContext) {
+    if membership.metadata_log.quorum().is_some_and(Quorum::is_kept)
+        && let Some(mark) = membership.lifecycle.marks.next.take()
+    {
+        membership.lifecycle.marks.newest = mark;
+    }
+
+    let waits = membership.lifecycle.runs.contains(&metadata.run().0) && !metadata.is_registered();
+    if waits && membership.metadata_log.quorum().is_some_and(Quorum::is_kept) {
+        membership.lifecycle.beat_at(step.now.mono);
+    }
+}
+
+/// Returns whether this run may register: it must be stored on disk first.
+pub(crate) fn may_register(
+    metadata: &mut Metadata,
+    replicas: &mut Replicas,
+    membership: &mut Membership,
+    step: &mut StepContext,
+) -> bool {
+    let run = metadata.run().0;
+    if !membership.lifecycle.runs.contains(&run) {
+        keep_run(metadata, replicas, membership, step, run);
+    }
+    membership.metadata_log.quorum().is_some_and(Quorum::is_kept)
+}
+
+/// Marks the data directory if a mark is due.
+pub(crate) fn mark_directory(
+    metadata: &mut Metadata,
+    replicas: &mut Replicas,
+    membership: &mut Membership,
+    step: &mut StepContext,
+) {
+    let now = step.now.mono;
+    let next = now.after_ms(metadata.config().cluster.mark_ms);
+    let due = *membership.lifecycle.marks.due.get_or_insert(next);
+    let level = metadata.draft().level();
+
+    if now < due
+        || level < FeatureLevel::RUNS
+        || !metadata.is_registered()
+        || membership.lifecycle.marks.next.is_some()
+    {
+        return;
+    }
+
+    let mark = membership.lifecycle.marks.newest.wrapping_add(1);
+    (membership.lifecycle.marks.next, membership.lifecycle.marks.due) = (Some(mark), Some(next));
+    keep_run(metadata, replicas, membership, step, mark);
+}
+
+fn keep_run(
+    metadata: &mut Metadata,
+    replicas: &mut Replicas,
+    membership: &mut Membership,
+    step: &mut StepContext,
+    run: u64,
+) {
+    membership.lifecycle.runs.push(run);
+    let more = membership.lifecycle.runs.len().saturating_sub(MAX_RUNS);
+    membership.lifecycle.runs.drain(..more);
+    drive_quorum(metadata, replicas, membership, step, |quorum, _, _, out| quorum.keep_again(out));
+}
+
+/// The most runs that are stored. The cluster soon knows a registered run, and only the newest of
+/// those counts. The others are runs that ended before they knew whether they were registered.
+pub(crate) const MAX_RUNS: usize = 200;
+
+/// The marks of the current run.
+#[derive(Debug)]
+pub(crate) struct Marks {
+    /// The newest mark on disk. At first this is the run itself.
+    pub(crate) newest: u64,
+    /// A mark that is not on disk yet.
+    pub(crate) next: Option<u64>,
+    /// When the next mark is due. `None` before the first check.
+    pub(crate) due: Option<Instant>,
+}
+
+impl Marks {
+    /// Returns the marks of a run that has just begun.
+    pub(crate) fn new(run: u64) -> Marks {
+        Marks { newest: run, next: None, due: None }
+    }
+
+    /// Returns the newest mark on disk.
+    pub(crate) fn newest(&self) -> u64 {
+        self.newest
+    }
+}
+
+/// Encodes the election state and the runs, which are stored together.
+pub(crate) fn encode(election: &ElectionState, runs: &[u64]) -> Bytes {
+    postcard::to_extend(runs, election.encode()).expect("plain values always encode").into()
+}
+
+/// Decodes the stored runs. There are none before feature level 2.
+pub(crate) fn decode(kept: &Result<Option<Bytes>, BothSlotsDamaged>) -> Vec<u64> {
+    let Ok(Some(bytes)) = kept else { return Vec::new() };
+    let election =
+        ElectionState::decode(bytes).map(|election| election.encode().len()).unwrap_or_default();
+    let runs = bytes.get(election..).filter(|rest| !rest.is_empty());
+    runs.and_then(|rest| postcard::from_bytes(rest).ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quipu_protocol::ids::LeaderEpoch;
+
+    #[test]
+    fn older_election_file_has_no_runs() {
+        let election = ElectionState { epoch: LeaderEpoch(300), ..ElectionState::default() };
+        let kept = encode(&election, &[7, u64::MAX]);
+        assert_eq!(ElectionState::decode(&kept), Ok(election));
+        assert_eq!(decode(&Ok(Some(kept))), [7, u64::MAX]);
+        assert_eq!(decode(&Ok(Some(election.encode().into()))), []);
+        assert_eq!(decode(&Ok(None)), []);
+    }
+
+    #[test]
+    fn stored_runs_fit_into_a_greeting() {
+        let kept = encode(&ElectionState::default(), &[u64::MAX; MAX_RUNS]);
+        assert!(kept.len() < 2_500, "{} bytes", kept.len());
+    }
+}

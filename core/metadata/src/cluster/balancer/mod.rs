@@ -1,0 +1,6 @@
+//! The balancer's part of the metadata. Its planner is in [`quipu_base::balancer`].
+
+pub mod operator_moves;
+pub mod state;
+
+pub use quipu_base::balancer::{command, decommission, plan, planner, status};

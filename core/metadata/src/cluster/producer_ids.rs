@@ -1,0 +1,92 @@
+//! Producer ids, allocated to brokers in blocks (Kafka: `ProducerIdControlManager`,
+//! `ProducerIdsBlock`).
+
+use quipu_protocol::ids::{BrokerId, LeaderEpoch};
+use quipu_protocol::time::Timestamp;
+use quipu_protocol::wire::error::ErrorCode;
+
+use crate::cluster::api_error::ApiError;
+use crate::cluster::heartbeats::check_run;
+use crate::cluster::records::MetadataRecord;
+use crate::cluster::view::ControllerView;
+
+/// The number of ids in a block (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+pub const BLOCK: i64 = 1000;
+
+/// The latest time that counts for an id, in the year 2248. A wrong clock cannot use up the ids,
+/// and they stay exact as JSON numbers.
+const LATEST_MS: i64 = 1 << 43;
+
+/// Returns the lowest id that a controller may allocate in an epoch of the metadata quorum.
+///
+/// The metadata may have lost allocations, by a faulty disk or a restored backup. A leader would
+/// then take the records of a new producer for retries of an old one with the same id, and
+/// acknowledge them without appending them. So after the first epoch, each millisecond has its own
+/// block.
+pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
+    if epoch <= LeaderEpoch(1) { 0 } else { now.0.clamp(0, LATEST_MS) * BLOCK }
+}
+
+/// Allocates the next block of ids to this run of a broker.
+#[deprecated(note = "use `grant_from`, which also avoids the ids of lost allocations")]
+pub fn grant(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+    incarnation: u64,
+) -> Result<MetadataRecord, ApiError> {
+    grant_from(view, broker, incarnation, 0)
+}
+
+/// Allocates a block of ids from `lowest` on to this run of a broker. No id is ever allocated
+/// twice.
+pub fn grant_from(
+    view: &ControllerView<'_>,
+    broker: BrokerId,
+    incarnation: u64,
+    lowest: i64,
+) -> Result<MetadataRecord, ApiError> {
+    check_run(view, broker, incarnation)?;
+
+    let first = view.image.next_producer_id().max(lowest);
+    let Some(end) = first.checked_add(BLOCK) else {
+        return Err((ErrorCode::UNKNOWN_SERVER_ERROR, "All producer ids are allocated.".into()));
+    };
+    Ok(MetadataRecord::ProducerIdsGranted { broker, incarnation, first, end })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::image::MetadataImage;
+    use quipu_base::config::BrokerConfig;
+
+    #[test]
+    fn no_two_blocks_overlap_and_each_is_for_the_run_that_asked() {
+        let mut image = MetadataImage::default();
+        let config = BrokerConfig::default();
+        image.apply(&MetadataRecord::BrokerStarted { broker: BrokerId(1), incarnation: 5 });
+        image.apply(&MetadataRecord::ProducerIdsAllocated { next: 700 });
+
+        let record =
+            grant_from(&ControllerView { image: &image, config: &config }, BrokerId(1), 5, 0)
+                .unwrap();
+        let granted = |first| MetadataRecord::ProducerIdsGranted {
+            broker: BrokerId(1),
+            incarnation: 5,
+            first,
+            end: first + BLOCK,
+        };
+
+        assert_eq!(record, granted(700));
+        image.apply(&record);
+        let view = ControllerView { image: &image, config: &config };
+        assert_eq!(grant_from(&view, BrokerId(1), 5, 1000), Ok(granted(1700)));
+        assert_eq!(grant_from(&view, BrokerId(1), 5, 9000), Ok(granted(9000)));
+
+        let code = |broker, run| grant_from(&view, BrokerId(broker), run, 0).unwrap_err().0;
+        assert_eq!(
+            (code(1, 4), code(2, 5)),
+            (ErrorCode::STALE_BROKER_EPOCH, ErrorCode::BROKER_ID_NOT_REGISTERED)
+        );
+    }
+}

@@ -1,0 +1,26 @@
+//! The replicas and voters that a restored cluster gets back as brokers join it.
+
+use std::collections::BTreeMap;
+
+use quipu_protocol::ids::TopicId;
+use serde::{Deserialize, Serialize};
+
+/// What the original of a restored cluster had, as far as this one has less.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Regrowth {
+    /// Whether a restore has written this metadata.
+    pub is_restored: bool,
+    /// The number of voters, or 0.
+    pub voters: usize,
+    /// The replication factors above 1.
+    pub factors: BTreeMap<TopicId, usize>,
+}
+
+impl Regrowth {
+    pub(super) fn reached(&mut self, topic: Option<TopicId>) {
+        match topic {
+            Some(topic) => drop(self.factors.remove(&topic)),
+            None => self.voters = 0,
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! What a broker must know of the cluster and its past before it deletes records.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, TopicId};
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::cluster_settings::ClusterSettings;
+use crate::cluster::partition::PartitionState;
+use crate::cluster::regrowth::Regrowth;
+
+/// The most deleted topics that are remembered. The log of an older one is set aside.
+const MAX_DELETED_TOPICS: usize = 10_000;
+
+/// The part of the metadata that feature level 14 adds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Safeguards {
+    /// The topics that were deleted last, the oldest first.
+    deleted_topics: VecDeque<TopicId>,
+    /// The lowest leader epoch since the quorum was last recovered, or 0.
+    pub(super) first_leader_epoch: LeaderEpoch,
+    /// The settings of the brokers.
+    pub settings: ClusterSettings,
+    /// The epoch in which a comparison last elected a leader that may lack committed records.
+    pub(super) doubted_leaders: BTreeMap<LogId, LeaderEpoch>,
+    /// The replicas that reassignments under way are adding, as far as they have been in sync.
+    once_in_sync: BTreeMap<LogId, BTreeSet<BrokerId>>,
+    /// What a restored cluster has yet to get back.
+    pub regrowth: Regrowth,
+}
+
+impl Safeguards {
+    pub(super) fn topic_deleted(&mut self, topic: TopicId) {
+        if self.deleted_topics.len() == MAX_DELETED_TOPICS {
+            self.deleted_topics.pop_front();
+        }
+        self.deleted_topics.push_back(topic);
+        self.doubted_leaders.retain(|log, _| log.topic != topic);
+        self.once_in_sync.retain(|log, _| log.topic != topic);
+        self.regrowth.reached(Some(topic));
+    }
+
+    pub(super) fn partition_changed(&mut self, log: LogId, state: &PartitionState) {
+        let before = self.once_in_sync.remove(&log).unwrap_or_default();
+        let has_been = |broker: &BrokerId| state.isr.contains(broker) || before.contains(broker);
+        let after: BTreeSet<BrokerId> = state.adding.iter().copied().filter(has_been).collect();
+
+        if !after.is_empty() {
+            self.once_in_sync.insert(log, after);
+        }
+    }
+
+    /// Returns the new replicas of a partition that have been in sync. Even if they have fallen
+    /// behind since, they may have the only intact copy of a record.
+    pub(super) fn once_in_sync(&self, log: LogId) -> impl Iterator<Item = BrokerId> + '_ {
+        self.once_in_sync.get(&log).into_iter().flatten().copied()
+    }
+
+    /// Returns the epoch in which a comparison last elected a leader that may lack committed
+    /// records, or 0.
+    pub fn doubted_leader(&self, log: LogId) -> LeaderEpoch {
+        self.doubted_leaders.get(&log).copied().unwrap_or_default()
+    }
+
+    /// Returns whether a topic is known to be deleted.
+    pub fn is_deleted(&self, topic: TopicId) -> bool {
+        self.deleted_topics.contains(&topic)
+    }
+
+    /// Returns the lowest leader epoch since the quorum was last recovered, or 0.
+    pub fn first_leader_epoch(&self) -> LeaderEpoch {
+        self.first_leader_epoch
+    }
+}

@@ -1,0 +1,324 @@
+//! Adds the objects to a manifest that it does not name: those that were uploaded after it, and those
+//! that have the records of a missing one.
+//!
+//! An upload has only committed records, so it counts unless the manifest records a deletion, or a
+//! later leader has uploaded its offsets.
+
+use std::collections::BTreeMap;
+
+use quipu_base::config::{BrokerConfig, TopicConfig};
+use quipu_metadata::cluster::image::MetadataImage;
+use quipu_metadata::cluster::records::MetadataRecord;
+use quipu_metadata::cluster::remote::catalog::RemoteRecord;
+use quipu_metadata::cluster::remote::lacks::Lack;
+use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
+use quipu_metadata::cluster::topic_names::is_internal;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::time::Timestamp;
+use quipu_storage::remote::keys::Owner;
+use quipu_storage::remote::segment::{SegmentName, SharedId};
+use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
+
+use crate::inventory::candidates::{Candidates, usable_below};
+use crate::inventory::listing::Listing;
+use crate::inventory::manifests::{PAGE_KEYS, ReadManifest};
+use crate::restore::choice::{Choice, Deletion};
+
+/// The shared objects from before a manifest that are read, since their uploads may have been slow.
+const SLOW_UPLOADS: usize = 100;
+/// The most partitions that a topic gets for its objects.
+const MAX_PARTITIONS: i32 = 200_000;
+
+/// A manifest that is being completed.
+pub(super) struct Adoption<'a> {
+    store: &'a dyn ObjectStore,
+    owner: Owner,
+    now: Timestamp,
+    config: BrokerConfig,
+    listing: Listing,
+    generation: u32,
+    image: MetadataImage,
+    /// The names that were made up for topics which no manifest knows.
+    unnamed_topics: Vec<String>,
+    /// Why the newest objects could not be used.
+    unreadable: Vec<RemoteError>,
+    /// The deletion before which the cluster is restored.
+    deletion: Option<&'a Deletion>,
+}
+
+/// The result.
+pub(super) struct Adopted {
+    pub(super) image: MetadataImage,
+    pub(super) unnamed_topics: Vec<String>,
+    pub(super) unreadable: Vec<RemoteError>,
+    /// The records that the store lacked, some of which other objects may have had.
+    pub(super) lacks: BTreeMap<LogId, Vec<Lack>>,
+}
+
+impl<'a> Adoption<'a> {
+    pub(super) fn run(
+        store: &'a dyn ObjectStore,
+        owner: Owner,
+        choice: &'a Choice,
+        now: Timestamp,
+    ) -> RemoteResult<Adopted> {
+        let manifest = &choice.manifest;
+        let mut adoption = Adoption {
+            store,
+            owner,
+            now,
+            config: manifest.image.restored_config(),
+            listing: Listing::compare(
+                store,
+                owner,
+                manifest.image.remote(),
+                PAGE_KEYS,
+                usize::MAX,
+            )?,
+            generation: manifest.id.generation,
+            image: manifest.image.clone(),
+            unnamed_topics: Vec::new(),
+            unreadable: Vec::new(),
+            deletion: choice.deletion.as_ref(),
+        };
+        adoption.fill_lacks()?;
+
+        let bound = choice.next.map(|id| manifest.image.remote().manifests.position_of(id.number));
+        choice.later.iter().take(1).for_each(|next| adoption.add_topics_of(&next.image));
+
+        // Before feature level 14, the objects after an older manifest may be of two histories.
+        if choice.is_newest || manifest.id.stamp.is_some() {
+            adoption.add_listed(manifest.position(), bound, choice.later.is_empty())?;
+        }
+        for later in &choice.later {
+            adoption.add_named(later);
+        }
+        if let Some(last) = choice.later.last() {
+            adoption.add_listed(last.position(), None, false)?;
+        }
+        if let Some(successor) = &choice.successor {
+            adoption.add_named(successor);
+        }
+
+        let Adoption { image, unnamed_topics, unreadable, listing, .. } = adoption;
+        Ok(Adopted { image, unnamed_topics, unreadable, lacks: listing.lacks })
+    }
+
+    /// Older objects of a compacted log would bring deleted keys back.
+    fn fill_lacks(&mut self) -> RemoteResult<()> {
+        let is_fillable = |log: &LogId| {
+            let topic = self.image.topic_by_id(log.topic);
+            topic.is_some_and(|topic| !TopicConfig::resolve(&self.config, &topic.configs).compacts)
+        };
+        if !self.listing.lacks.keys().any(is_fillable) {
+            return Ok(());
+        }
+
+        let is_wanted = |log, name: SegmentName| {
+            self.listing.may_fill_lack(log, name)
+                && is_fillable(&log)
+                && name.end <= usable_below(self.image.remote(), log, name.id.generation)
+        };
+        let shared: Vec<SharedId> = self.listing.unnamed_shared.iter().copied().collect();
+        let mut candidates = Candidates::new(self.store, self.owner, self.now);
+        candidates.collect(&self.listing, &shared, is_wanted)?;
+
+        for (log, lacks) in self.listing.lacks.clone() {
+            for lack in lacks {
+                while let Some(remote) = self.image.remote().log(log)
+                    && let Some(lack) = lack.remaining(remote)
+                    && let Some(found) = candidates.take_at(log, lack.offsets.start)?
+                {
+                    if !remote.would_uncover(&found.segment) {
+                        change(&mut self.image, log, RemoteChange::adding(found));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the objects that were uploaded with the metadata from about `from` up to `bound`. If they are
+    /// the last ones to be added, they may leave gaps and belong to unknown topics.
+    fn add_listed(
+        &mut self,
+        from: Offset,
+        bound: Option<Offset>,
+        is_last: bool,
+    ) -> RemoteResult<()> {
+        let is_in_time = |generation, seen| {
+            generation == self.generation && bound.is_none_or(|bound| seen < bound)
+        };
+        let all = self.listing.unnamed_shared.iter().copied();
+        let shared: Vec<SharedId> = all.filter(|id| is_in_time(id.generation, id.seen)).collect();
+        let first = shared.partition_point(|id| id.seen < from).saturating_sub(SLOW_UPLOADS);
+
+        let catalog = self.image.remote();
+        let is_wanted = |log: LogId, name: SegmentName| {
+            is_in_time(name.id.generation, name.id.seen)
+                && self.deletion.is_none_or(|it| it.may_precede(log.topic, name.id.seen))
+                && Some(name.id.seen) > catalog.given_up(log.topic)
+                && name.id.epoch >= self.image.complete_since(log)
+                && match catalog.log(log) {
+                    Some(remote) => name.end > remote.end,
+                    None => name.id.seen >= from && name.id.seen > catalog.store.given_up_at,
+                }
+        };
+        let mut candidates = Candidates::new(self.store, self.owner, self.now);
+        candidates.collect(&self.listing, &shared[first..], is_wanted)?;
+
+        for log in candidates.logs() {
+            if is_last && bound.is_none() {
+                self.make_partition(log);
+            }
+            self.extend(&mut candidates, log, is_last)?;
+        }
+
+        // An upload that has failed its verification was repeated, and another object has its records.
+        let catalog = self.image.remote();
+        let is_beyond =
+            |log, name: SegmentName| catalog.log(log).is_none_or(|it| name.end > it.end);
+        let segments =
+            candidates.damaged.into_iter().filter(|(log, name, _)| is_beyond(*log, *name));
+        let tables = candidates.damaged_tables.into_iter().filter(|(id, _)| id.seen >= from);
+
+        self.unreadable.extend(segments.map(|(.., why)| why).chain(tables.map(|(_, why)| why)));
+        self.unreadable.dedup();
+        Ok(())
+    }
+
+    /// Adds the segments of a later manifest, as far as they continue the logs.
+    fn add_named(&mut self, later: &ReadManifest) {
+        let catalog = later.image.remote();
+
+        for (log, remote) in catalog.logs() {
+            let known = self.image.remote().log(*log).map(|known| known.end);
+            let is_forked = known > Some(usable_below(catalog, *log, self.generation));
+            if is_forked
+                || known.is_some_and(|end| end < remote.start)
+                || !self.begin(*log, remote.start)
+            {
+                continue;
+            }
+
+            let from = self.image.remote().log(*log).and_then(|own| joint(own, remote));
+            for segment in from.into_iter().flat_map(|from| remote.segments.after(from)) {
+                if let Some(found) = catalog.described(segment) {
+                    change(&mut self.image, *log, RemoteChange::adding(found));
+                }
+            }
+        }
+    }
+
+    fn extend(
+        &mut self,
+        candidates: &mut Candidates<'_>,
+        log: LogId,
+        may_leave_gaps: bool,
+    ) -> RemoteResult<()> {
+        let mut epoch = self.image.complete_since(log);
+
+        loop {
+            let end = self.image.remote().log(log).map(|remote| remote.end);
+            let next = candidates.next_offset(log, end.unwrap_or_default(), epoch);
+            let Some(from) =
+                next.filter(|from| may_leave_gaps || end.is_none_or(|end| *from == end))
+            else {
+                return Ok(());
+            };
+            let Some(found) = candidates.take_at(log, from)? else { continue };
+
+            let is_usable = found.segment.id.epoch >= epoch
+                && self.begin(log, from)
+                && self.image.remote().log(log).is_some_and(|it| !it.would_uncover(&found.segment));
+            if is_usable {
+                epoch = found.segment.id.epoch;
+                change(&mut self.image, log, RemoteChange::adding(found));
+            }
+        }
+    }
+
+    /// Begins the remote log of a partition, unless it has one. Returns whether it has one then.
+    fn begin(&mut self, log: LogId, start: Offset) -> bool {
+        let topic = self.image.topic_by_id(log.topic);
+        let Some(topic) = topic.filter(|_| self.image.partition(log).is_some()) else {
+            return false;
+        };
+
+        if self.image.remote().log(log).is_none() {
+            let tiering = TopicConfig::resolve(&self.config, &topic.configs).tiering;
+            let is_tiered = tiering.is_enabled && !is_internal(&topic.name);
+            let purpose = if is_tiered { Purpose::Tier } else { Purpose::Copy };
+            let deleted_until = if start > Offset(0) { self.now } else { Timestamp(0) };
+
+            change(&mut self.image, log, RemoteChange::Begin { purpose, start, deleted_until });
+        }
+        true
+    }
+
+    /// Adds the topics and partitions that were created before the next manifest.
+    fn add_topics_of(&mut self, next: &MetadataImage) {
+        for topic in next.topics() {
+            if self.image.topic_by_id(topic.id).is_none() && self.image.topic(&topic.name).is_none()
+            {
+                self.image.apply(&MetadataRecord::TopicCreated {
+                    id: topic.id,
+                    name: topic.name.clone(),
+                    replicas: Vec::new(),
+                    configs: topic.configs.clone(),
+                });
+            }
+
+            let known = self.image.topic_by_id(topic.id).map_or(0, |it| it.partitions.len());
+            let replicas = topic.partitions.iter().skip(known).map(|it| it.target_replicas());
+            let replicas = replicas.collect();
+            self.image.apply(&MetadataRecord::PartitionsAdded { id: topic.id, replicas });
+        }
+    }
+
+    /// Adds a partition that the manifest does not know. Nothing is known of its topic's configs, so its
+    /// records never expire.
+    fn make_partition(&mut self, log: LogId) {
+        if !(0..MAX_PARTITIONS).contains(&log.partition) {
+            return;
+        }
+
+        let id = log.topic;
+        if self.image.topic_by_id(id).is_none() {
+            let name = format!("restored-{id}");
+            let configs = [("remote.storage.enable", "true"), ("retention.ms", "-1")];
+            let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+
+            self.unnamed_topics.push(name.clone());
+            self.image.apply(&MetadataRecord::TopicCreated {
+                id,
+                name,
+                replicas: Vec::new(),
+                configs,
+            });
+        }
+
+        let known = self.image.topic_by_id(id).map_or(0, |topic| topic.partitions.len());
+        let replicas = (known..=log.partition as usize).map(|_| vec![BrokerId(0)]).collect();
+        self.image.apply(&MetadataRecord::PartitionsAdded { id, replicas });
+    }
+}
+
+/// Returns the offset from which the segments of a later log can take the place of a log's own. Merged
+/// ones may begin within those, and must not replace the only one with earlier records.
+fn joint(own: &RemoteLog, later: &RemoteLog) -> Option<Offset> {
+    let mut from = own.end;
+
+    while let Some(first) = later.segments.after(from).next().filter(|it| own.would_uncover(it)) {
+        let replaced = own.segments.after(first.id.base).next()?;
+        let start = own.offsets_of(&replaced).start;
+
+        from = Some(start).filter(|start| (later.start..from).contains(start))?;
+    }
+    Some(from)
+}
+
+/// Changes a remote log in the metadata of a restore.
+pub(super) fn change(image: &mut MetadataImage, log: LogId, change: RemoteChange) {
+    image.apply(&MetadataRecord::Remote(RemoteRecord::Changed { log, at: Offset(0), change }));
+}

@@ -1,0 +1,255 @@
+//! Where the restored logs end.
+//!
+//! Partitions are uploaded at different moments, so some have the commit marker of a transaction and
+//! others do not. Each log ends before its first marker of such a transaction, whose records are then
+//! aborted. That may remove the markers of further transactions, which go the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_base::config::TopicConfig;
+use quipu_base::config::remote::{CLOCK_ERROR_MS, checked_since};
+use quipu_metadata::cluster::remote::catalog::RemoteCatalog;
+use quipu_metadata::cluster::remote::remote_log::RemoteLog;
+use quipu_protocol::ids::{LogId, Offset, ProducerId};
+use quipu_protocol::record::commit_link::CommitLink;
+use quipu_protocol::time::Timestamp;
+use quipu_storage::remote::object::{Commit, RemoteObject};
+use quipu_storage::remote::store::{ObjectRange, RemoteError};
+use serde::{Deserialize, Serialize};
+
+use crate::restore::error::RestoreError;
+use crate::restore::source::Source;
+use crate::restore::until::TimeCut;
+
+/// The indexes that are downloaded together.
+const INDEXES_AT_ONCE: usize = 32;
+
+/// A transaction: its producer with the epoch, and when it began and was decided.
+type TransactionId = ((ProducerId, i16), Timestamp, Timestamp);
+
+/// A commit marker: its partition, its offset, and its link.
+type FoundMarker = (LogId, Offset, CommitLink);
+
+/// The end of a restored log.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Cut {
+    pub(super) end: Offset,
+    /// No transaction that is open at the end has a record below this offset.
+    pub(super) settled_below: Offset,
+}
+
+/// The newest part of a log.
+struct Tail {
+    start: Offset,
+    cut: Cut,
+    /// The commit markers below the cut, in order.
+    commits: Vec<Commit>,
+    /// The time up to which a missing marker proves nothing.
+    unknown_until: Timestamp,
+}
+
+/// Returns the end of each copied log, and the number of committed transactions that it leaves out.
+/// `named` is the catalog of the manifest, without the objects that came after it.
+pub(super) fn decide(
+    source: &mut Source<'_>,
+    named: &RemoteCatalog,
+    until: Option<Timestamp>,
+) -> Result<(BTreeMap<LogId, Cut>, usize), RestoreError> {
+    let head = source.manifest.head;
+    let newest = until.map_or(head.written_at, |until| until.min(head.written_at));
+    let since = checked_since(newest, head.interval_ms);
+
+    let logs: Vec<LogId> = source.manifest.image.remote().logs().keys().copied().collect();
+    let mut tails = BTreeMap::new();
+    for log in logs {
+        tails.insert(log, read_tail(source, log, since, until)?);
+    }
+
+    let left_out = cut_partial_transactions(&mut tails, since, &uncopied(source, named));
+    Ok((tails.into_iter().map(|(log, tail)| (log, tail.cut)).collect(), left_out))
+}
+
+/// Returns whether a partition is not expected to have a transaction with these markers: it is deleted,
+/// or is not copied. An unknown topic may also be newer than the manifest, if the markers are.
+fn uncopied<'a>(
+    source: &'a Source<'_>,
+    named: &'a RemoteCatalog,
+) -> impl Fn(LogId, &[FoundMarker]) -> bool + 'a {
+    let is_named =
+        |(log, offset, _): &FoundMarker| named.log(*log).is_some_and(|it| *offset < it.end);
+
+    move |log, found| match source.manifest.image.topic_by_id(log.topic) {
+        Some(topic) => {
+            TopicConfig::resolve(&source.config, &topic.configs).tiering.is_copy_disabled
+        }
+        None => named.deletion_of(log.topic).is_some() || found.iter().any(is_named),
+    }
+}
+
+/// Returns the number of transactions that have lost a marker.
+fn cut_partial_transactions(
+    tails: &mut BTreeMap<LogId, Tail>,
+    since: Timestamp,
+    is_uncopied: &dyn Fn(LogId, &[FoundMarker]) -> bool,
+) -> usize {
+    let mut markers: BTreeMap<TransactionId, Vec<FoundMarker>> = BTreeMap::new();
+    for (log, tail) in tails.iter() {
+        for commit in &tail.commits {
+            if let Some((id, link)) = id_of(commit).zip(commit.link).filter(|(id, _)| id.1 >= since)
+            {
+                markers.entry(id).or_default().push((*log, commit.offset, link));
+            }
+        }
+    }
+
+    let is_whole = |id: &TransactionId, found: &[FoundMarker]| {
+        let logs: BTreeSet<LogId> = found.iter().map(|(log, ..)| *log).collect();
+        let mut missing = found.iter().map(|(.., link)| link.next).filter(|it| !logs.contains(it));
+
+        missing
+            .all(|log| is_uncopied(log, found) || tails.get(&log).is_some_and(|it| it.may_have(id)))
+    };
+    let partial = markers.iter().filter(|(id, found)| !is_whole(id, found));
+    let mut partial: Vec<TransactionId> = partial.map(|(id, _)| *id).collect();
+
+    let mut count = 0;
+    while let Some(id) = partial.pop() {
+        let Some(found) = markers.remove(&id) else { continue };
+        count += 1;
+
+        for (log, offset, _) in found {
+            let tail = tails.get_mut(&log).expect("its marker was found there");
+            partial.extend(tail.end_at(offset).iter().filter_map(id_of));
+        }
+    }
+    count
+}
+
+fn id_of(commit: &Commit) -> Option<TransactionId> {
+    commit.link.map(|link| (commit.producer, link.started, link.decided))
+}
+
+impl Tail {
+    /// Lowers the end, and returns the markers that go.
+    fn end_at(&mut self, offset: Offset) -> Vec<Commit> {
+        self.cut.end = self.cut.end.min(offset).max(self.start);
+        self.cut.settled_below = self.cut.settled_below.min(self.cut.end);
+
+        self.commits.split_off(self.commits.partition_point(|commit| commit.offset < offset))
+    }
+
+    /// Returns whether the log may have had a transaction, although no marker names it: the marker
+    /// may be deleted, or be from a coordinator that wrote no links.
+    fn may_have(&self, id: &TransactionId) -> bool {
+        let (producer, started, decided) = id;
+        let is_unlinked = |it: &Commit| it.link.is_none() && it.producer == *producer;
+
+        *decided <= self.unknown_until
+            || self.commits.iter().any(|commit| is_unlinked(commit) && commit.at >= *started)
+    }
+}
+
+/// Reads the indexes of a log's objects since a time. It begins again if the cluster replaces one.
+fn read_tail(
+    source: &mut Source<'_>,
+    log: LogId,
+    since: Timestamp,
+    until: Option<Timestamp>,
+) -> Result<Tail, RestoreError> {
+    let RemoteLog { start, end, .. } = *source.log(log).expect("a copied log");
+
+    loop {
+        let remote = source.log(log).expect("a copied log");
+        let cut = Cut { end, settled_below: end };
+        let unknown_until = remote.deleted_until;
+        let mut tail = Tail { start, cut, commits: Vec::new(), unknown_until };
+
+        let segments = remote.segments.after(start).take_while(|segment| segment.id.base < end);
+        let recent =
+            segments.filter(|it| it.uploaded_at.0 >= since.0.saturating_sub(CLOCK_ERROR_MS));
+        let objects: Vec<RemoteObject> = recent.map(|it| source.object(log, it)).collect();
+        tail.note_gaps(source, remote);
+
+        if tail.read(source, &objects, until.map(TimeCut::new))? {
+            return Ok(tail);
+        }
+    }
+}
+
+impl Tail {
+    /// A gap may have had the markers of all that was decided before the next upload.
+    fn note_gaps(&mut self, source: &Source<'_>, remote: &RemoteLog) {
+        let mut from = remote.start;
+
+        while let Some(gap) = remote.first_gap(from..remote.end) {
+            let next = remote.segments.after(gap.end).next();
+            let until = next.map_or(source.manifest.head.written_at, |next| next.uploaded_at);
+
+            self.unknown_until = self.unknown_until.max(until);
+            from = gap.end;
+        }
+    }
+
+    /// Returns false if one of the objects has been replaced.
+    fn read(
+        &mut self,
+        source: &mut Source<'_>,
+        objects: &[RemoteObject],
+        mut time_cut: Option<TimeCut>,
+    ) -> Result<bool, RestoreError> {
+        for some in objects.chunks(INDEXES_AT_ONCE) {
+            let request = |it: &RemoteObject| it.request(it.segment.index_range());
+            let wanted: Vec<ObjectRange> = some.iter().map(request).collect();
+
+            for (object, bytes) in some.iter().zip(source.store.get_all(&wanted)) {
+                if object.segment.id.base >= self.cut.end {
+                    return Ok(true);
+                }
+
+                match bytes.and_then(|bytes| self.add(source, object, &bytes, &mut time_cut)) {
+                    Ok(()) => {}
+                    Err(RemoteError::Missing(_)) if source.is_replaced(object)? => {
+                        return Ok(false);
+                    }
+                    // The download reports it.
+                    Err(error) if error.is_of_object() => self.skip(object, time_cut.as_ref()),
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        }
+
+        self.end_at(time_cut.and_then(|it| it.undecided).unwrap_or(self.cut.end));
+        Ok(true)
+    }
+
+    fn add(
+        &mut self,
+        source: &Source<'_>,
+        object: &RemoteObject,
+        index: &bytes::Bytes,
+        time_cut: &mut Option<TimeCut>,
+    ) -> Result<(), RemoteError> {
+        let index = object.check_index(index)?;
+        if index.has_transactions {
+            self.cut.settled_below = self.cut.settled_below.min(object.segment.id.base);
+        }
+
+        // Objects may overlap.
+        let last = self.commits.last().map(|commit| commit.offset);
+        self.commits.extend(index.commits.iter().filter(|it| Some(it.offset) > last));
+
+        let search = |it: &mut TimeCut| it.search(source.store, object, &index, self.start);
+        let end = time_cut.as_mut().map(search).transpose()?.flatten();
+        self.end_at(end.unwrap_or(self.cut.end));
+        Ok(())
+    }
+
+    fn skip(&mut self, object: &RemoteObject, time_cut: Option<&TimeCut>) {
+        self.unknown_until = self.unknown_until.max(object.segment.uploaded_at);
+        self.cut.settled_below = self.cut.settled_below.min(object.segment.id.base);
+
+        if time_cut.is_some_and(|it| it.may_end_in(object)) {
+            self.end_at(object.segment.id.base);
+        }
+    }
+}

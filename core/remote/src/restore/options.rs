@@ -1,0 +1,45 @@
+//! What an operator asks of a restore.
+
+use std::collections::BTreeSet;
+
+use quipu_protocol::ids::{BrokerId, Offset};
+use quipu_protocol::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// How long it may take from reading a relative time to reading the clock, in milliseconds.
+const RELATIVE_MS: u64 = 60_000;
+
+/// What an operator has asked for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreOptions {
+    /// The id of the new broker.
+    pub broker: BrokerId,
+    /// The time after which records are left out.
+    pub until: Option<Timestamp>,
+    /// The number of the manifest, if it is not the newest.
+    pub manifest: Option<Offset>,
+    /// The generation of that manifest, if it is not the newest one that has this number.
+    pub generation: Option<u32>,
+    /// The topic before whose last deletion the cluster is restored.
+    pub before_deleting: Option<String>,
+    /// The topics to restore. Empty for all.
+    pub topics: BTreeSet<String>,
+    /// Whether the old cluster is fenced, and the new one goes on in its prefix.
+    pub takes_over: bool,
+    /// A random number, by which a take-over recognizes its own request.
+    pub token: u64,
+    /// The time now.
+    pub now: Timestamp,
+}
+
+impl RestoreOptions {
+    /// Returns whether a later run has the same flags. Its time may be relative to the clock.
+    pub fn asks_the_same(&self, later: &RestoreOptions) -> bool {
+        let age = |it: &RestoreOptions| it.until.map(|until| it.now.0.saturating_sub(until.0));
+        let is_as_old =
+            age(self).zip(age(later)).is_some_and(|(own, other)| own.abs_diff(other) < RELATIVE_MS);
+        let until = if is_as_old { self.until } else { later.until };
+
+        *self == RestoreOptions { until, token: self.token, now: self.now, ..later.clone() }
+    }
+}

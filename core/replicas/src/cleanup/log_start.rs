@@ -1,0 +1,91 @@
+//! The log start offset: retention and DeleteRecords advance it, and a deletion counts once the
+//! offset is on disk at every in-sync replica.
+
+use quipu_log::replica::Role;
+use quipu_metadata::Metadata;
+use quipu_protocol::ids::{LogId, Offset};
+use quipu_step::step_context::StepContext;
+
+use crate::Replicas;
+use crate::tiered::purpose;
+
+impl Replicas {
+    /// Advances the start offset of a log. Stores its producers first: a start rebuilds them from
+    /// the batches appended since they were last stored, and those batches may be deleted now.
+    pub fn trim(&mut self, step: &mut StepContext, log: LogId, to: Offset) {
+        let partition = self.partitions.get_mut(&log).expect("a partition that is here");
+        if partition.log.raise_start(to) {
+            partition.log.trim_tail(&mut self.tails);
+            if to == partition.log.end() {
+                // Nothing is left in the active segment. The next append begins a new one, so that
+                // this one can be deleted.
+                partition.log.roll_next();
+            }
+
+            match &partition.role {
+                Role::Leads(_) => self.changed_for_followers.push(log),
+                Role::Follows(_) => self.tasks.checkpoints.trimmed(),
+                Role::Idle => {}
+            }
+
+            self.snapshot_producers_of(step, log);
+            self.lanes.trim(step, log, to);
+        }
+    }
+
+    /// Sends a log start offset to the disk again after a failed operation, unless it is stored.
+    pub(crate) fn trim_again(&mut self, step: &mut StepContext, log: LogId) {
+        let Some(partition) = self.partitions.get(&log) else {
+            return;
+        };
+
+        let start = partition.log.start();
+        let unkept = partition.log.start() > partition.log.kept_start();
+
+        // If the log has yet to restart, the restart stores its start offset.
+        if unkept && partition.log.flushed() >= start {
+            self.tasks.checkpoints.trimmed();
+            self.lanes.trim(step, log, start);
+        }
+    }
+
+    /// Applies the retention of one log, unless it is tiered.
+    pub(crate) fn retain(&mut self, metadata: &Metadata, step: &mut StepContext, log: LogId) {
+        let config = metadata.topic_config(log.topic);
+        if !config.deletes || self.usable(metadata, log).is_err() {
+            return;
+        }
+        if purpose::deletes_by_metadata(metadata, log) {
+            return;
+        }
+
+        let keep = metadata.retention(log.topic, step.is_clock_trusted);
+        let partition = &self.partitions[&log];
+        let expired = partition.log.segments().expired(keep, step.now.wall, partition.log.end());
+        let Some(to) = expired
+            .map(|to| to.min(partition.log.high_watermark()))
+            .filter(|to| *to > partition.log.start())
+        else {
+            return;
+        };
+
+        step.info(partition.subject().line(format!(
+            "{}-{}: retention moves the start of the log to offset {to}",
+            partition.topic, log.partition
+        )));
+        self.trim(step, log, to);
+    }
+}
+
+/// Notes that a log start offset is durable.
+pub(crate) fn start_kept(replicas: &mut Replicas, log: LogId, start: Offset) {
+    let Some(partition) = replicas.partitions.get_mut(&log) else { return };
+    partition.log.start_kept(start);
+    match &partition.role {
+        Role::Leads(_) => {
+            replicas.touched.insert(log);
+        }
+        Role::Follows(following) => replicas.replication.followed_changed(following.leader(), log),
+        Role::Idle => {}
+    }
+}

@@ -1,0 +1,10 @@
+//! What removes records and files: retention, compaction, checkpoints and the removal of logs.
+
+pub(crate) mod checkpoints;
+pub(crate) mod compaction;
+pub(crate) mod compaction_reports;
+pub(crate) mod deletions;
+pub(crate) mod kept_records;
+pub(crate) mod log_removal;
+pub(crate) mod log_start;
+pub(crate) mod stray_logs;

@@ -1,0 +1,111 @@
+//! Stray logs, which a start finds on disk but the metadata does not assign to this broker.
+
+use bytes::Bytes;
+use quipu_metadata::Metadata;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use quipu_step::log_line::Subject;
+use quipu_step::step_context::StepContext;
+use quipu_storage::ops::{RecoveredLog, StateFile, StoreOp};
+
+use crate::Replicas;
+use crate::cleanup::deletions::Deletion;
+use crate::cleanup::log_removal;
+use crate::cleanup::log_removal::{Contents, Doubt, Proof};
+
+/// Removes a stray log if its topic was deleted, or if other brokers have taken it over. Otherwise
+/// sets it aside.
+pub(crate) fn remove_stray_log(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    found: &RecoveredLog,
+) {
+    let log = found.log;
+    let proof = prove_unneeded(metadata, replicas, found);
+
+    if proof.is_ok() {
+        step.info(Subject::log(log).line(format!(
+            "removing the log {log:?}: its topic has been deleted, or it has other replicas"
+        )));
+    }
+    log_removal::remove_or_keep(replicas, step, log, proof);
+}
+
+/// Notes that this start has found logs beside metadata below feature level 14. That is stored: the
+/// level may rise, and the broker crash, before it has judged its logs.
+pub(crate) fn note_unreviewed(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+) {
+    if replicas.found.logs.is_empty() || metadata.draft().level() >= FeatureLevel::SAFEGUARDS {
+        return;
+    }
+
+    let was_noted = std::mem::replace(&mut replicas.found.has_unreviewed_logs, true);
+    if !was_noted && !metadata.is_alone() {
+        replicas
+            .lanes
+            .store(step, StoreOp::Remember(StateFile::UnreviewedLogs, Some(Bytes::new())));
+    }
+}
+
+/// Notes that a start has found no log that this broker is no replica of.
+pub(crate) fn all_reviewed(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+    if std::mem::take(&mut replicas.found.has_unreviewed_logs) && !metadata.is_alone() {
+        replicas.lanes.store(step, StoreOp::Remember(StateFile::UnreviewedLogs, None));
+    }
+}
+
+/// Notes the deletion of a topic that has logs here, while the broker starts. Below feature level 14,
+/// the metadata keeps no trace of it.
+pub(crate) fn note_deletion(replicas: &mut Replicas, topic: TopicId) {
+    if replicas.found.logs.range(LogId::all_of(topic)).next().is_some() {
+        replicas.found.deleted_topics.insert(topic);
+    }
+}
+
+fn prove_unneeded(metadata: &Metadata, replicas: &Replicas, found: &RecoveredLog) -> Proof {
+    let image = metadata.image();
+    let topic = found.log.topic;
+    if image.safeguards().is_deleted(topic) || replicas.found.deleted_topics.contains(&topic) {
+        return Ok(Deletion::TopicDeleted);
+    }
+    if found.known_at.is_some_and(|at| !has_metadata(metadata, replicas, at)) {
+        return Err(Doubt::NewerThanMetadata);
+    }
+
+    if image.topic_by_id(topic).is_none() {
+        // A directory without its metadata may even be that of another cluster.
+        let has_had_topic = found.known_at.is_some() && !replicas.found.has_lost_metadata();
+        return match has_had_topic {
+            true => log_removal::prove_deleted(image, topic),
+            false => Err(Doubt::UnknownPartition),
+        };
+    }
+
+    let last_epoch = found.epochs.last().filter(|_| found.start < found.end).map(|it| it.epoch);
+    let contents = Contents {
+        last_epoch,
+        compared_in: None,
+        is_offline: found.damage.is_some(),
+        // A broker that was away cannot tell a move from a lowered replication factor.
+        successors: replicas.found.has_unreviewed_logs.then(Vec::new),
+    };
+    contents.prove_reassigned(image, found.log)
+}
+
+/// Returns whether this broker's metadata includes the metadata that ended at this offset and
+/// epoch. On an older copy, the only voter elects itself in the same epochs again, so only
+/// what the start has found counts.
+fn has_metadata(metadata: &Metadata, replicas: &Replicas, known_at: (Offset, LeaderEpoch)) -> bool {
+    let (end, epoch) = known_at;
+    let log = replicas.metadata_log();
+
+    if !metadata.has_other_voters() && end > replicas.metadata_end_at_start() {
+        return false;
+    }
+
+    end <= log.start() || log.epochs().of(Offset(end.0 - 1)) == Some(epoch)
+}

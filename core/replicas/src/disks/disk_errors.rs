@@ -1,0 +1,180 @@
+//! Disk errors: on a full disk a log loses its last appends, a damaged log goes offline, and any
+//! other error stops the broker.
+
+use quipu_log::replica::Role;
+use quipu_metadata::Metadata;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_metadata::cluster::features::FeatureLevel;
+use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::wire::ErrorCode;
+use quipu_step::step_context::StepContext;
+use quipu_storage::ops::LogFailure;
+
+use crate::disks::failing_logs::Access;
+use crate::disks::truncate_retry;
+use crate::metadata_replica::MetadataEvent;
+use crate::waiting::completion;
+use crate::waiting::completion::WaitingRequests;
+use crate::{Event, Replicas};
+
+/// Truncates a log to its durable end after an append found the disk full, and refuses the
+/// requests that waited.
+pub(crate) fn undo_failed_appends(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    failure: &LogFailure,
+) {
+    replicas.access_failed(metadata, step, failure.log, Access::Write, &failure.message);
+    if failure.log == LogId::METADATA {
+        return replicas.emit(MetadataEvent::DiskFull(failure.message.clone()));
+    }
+
+    let Some(partition) = replicas.partitions.get(&failure.log) else { return };
+    let to = partition.log.flushed().max(partition.log.high_watermark());
+    step.warn(partition.subject().line(format!(
+        "{}-{}: the log is truncated to offset {to}: {}",
+        partition.topic, failure.log.partition, failure.message
+    )));
+    undo_appends(metadata, replicas, step, failure, to);
+}
+
+/// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a
+/// new epoch.
+pub(crate) fn undo_appends(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    failure: &LogFailure,
+    to: Offset,
+) {
+    let Some(partition) = replicas.partitions.get_mut(&failure.log) else { return };
+
+    let had_more = to < partition.log.end();
+    replicas.gaps.lost(step.now.mono, &partition.topic, &partition.log, to);
+    partition.log.truncate(to, &mut replicas.tails);
+    let waiting = WaitingRequests { answers: partition.take_waiting(), fetches: Vec::new() };
+
+    // Followers may have the records that are truncated now.
+    let shared = matches!(&partition.role, Role::Leads(leading) if leading.is_shared());
+    if shared {
+        partition.role = Role::Idle;
+    }
+    if let Role::Follows(following) = &partition.role {
+        replicas.replication.found_no_room(step.now.mono, following.leader(), failure.log);
+    }
+    truncate_retry::truncate_refused(replicas, step, failure.log, had_more);
+    replicas.trim_again(step, failure.log);
+    if shared {
+        replicas.events.push_back(Event::NeedsNewRun);
+    }
+    completion::refuse(
+        metadata,
+        replicas,
+        step,
+        waiting,
+        ErrorCode::KAFKA_STORAGE_ERROR,
+        &failure.message,
+    );
+    replicas.events.push_back(Event::AppendsUndone(failure.log));
+}
+
+/// Takes a damaged log offline, and refuses the requests that waited for it.
+pub(crate) fn take_offline(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    failure: &LogFailure,
+) {
+    if failure.log == LogId::METADATA {
+        let why = format!("the metadata log: {}", failure.message);
+        return replicas.emit(MetadataEvent::DiskFailed(why));
+    }
+    if let Some(partition) = replicas.partitions.get(&failure.log).filter(|p| !p.is_offline()) {
+        step.warn(partition.subject().line(format!(
+            "{}-{} is offline: {}",
+            partition.topic, failure.log.partition, failure.message
+        )));
+    }
+    stop_serving(metadata, replicas, step, failure);
+}
+
+/// Does the same without a line in the log.
+pub(crate) fn stop_serving(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    failure: &LogFailure,
+) {
+    let log = failure.log;
+    let Some(partition) = replicas.partitions.get_mut(&log).filter(|it| !it.is_offline()) else {
+        return;
+    };
+    partition.condition.go_offline(failure.message.clone(), partition.epoch);
+
+    if let Role::Follows(following) = &partition.role {
+        replicas.replication.unfollow(following.leader(), log);
+        partition.role = Role::Idle;
+    }
+
+    replicas.gaps.lost(
+        step.now.mono,
+        &partition.topic,
+        &partition.log,
+        partition.log.high_watermark(),
+    );
+    let waiting = WaitingRequests {
+        answers: partition.take_waiting(),
+        ..WaitingRequests::fetches_at(partition)
+    };
+    let shard_of = StateTopic::named(&partition.topic);
+
+    replicas.report_damage_soon(log);
+    completion::refuse(
+        metadata,
+        replicas,
+        step,
+        waiting,
+        ErrorCode::KAFKA_STORAGE_ERROR,
+        &failure.message,
+    );
+    replicas.events.push_back(Event::Resigned { log, shard_of });
+}
+
+impl Replicas {
+    /// Refuses the requests that wait for the disk, after the directory with the metadata has failed.
+    pub fn refuse_all_writes(&mut self, metadata: &Metadata, step: &mut StepContext, why: &str) {
+        assert!(metadata.is_dead(), "writes are refused while {:?}", metadata.phase());
+
+        let answers = self.partitions.iter_mut().flat_map(|(_, it)| it.take_waiting()).collect();
+        let waiting = WaitingRequests { answers, fetches: Vec::new() };
+        completion::refuse(metadata, self, step, waiting, ErrorCode::KAFKA_STORAGE_ERROR, why);
+    }
+}
+
+/// Handles damage that keeps a follower from catching up. If this broker is alone in the ISR
+/// and the follower is eligible, neither would ever commit a record again.
+pub(crate) fn follower_blocked(
+    metadata: &Metadata,
+    replicas: &mut Replicas,
+    step: &mut StepContext,
+    log: LogId,
+    follower: BrokerId,
+) {
+    let Some(state) = metadata.image().partition(log) else { return };
+    let Some(partition) = replicas.partitions.get(&log) else { return };
+    let Role::Leads(leading) = &partition.role else { return };
+
+    // A crash may have cost the follower records that only this log has, behind the damage.
+    let has_committed = leading
+        .progress()
+        .any(|(id, at)| id == follower && at.records().at() >= partition.log.high_watermark());
+    let can_lead = state.isr == [metadata.me()] && state.elr.contains(&follower) && has_committed;
+    if !can_lead || metadata.image().level() < FeatureLevel::COMPARED_LOGS {
+        return;
+    }
+
+    let message =
+        format!("its damage keeps broker {follower} from catching up, which becomes the leader");
+    take_offline(metadata, replicas, step, &LogFailure { log, full: false, message });
+}

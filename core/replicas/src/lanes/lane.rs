@@ -1,0 +1,277 @@
+//! The broker's end of a lane: it knows what a completed operation has made durable.
+
+use std::collections::VecDeque;
+
+use quipu_metadata::quorum::WriteId;
+use quipu_protocol::ids::{LaneId, LogId, Offset, WriteSequence};
+use quipu_protocol::time::Instant;
+use quipu_step::interface::Effect;
+use quipu_step::step_context::StepContext;
+use quipu_storage::ops::{StoreOp, Stored};
+
+use crate::waiting::delayed_answers::AnswerId;
+
+/// The operations under way in one lane, in order.
+#[derive(Debug, Default)]
+pub(crate) struct Lane {
+    id: LaneId,
+    /// The last operation that was sent.
+    sent: WriteSequence,
+    /// Whether any operation was sent after the last checkpoint.
+    has_changes: bool,
+    /// Since when the lane has had operations and completed none.
+    busy_since: Option<Instant>,
+    appends: VecDeque<Append>,
+    waits: VecDeque<(WriteSequence, Completion)>,
+    /// The log start offsets that no checkpoint has stored yet.
+    trims: VecDeque<(WriteSequence, LogId, Offset)>,
+    checkpoints: VecDeque<WriteSequence>,
+    queued: Backlog,
+    /// The queued bytes that came from leaders, and those among them for in-sync replicas.
+    pub(crate) fetched: Backlog,
+    pub(crate) fetched_in_sync: Backlog,
+    /// True once its directory is offline. It gets no more operations, and its results are ignored.
+    pub(crate) is_offline: bool,
+}
+
+/// An append, restart or truncation of a log that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Append {
+    mark: WriteSequence,
+    pub(crate) log: LogId,
+    /// The log end offset after the operation.
+    pub(crate) end: Offset,
+    /// How often the log had been truncated: an append from before a truncation says nothing about
+    /// the log after it.
+    pub(crate) truncations: u64,
+}
+
+/// What waits for an operation that is not an append.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Completion {
+    /// An answer that waits for the checkpoint that stores the log start offsets.
+    Answer(AnswerId),
+    /// The clean checkpoint of an orderly shutdown.
+    Stop,
+    /// The same checkpoint in the lanes of the partitions, if the metadata's lane has to follow.
+    RecordsClosed { clean: bool },
+    /// One of several lanes that something waits for. The mark is that of the first operation.
+    Barrier(WriteSequence),
+    /// The checkpoint that tests a stalled disk.
+    StallTest,
+    /// The directories of some logs.
+    Placements,
+    /// The move with this number, which copies a log to another directory.
+    Move(u64),
+    /// Nothing: only the end of the operation matters.
+    Nothing,
+    /// A checkpoint that continues with other logs.
+    Tidied,
+    /// A checkpoint that advances the recovery point.
+    Moved,
+    /// A checkpoint that stores the start offsets of followed logs, so that their leaders learn
+    /// them.
+    Starts,
+    /// The election state of the quorum.
+    Election(WriteId),
+    /// A snapshot of the metadata of a cluster.
+    Snapshot,
+    /// The checkpoint that a snapshot from the quorum's leader must follow.
+    BeforeSnapshot,
+    /// A new id of the data directory.
+    Directory,
+    /// The compaction that has written the segment.
+    Replaced,
+    /// The compaction whose new segments the checkpoint stores.
+    CompactionSaved,
+    /// A follower that has copied this log anew, and may then join the ISR.
+    CopyFinished(LogId),
+}
+
+impl Lane {
+    /// Creates a lane. The start may have found no room for the recovery point of its partitions.
+    pub(crate) fn new(id: LaneId, has_records: bool) -> Lane {
+        Lane { id, has_changes: has_records, ..Lane::default() }
+    }
+
+    pub(crate) fn send(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
+        if self.admit(step.now.mono, mark, &op) {
+            step.emit(Effect::Store { lane: self.id, mark, op });
+        }
+    }
+
+    /// Sends an operation on a log that is placed in another directory.
+    pub(crate) fn send_copy(&mut self, step: &mut StepContext, mark: WriteSequence, op: StoreOp) {
+        if self.admit(step.now.mono, mark, &op) {
+            step.emit(Effect::StoreCopy { lane: self.id, mark, op });
+        }
+    }
+
+    /// Counts an operation. Returns false if the lane is offline.
+    fn admit(&mut self, now: Instant, mark: WriteSequence, op: &StoreOp) -> bool {
+        if self.is_offline {
+            return false;
+        }
+
+        self.sent = mark;
+        self.busy_since.get_or_insert(now);
+        self.queued.add(mark, op.weight());
+
+        self.has_changes = !matches!(op, StoreOp::Checkpoint { .. });
+        if !self.has_changes {
+            self.checkpoints.push_back(mark);
+        }
+        true
+    }
+
+    /// Takes the lane offline. Returns what has waited for its operations.
+    pub(crate) fn take_offline(&mut self) -> impl Iterator<Item = Completion> + use<> {
+        let offline = Lane { is_offline: true, ..Lane::new(self.id, false) };
+
+        std::mem::replace(self, offline).waits.into_iter().map(|(_, who)| who)
+    }
+
+    /// Notes where a log ends after the operation that was sent last.
+    pub(crate) fn note_append(&mut self, log: LogId, end: Offset, truncations: u64) {
+        if !self.is_offline {
+            self.appends.push_back(Append { mark: self.sent, log, end, truncations });
+        }
+    }
+
+    /// Notes where a log starts after the operation that was sent last.
+    pub(crate) fn note_trim(&mut self, log: LogId, start: Offset) {
+        if !self.is_offline {
+            self.trims.push_back((self.sent, log, start));
+        }
+    }
+
+    /// Notes that the operation that was sent last carries so many bytes from a leader.
+    pub(crate) fn note_fetched(&mut self, bytes: usize, is_in_sync: bool) {
+        if self.is_offline {
+            return;
+        }
+
+        self.fetched.add(self.sent, bytes);
+        if is_in_sync {
+            self.fetched_in_sync.add(self.sent, bytes);
+        }
+    }
+
+    /// Notes what waits for the operation that was sent last.
+    pub(crate) fn note_wait(&mut self, who: Completion) {
+        if !self.is_offline {
+            self.waits.push_back((self.sent, who));
+        }
+    }
+
+    /// Notes that the operations up to `done` are completed. Returns when their round began, and
+    /// its bytes.
+    pub(crate) fn end_round(&mut self, now: Instant, done: WriteSequence) -> (Instant, usize) {
+        let began = std::mem::replace(&mut self.busy_since, (done < self.sent).then_some(now));
+
+        let before = self.queued.bytes();
+        self.queued.shorten(done);
+        self.fetched.shorten(done);
+        self.fetched_in_sync.shorten(done);
+
+        (began.unwrap_or(now), before - self.queued.bytes())
+    }
+
+    /// Takes the checkpoints of a round. Returns the last one, if they have moved the recovery
+    /// point.
+    pub(crate) fn take_checkpoint(&mut self, stored: &Stored) -> Option<WriteSequence> {
+        // No operation on a failed log counts in this round: its start offset must be sent again.
+        for failure in &stored.failed {
+            self.trims.retain(|(mark, log, _)| *mark > stored.done || *log != failure.log);
+        }
+        self.has_changes |= !stored.kept;
+
+        let done = self.checkpoints.partition_point(|mark| *mark <= stored.done);
+        self.checkpoints.drain(..done).next_back().filter(|_| stored.kept)
+    }
+
+    /// Takes the log start offsets that were sent before a completed checkpoint. They are durable
+    /// now.
+    pub(crate) fn take_starts(&mut self, checkpoint: WriteSequence) -> Vec<(LogId, Offset)> {
+        let kept = self.trims.partition_point(|(mark, ..)| *mark < checkpoint);
+
+        self.trims.drain(..kept).map(|(_, log, start)| (log, start)).collect()
+    }
+
+    /// Returns whether a checkpoint would have something to store, all of which was sent before
+    /// this mark.
+    pub(crate) fn has_changes_only_before(&self, mark: WriteSequence) -> bool {
+        self.has_changes && self.sent < mark
+    }
+
+    /// Returns whether everything that was sent is below the recovery point.
+    pub(crate) fn is_checkpointed(&self) -> bool {
+        !self.has_changes && self.busy_since.is_none()
+    }
+
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.queued.bytes()
+    }
+
+    pub(crate) fn busy_since(&self) -> Option<Instant> {
+        self.busy_since
+    }
+
+    /// Returns whether `done` is the last operation that was sent.
+    pub(crate) fn is_idle(&self, done: WriteSequence) -> bool {
+        self.sent == done
+    }
+
+    pub(crate) fn has_trims(&self) -> bool {
+        !self.trims.is_empty()
+    }
+
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.appends.retain(|append| append.log != log);
+        self.trims.retain(|(_, of, _)| *of != log);
+    }
+
+    /// Takes the next append that is completed.
+    pub(crate) fn next_append(&mut self, done: WriteSequence) -> Option<Append> {
+        self.appends.pop_front_if(|append| append.mark <= done)
+    }
+
+    /// Takes the next item that waited for a completed operation.
+    pub(crate) fn next_wait(&mut self, done: WriteSequence) -> Option<Completion> {
+        self.waits.pop_front_if(|(mark, _)| *mark <= done).map(|(_, who)| who)
+    }
+}
+
+/// Bytes that are not stored yet, each with the operation that completes them.
+#[derive(Debug, Default)]
+pub(crate) struct Backlog {
+    parts: VecDeque<(WriteSequence, usize)>,
+    bytes: usize,
+    /// The bytes just before the last round of writes ended.
+    before_round: usize,
+}
+
+impl Backlog {
+    pub(crate) fn add(&mut self, mark: WriteSequence, bytes: usize) {
+        self.parts.push_back((mark, bytes));
+        self.bytes += bytes;
+    }
+
+    /// Removes the bytes of the operations that are done, whether they have succeeded or not.
+    pub(crate) fn shorten(&mut self, done: WriteSequence) {
+        self.before_round = self.bytes;
+
+        while let Some((_, bytes)) = self.parts.pop_front_if(|(mark, _)| *mark <= done) {
+            self.bytes -= bytes;
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the bytes now or just before the last round of writes ended, whichever is more.
+    pub(crate) fn recent_bytes(&self) -> usize {
+        self.bytes.max(self.before_round)
+    }
+}

@@ -1,0 +1,262 @@
+//! The lanes of the disks: each operation gets a mark, and goes to the lane of its log.
+pub(crate) mod backpressure;
+pub(crate) mod disk_speed;
+pub(crate) mod lane;
+pub(crate) mod lane_backlogs;
+pub(crate) mod lane_barriers;
+pub(crate) mod lane_order;
+
+use std::collections::BTreeMap;
+
+use quipu_protocol::ids::{LaneId, LogDirId, LogId, Offset, WriteSequence};
+use quipu_step::step_context::StepContext;
+use quipu_storage::lanes::{FIRST_LANE, LaneLayout};
+use quipu_storage::ops::{StateFile, StoreOp};
+
+use crate::cleanup::deletions::Deletion;
+use crate::disks::placements::Placements;
+use crate::lanes::disk_speed::LaneSpeeds;
+use crate::lanes::lane::{Completion, Lane};
+use crate::lanes::lane_order::{Deferred, MovingLog, Order};
+
+/// All operations under way.
+#[derive(Debug)]
+pub(crate) struct Lanes {
+    pub(crate) layout: LaneLayout,
+    pub(crate) lanes: Vec<Lane>,
+    pub(crate) placements: Placements,
+    pub(crate) moving: Option<MovingLog>,
+    /// The last mark. Marks count across all lanes.
+    pub(crate) last: WriteSequence,
+    pub(crate) speeds: LaneSpeeds,
+    /// What waits for several lanes, by the mark of its first operation.
+    pub(crate) barriers: BTreeMap<WriteSequence, Barrier>,
+    /// The last operation before the whole metadata log was applied. `None` while a part of it is
+    /// not applied.
+    pub(crate) metadata_applied_after: Option<WriteSequence>,
+    /// True if a checkpoint has left out the metadata, because it was applied too late.
+    pub(crate) owes_metadata_checkpoint: bool,
+    /// True once the checkpoint of an orderly shutdown was sent.
+    pub(crate) closed: bool,
+    /// True once the directory with the metadata has failed. No later result of any lane counts.
+    pub(crate) has_failed: bool,
+}
+
+/// Operations in several lanes, and what waits for all of them.
+#[derive(Debug)]
+pub(crate) struct Barrier {
+    pub(crate) who: Completion,
+    /// The number of lanes that have not completed theirs.
+    pub(crate) missing: usize,
+    /// False once a checkpoint has not advanced its recovery point.
+    pub(crate) is_kept: bool,
+}
+
+impl Lanes {
+    pub(crate) fn new(layout: LaneLayout) -> Lanes {
+        Lanes {
+            layout,
+            lanes: layout.lanes().map(|id| Lane::new(id, layout.has_records(id))).collect(),
+            placements: Placements::new(layout.dirs),
+            moving: None,
+            last: WriteSequence(0),
+            speeds: LaneSpeeds::new(layout),
+            barriers: BTreeMap::new(),
+            metadata_applied_after: Some(WriteSequence(0)),
+            owes_metadata_checkpoint: false,
+            closed: false,
+            has_failed: false,
+        }
+    }
+
+    pub(crate) fn get(&mut self, lane: LaneId) -> &mut Lane {
+        &mut self.lanes[lane.0 as usize]
+    }
+
+    /// Returns the lane of a log.
+    #[inline]
+    pub(crate) fn of_log(&self, log: LogId) -> LaneId {
+        self.layout.of_log(self.placements.dir_of(log), log)
+    }
+
+    /// Returns whether the results of a lane count.
+    pub(crate) fn is_online(&self, lane: LaneId) -> bool {
+        !self.has_failed && !self.lanes[lane.0 as usize].is_offline
+    }
+
+    /// Sends an operation that nothing waits for.
+    pub(crate) fn store(&mut self, step: &mut StepContext, op: StoreOp) {
+        match op.log() {
+            Some(log) => self.order(step, log, Order::Store(op)),
+            None => self.store_in(step, self.of_broker_op(&op), op),
+        }
+    }
+
+    /// Sends an operation that something waits for. A directory that is offline reports nothing.
+    pub(crate) fn store_and_wait(&mut self, step: &mut StepContext, op: StoreOp, who: Completion) {
+        match op.log() {
+            Some(log) => self.order(step, log, Order::Wait(op, who)),
+            None => self.wait_in(step, self.of_broker_op(&op), op, who),
+        }
+    }
+
+    /// Returns the lane of an operation that concerns no log.
+    fn of_broker_op(&self, op: &StoreOp) -> LaneId {
+        match op {
+            // It must be on disk before the metadata that follows it.
+            StoreOp::Remember(StateFile::UnreviewedLogs, _) => self.layout.metadata(),
+            StoreOp::HighWatermarks { .. } | StoreOp::Remember(..) => FIRST_LANE,
+            StoreOp::Election { .. } | StoreOp::Directory { .. } | StoreOp::Place(_) => {
+                self.layout.metadata()
+            }
+            other => panic!("any lane may get {other:?}"),
+        }
+    }
+
+    /// Sends an operation that every lane can execute.
+    pub(crate) fn store_in(&mut self, step: &mut StepContext, lane: LaneId, op: StoreOp) {
+        let mark = self.next_mark();
+        if !self.is_too_late_for(&op) {
+            self.get(lane).send(step, mark, op);
+        }
+    }
+
+    /// Does the same for an operation that something waits for. After the clean checkpoint, others
+    /// like it are not sent and never complete.
+    pub(crate) fn wait_in(
+        &mut self,
+        step: &mut StepContext,
+        lane: LaneId,
+        op: StoreOp,
+        who: Completion,
+    ) {
+        let is_sent = !self.is_too_late_for(&op);
+        self.store_in(step, lane, op);
+
+        if is_sent {
+            self.get(lane).note_wait(who);
+        }
+    }
+
+    /// Sends an operation on the files that a log has in another directory than its own. Returns the
+    /// lane.
+    pub(crate) fn store_copy(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        dir: LogDirId,
+        op: StoreOp,
+    ) -> &mut Lane {
+        let mark = self.next_mark();
+        let lane = self.get(self.layout.of_log(dir, log));
+
+        lane.send_copy(step, mark, op);
+        lane
+    }
+
+    pub(crate) fn next_mark(&mut self) -> WriteSequence {
+        self.last.0 += 1;
+        self.last
+    }
+
+    /// Returns whether an operation would follow the clean checkpoint, and undo it. A truncation is
+    /// still needed: an append may fail while the broker stops.
+    fn is_too_late_for(&self, op: &StoreOp) -> bool {
+        self.closed
+            && matches!(op, StoreOp::Checkpoint { .. } | StoreOp::Tidy { .. } | StoreOp::Place(_))
+    }
+
+    /// Sends an append, restart or truncation. `end` and `truncations` are the log's end and its
+    /// number of truncations after it.
+    pub(crate) fn append(
+        &mut self,
+        step: &mut StepContext,
+        op: StoreOp,
+        end: Offset,
+        truncations: u64,
+    ) {
+        let (StoreOp::Append { log, .. }
+        | StoreOp::Restart { log, .. }
+        | StoreOp::Truncate { log, .. }) = op
+        else {
+            panic!("not an append: {op:?}")
+        };
+
+        self.order(step, log, Order::Append { op, end, truncations });
+    }
+
+    /// Advances the start offset of a log.
+    pub(crate) fn trim(&mut self, step: &mut StepContext, log: LogId, start: Offset) {
+        self.order(step, log, Order::Trim(start));
+    }
+
+    /// Notes that the last append to a log carries so many bytes from a leader.
+    pub(crate) fn add_to_backlog(
+        &mut self,
+        step: &mut StepContext,
+        log: LogId,
+        bytes: usize,
+        is_in_sync: bool,
+    ) {
+        self.order(step, log, Order::Fetched { bytes, is_in_sync });
+    }
+
+    #[inline]
+    pub(crate) fn order(&mut self, step: &mut StepContext, log: LogId, order: Order) {
+        let order = match &mut self.moving {
+            Some(moving) if moving.log == log => moving.intercept(order),
+            _ => Some(order),
+        };
+        let Some(order) = order else { return };
+
+        let id = self.of_log(log);
+        match order {
+            Order::Store(op) => self.store_in(step, id, op),
+            Order::Wait(op, who) => self.wait_in(step, id, op, who),
+            Order::Append { op, end, truncations } => {
+                self.store_in(step, id, op);
+                self.get(id).note_append(log, end, truncations);
+            }
+            Order::Trim(start) => {
+                self.store_in(step, id, Deletion::BelowStart(start).of(log));
+                self.get(id).note_trim(log, start);
+            }
+            Order::Fetched { bytes, is_in_sync } => self.get(id).note_fetched(bytes, is_in_sync),
+        }
+    }
+
+    /// Returns whether the orders for a log wait for the end of its move.
+    pub(crate) fn is_paused(&self, log: LogId) -> bool {
+        self.moving.as_ref().is_some_and(|moving| moving.log == log && moving.pause.is_some())
+    }
+
+    /// Lets an order for all lanes wait if a log is paused. Returns whether it does.
+    pub(crate) fn defer(&mut self, deferred: Deferred) -> bool {
+        let pause = self.moving.as_mut().and_then(|moving| moving.pause.as_mut());
+        pause.map(|pause| pause.deferred.push(deferred)).is_some()
+    }
+
+    /// Takes the lanes of a directory offline. Returns what has waited for their operations.
+    pub(crate) fn take_offline(&mut self, dir: LogDirId) -> Vec<Completion> {
+        self.layout.of_dir(dir).flat_map(|lane| self.get(lane).take_offline()).collect()
+    }
+
+    /// Returns whether there are log start offsets that no checkpoint has stored yet.
+    pub(crate) fn has_trims(&self) -> bool {
+        self.lanes.iter().any(Lane::has_trims)
+    }
+
+    /// Forgets a removed log: its pending operations say nothing about a new log that is created
+    /// under its name.
+    pub(crate) fn forget(&mut self, log: LogId) {
+        self.get(self.of_log(log)).forget(log);
+        self.placements.forget_append(log);
+
+        if let Some(moving) = self.moving.as_mut().filter(|moving| moving.log == log) {
+            moving.forget();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

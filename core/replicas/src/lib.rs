@@ -1,0 +1,294 @@
+//! The replicas on a broker and their disks: appends, fetches, replication, cleanup and repair
+//! (Kafka: `ReplicaManager` and `LogManager`).
+//!
+//! It also stores the metadata log for the quorum. It calls no other part: what they must learn
+//! leaves as an [`Event`].
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod cleanup;
+mod condition;
+mod counters;
+mod damage;
+mod disks;
+mod fetch;
+mod lanes;
+mod leader_check;
+mod log_append;
+mod log_loads;
+mod metadata_replica;
+mod periodic_tasks;
+mod produce;
+mod read_completions;
+mod replica;
+mod replica_map;
+mod replication;
+mod roles;
+mod scheduling;
+mod startup;
+mod status;
+mod tiered;
+mod waiting;
+mod write_completions;
+
+pub use condition::Condition;
+pub use counters::{Produced, ReplicaChanges};
+pub use damage::scrubber::ScrubProgress;
+pub use disks::disk_budget::Writer;
+pub use disks::failing_logs::Access;
+pub use leader_check::IN_DOUBT;
+pub use metadata_replica::MetadataEvent;
+pub use produce::produce_appends::Refusals;
+pub use read_completions::{Loaded, Looked};
+pub use replica::Replica;
+pub use startup::FoundAtStart;
+pub use tiered::purpose;
+pub use tiered::reads::Location;
+pub use tiered::time_search::Wanted;
+pub use waiting::delayed_answers::{AnswerPart, CommitWait, TakeBack};
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::{Bound, Index};
+
+use quipu_base::config::BrokerConfig;
+use quipu_base::topic_names::CLUSTER_METADATA;
+use quipu_log::log::Log;
+use quipu_log::log::tail::TailSpace;
+use quipu_log::replica::overload::FollowerLags;
+use quipu_log::replica::refused_batches::Gaps;
+use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_protocol::ids::{LogDirId, LogId, Offset, TopicId};
+use quipu_protocol::time::Instant;
+use quipu_step::peer::message::ToController;
+use quipu_storage::lanes::LaneLayout;
+use quipu_storage::ops::{KeptRecords, Recovered, StateFile};
+
+use crate::cleanup::compaction::Compactions;
+use crate::counters::Counters;
+use crate::damage::scrubber::Scrubber;
+use crate::disks::disk_timing::DiskStall;
+use crate::disks::failing_logs::FailingLogs;
+use crate::disks::log_dirs::{LogDir, LogDirs};
+use crate::disks::moves::Moves;
+use crate::disks::truncate_retry::TruncateRetries;
+use crate::fetch::parked_fetch_table::Fetches;
+use crate::lanes::Lanes;
+use crate::leader_check::LostContact;
+use crate::log_loads::Loads;
+use crate::metadata_replica::MetadataReplica;
+use crate::periodic_tasks::PeriodicTasks;
+use crate::produce::forgotten_producers::ForgottenProducers;
+use crate::replica_map::ReplicaMap;
+use crate::replication::Replication;
+use crate::waiting::delayed_answers::Answers;
+use crate::waiting::offset_lookups::OffsetLookups;
+
+/// The replicas on this broker, and their disks.
+pub struct Replicas {
+    partitions: ReplicaMap<Replica>,
+    /// This broker's copy of the metadata log, once the start has opened it.
+    metadata_replica: Option<MetadataReplica>,
+    found: FoundAtStart,
+    /// The replicas that may have to be reported to the active controller. Each one's own state decides.
+    to_report: BTreeSet<LogId>,
+
+    // Requests that wait.
+    answers: Answers,
+    fetches: Fetches,
+    lookups: OffsetLookups,
+
+    // Producers and followers.
+    /// The batches that this broker has refused with a retriable error.
+    gaps: Gaps,
+    forgotten: ForgottenProducers,
+    tails: TailSpace,
+    replication: Replication,
+    /// The lags of the followers of the partitions that are led here.
+    follower_lags: FollowerLags,
+    /// Set while no controller answers this broker.
+    lost_contact: Option<LostContact>,
+    counters: Counters,
+
+    // The disks.
+    dirs: LogDirs,
+    lanes: Lanes,
+    loads: Loads,
+    stall: DiskStall,
+    failing: FailingLogs,
+    /// The earliest time for the next request that other replicas lead.
+    next_hand_over: Instant,
+    /// The records that are set aside, in each directory.
+    set_aside: BTreeMap<LogDirId, Vec<KeptRecords>>,
+
+    // Work in the background.
+    tasks: PeriodicTasks,
+    scrubber: Scrubber,
+    compactions: Compactions,
+    moves: Moves,
+    truncate_retries: TruncateRetries,
+
+    // Work that the step has yet to do.
+    events: VecDeque<Event>,
+    /// The logs whose high watermark has advanced.
+    committed: BTreeSet<LogId>,
+    /// The partitions to check, since something about them has changed.
+    touched: BTreeSet<LogId>,
+    /// The partitions led here that may have something new for their followers.
+    changed_for_followers: Vec<LogId>,
+}
+
+/// What has happened to a replica or a disk that another part of the broker must learn.
+#[derive(Debug)]
+pub enum Event {
+    /// This broker has begun to lead a partition.
+    Leads(LogId),
+    /// This broker no longer serves a partition: it has resigned, or the log is offline or closed.
+    Resigned {
+        /// The partition.
+        log: LogId,
+        /// The topic of a coordinator, if it belongs to one.
+        shard_of: Option<StateTopic>,
+    },
+    /// The log of a coordinator that is led here is on disk up to this offset.
+    ShardFlushed(LogId, Offset),
+    /// DeleteRecords wants a tiered partition to start at this offset.
+    TierTrimmed(LogId, Offset),
+    /// A log has lost appends that the disk has refused.
+    AppendsUndone(LogId),
+    /// Followers may have records that their leader has undone, so the broker must register anew.
+    NeedsNewRun,
+    /// The active controller must get a report soon.
+    HeartbeatDue,
+    /// This message must be sent to the active controller.
+    ToController(Box<ToController>),
+    /// The controller should look for partitions without a leader, or with another than the preferred one.
+    LeadersDue,
+    /// A checkpoint must begin, after a snapshot of the metadata if one is due.
+    CheckpointDue,
+    /// A piece of a log was read to replay it up to an offset.
+    ReadForReplay(LogId, Offset, Loaded),
+    /// Something that concerns the metadata log or the quorum.
+    Metadata(MetadataEvent),
+}
+
+impl Replicas {
+    /// Returns the state after a start has scanned the disk, before any log is open.
+    pub fn new(config: &BrokerConfig, found: &mut Recovered) -> Replicas {
+        let dirs = LogDirs::new(config, found);
+        let mut lanes =
+            Lanes::new(LaneLayout { dirs: dirs.iter().count() as u32, ..LaneLayout::SINGLE });
+
+        let mut intact_dirs = Vec::new();
+        if let Some(found) = found.log_dirs.take() {
+            intact_dirs = found.intact;
+            lanes.placements.found(found.placements, found.unplaced);
+        }
+
+        Replicas {
+            partitions: ReplicaMap::new(),
+            metadata_replica: None,
+            found: FoundAtStart::new(found, intact_dirs),
+            to_report: BTreeSet::new(),
+            answers: Answers::default(),
+            fetches: Fetches::default(),
+            lookups: OffsetLookups::default(),
+            gaps: Gaps::default(),
+            forgotten: ForgottenProducers::default(),
+            tails: TailSpace::new(usize::try_from(config.hot_tail_bytes).unwrap_or(usize::MAX)),
+            replication: Replication::new(&config.cluster),
+            follower_lags: FollowerLags::default(),
+            lost_contact: None,
+            counters: Counters::default(),
+            dirs,
+            lanes,
+            loads: Loads::default(),
+            stall: DiskStall::default(),
+            failing: FailingLogs::default(),
+            next_hand_over: Instant::default(),
+            set_aside: std::mem::take(&mut found.set_aside),
+            tasks: PeriodicTasks::default(),
+            scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),
+            compactions: Compactions::default(),
+            moves: Moves::default(),
+            truncate_retries: TruncateRetries::default(),
+            events: VecDeque::new(),
+            committed: BTreeSet::new(),
+            touched: BTreeSet::new(),
+            changed_for_followers: Vec::new(),
+        }
+    }
+
+    /// Sets the lanes, before any operation is sent.
+    pub fn set_lanes(&mut self, layout: LaneLayout) {
+        assert_eq!(layout.dirs, self.lanes.layout.dirs, "the lanes are for other directories");
+        let before = std::mem::replace(&mut self.lanes, Lanes::new(layout));
+        self.lanes.placements = before.placements;
+
+        for (dir, _) in self.dirs.iter().filter(|(_, dir)| !dir.is_online()) {
+            self.lanes.take_offline(dir);
+        }
+    }
+
+    /// Takes the oldest event.
+    #[inline]
+    pub fn next_event(&mut self) -> Option<Event> {
+        self.events.pop_front()
+    }
+
+    /// Returns this broker's replica of a partition.
+    #[inline]
+    pub fn get(&self, log: LogId) -> Option<&Replica> {
+        self.partitions.get(&log)
+    }
+
+    /// Returns the replicas from a bound on, in order.
+    pub fn range(&self, from: Bound<LogId>) -> impl Iterator<Item = &Replica> {
+        self.partitions.range((from, Bound::Unbounded)).map(|(_, replica)| replica)
+    }
+
+    /// Returns the partitions of a topic that are on this broker.
+    pub fn logs_of(&self, topic: TopicId) -> Vec<LogId> {
+        self.partitions.range(LogId::all_of(topic)).map(|(log, _)| *log).collect()
+    }
+
+    /// Returns an open log, which may be the metadata log.
+    #[inline]
+    pub fn log(&self, id: LogId) -> Option<&Log> {
+        match id {
+            LogId::METADATA => self.metadata_replica.as_ref().map(|it| &it.log),
+            _ => self.partitions.get(&id).map(|it| &it.log),
+        }
+    }
+
+    /// Returns the number of open logs, with the metadata log.
+    pub fn log_count(&self) -> usize {
+        self.partitions.len() + usize::from(self.metadata_replica.is_some())
+    }
+
+    /// Returns the name of the topic of an open log.
+    fn topic_of(&self, id: LogId) -> Option<&str> {
+        match id {
+            LogId::METADATA => Some(CLUSTER_METADATA),
+            _ => self.partitions.get(&id).map(|it| it.topic.as_str()),
+        }
+    }
+
+    /// Returns the directory of a log.
+    #[inline]
+    fn dir_of(&self, log: LogId) -> &LogDir {
+        self.dirs.get(self.lanes.placements.dir_of(log))
+    }
+
+    fn report_to_controller(&mut self, message: ToController) {
+        self.events.push_back(Event::ToController(Box::new(message)));
+    }
+}
+
+impl Index<LogId> for Replicas {
+    type Output = Replica;
+
+    fn index(&self, log: LogId) -> &Replica {
+        &self.partitions[&log]
+    }
+}

@@ -1,0 +1,133 @@
+//! One replica of a partition: all that this broker knows about it. Closing the replica drops that.
+
+use std::collections::BTreeSet;
+
+use quipu_log::log::Log;
+use quipu_log::replica::Role;
+use quipu_log::replica::log_copy::LogCopy;
+use quipu_log::replica::offset_queue::Waiters;
+use quipu_metadata::cluster::log_comparison;
+use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use quipu_step::log_line::Subject;
+
+use crate::cleanup::compaction::CompactionFailure;
+use crate::condition::Condition;
+use crate::damage::truncation_reports::Losses;
+use crate::fetch::fetch_id::FetchId;
+use crate::produce::forgotten_producers::ForgottenInLog;
+use crate::waiting::delayed_answers::AnswerPart;
+
+/// The epoch of a partition in which this broker has not taken a role yet.
+pub(crate) const NO_ROLE: LeaderEpoch = LeaderEpoch(-1);
+
+/// A replica on this broker (Kafka: `Partition`).
+#[derive(Debug)]
+pub struct Replica {
+    /// Its log.
+    pub log: Log,
+    /// The topic's name.
+    pub topic: String,
+    /// The newest leader epoch in which this broker has taken up its role; -1 before the first.
+    pub epoch: LeaderEpoch,
+    /// This broker's role.
+    pub role: Role,
+    /// Whether the log is damaged.
+    pub condition: Condition,
+    /// Set while the log is copied anew, because it was outdated or damaged.
+    pub(crate) copy: Option<LogCopy>,
+
+    /// The leader's high watermark and log start, as this follower has last received them. They
+    /// apply here only up to the flushed offset.
+    pub(crate) heard: (Offset, Offset),
+    /// The end of the committed metadata when the last record was appended. A broker that has
+    /// registered since has restarted, and its disk may have lost that record.
+    pub(crate) appended_at: Offset,
+    /// During an upgrade, the replicas of which one must stay before this log may be deleted.
+    pub(crate) successors: Option<Vec<BrokerId>>,
+
+    /// The requests that wait for the high watermark.
+    pub(crate) waiters: Waiters<AnswerPart>,
+    /// The requests that wait for a flush on this broker alone (acks=1).
+    pub(crate) local: Waiters<AnswerPart>,
+    /// The requests that wait for the low watermark, which is when DeleteRecords is complete.
+    pub(crate) deleting: Waiters<AnswerPart>,
+    /// The fetches that are parked at this partition.
+    pub(crate) parked: BTreeSet<FetchId>,
+
+    /// What the last crash may have done to the log, while it may be elected without being in sync.
+    pub(crate) after_crash: Option<log_comparison::Condition>,
+    /// The high watermark that an earlier run stored, while the log lacks records below it and may be elected.
+    pub(crate) stored_high_watermark: Option<Offset>,
+    /// Whether the partition has no leader, so that an election needs a report about this log.
+    pub(crate) is_leaderless: bool,
+    pub(crate) losses: Losses,
+    pub(crate) forgotten: ForgottenInLog,
+    pub(crate) compaction: CompactionFailure,
+}
+
+impl Replica {
+    /// Creates a replica with no role yet.
+    pub(crate) fn new(log: Log, topic: String) -> Replica {
+        Replica {
+            log,
+            topic,
+            epoch: NO_ROLE,
+            role: Role::Idle,
+            condition: Condition::Intact,
+            copy: None,
+            heard: (Offset(0), Offset(0)),
+            appended_at: Offset(0),
+            successors: None,
+            waiters: Waiters::default(),
+            local: Waiters::default(),
+            deleting: Waiters::default(),
+            parked: BTreeSet::new(),
+            after_crash: None,
+            stored_high_watermark: None,
+            is_leaderless: false,
+            losses: Losses::default(),
+            forgotten: ForgottenInLog::default(),
+            compaction: CompactionFailure::default(),
+        }
+    }
+
+    /// Returns the subject of a line in the log that is about this replica.
+    pub fn subject(&self) -> Subject {
+        Subject {
+            epoch: Some(self.epoch),
+            ..Subject::partition(&self.topic, self.log.id().partition)
+        }
+    }
+
+    /// Returns whether the replica serves nothing.
+    #[inline]
+    pub fn is_offline(&self) -> bool {
+        self.condition.why_offline().is_some()
+    }
+
+    /// Removes and returns all requests that wait for the high watermark, the low watermark or a
+    /// flush.
+    pub(crate) fn take_waiting(&mut self) -> Vec<AnswerPart> {
+        self.waiters.drain().chain(self.local.drain()).chain(self.deleting.drain()).collect()
+    }
+
+    /// Returns whether the high watermark has reached the start of the leader's epoch. Before that,
+    /// it may be below offsets that were acknowledged as committed.
+    pub fn knows_end(&self) -> bool {
+        match &self.role {
+            Role::Leads(leading) => self.log.high_watermark() >= leading.epoch_start(),
+            Role::Follows(_) | Role::Idle => true,
+        }
+    }
+
+    /// Raises a follower's high watermark to the leader's, at most to the flushed offset. Returns
+    /// whether it moved, and the offset to which the log start may be raised now, if that is
+    /// higher.
+    pub(crate) fn follow_marks(&mut self) -> (bool, Option<Offset>) {
+        let moved = self
+            .log
+            .raise_high(self.heard.0.min(self.log.flushed()).max(self.log.high_watermark()));
+        let start = self.heard.1.min(self.log.high_watermark());
+        (moved, Some(start).filter(|start| *start > self.log.start()))
+    }
+}

@@ -1,6 +1,0 @@
-//! Errors of requests that the controller refuses.
-
-use crate::wire::error::ErrorCode;
-
-/// The error code and a message for the client (Kafka: `ApiError`).
-pub type ApiError = (ErrorCode, String);

@@ -1,6 +1,0 @@
-//! The balancer's part of the metadata. Its planner is in [`quipu_base::balancer`].
-
-pub(crate) mod operator_moves;
-pub mod state;
-
-pub use quipu_base::balancer::{command, decommission, plan, planner, status};

@@ -1,0 +1,51 @@
+//! The protocol between brokers: its messages, their encoding, and the handshake.
+//!
+//! Each stream has one direction: the broker that opened it sends messages. The other side sends
+//! only its answer to the hello, and keep-alives from time to time. Two brokers that exchange
+//! messages therefore have two streams, each with its own protocol version. A leader opens one more
+//! to each follower, for records ([`message::Channel`]).
+//!
+//! ```text
+//! dialer    QPEER 1 | length  Hello |                 | frame | frame | keep-alive | frame ...
+//! acceptor                          QPEER 1 | length  Welcome or Refused |      | keep-alive ...
+//!
+//! frame       u32 length of what follows | u32 length of the header | header, postcard
+//!             | record batches, as they are
+//! keep-alive  u32 0
+//! ```
+//!
+//! All numbers outside of postcard are big-endian. Delivery is not guaranteed: if a stream breaks,
+//! the messages in transit are lost, and a broker that waits for an answer must ask again.
+//!
+//! # Changes between releases
+//!
+//! - The first bytes ([`stream_prefix`]) and the format of the hello and its answer
+//!   ([`handshake`]) never change: brokers of any two releases must be able to explain why they
+//!   cannot talk. Everything else belongs in messages.
+//! - The format of the frames and of every [`message::PeerMessage`] is identified by the protocol
+//!   version in [`handshake::Hello`]. Every change needs a new version, even a new variant, because
+//!   postcard identifies variants by their position and fields by their order. New variants go to
+//!   the end. `tests/golden.rs` pins the bytes of every variant.
+//! - A release reads and writes a range of versions ([`handshake::READS`]). A broker that opens a
+//!   stream sends its hello in its newest version. If the other side refuses that, its refusal
+//!   names the versions that it reads, and the first broker sends another hello in the newest
+//!   version that both read. A cluster can therefore be upgraded one broker at a time.
+//! - A new version only adds variants, or fields after a message
+//!   ([`message::PeerMessage::protocol`] returns the first version that has a message). The machine
+//!   sends them only to brokers that read them, and a link drops messages that its other side
+//!   cannot read.
+
+pub mod backoff;
+pub mod frame;
+pub mod frames;
+pub mod handshake;
+pub mod id_probe;
+pub mod join_probe;
+pub mod kafka_clients;
+pub mod known_peers;
+pub mod message;
+pub mod seen_requests;
+pub mod stream_prefix;
+
+#[cfg(test)]
+mod tests;
