@@ -316,4 +316,6 @@ fn first_of_greatest<'a, K: Ord>(
 }
 
 #[cfg(test)]
+mod exhaustive_tests;
+#[cfg(test)]
 mod tests;

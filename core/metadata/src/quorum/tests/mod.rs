@@ -2,6 +2,8 @@
 //! scenarios.
 
 mod checks;
+mod exhaustive;
+mod model;
 mod nemesis;
 mod node;
 mod pieces;
