@@ -11,6 +11,7 @@ use quipu_picture::picture::{BrokerColumn, Picture};
 use quipu_picture::replay::{Frame, Replay};
 use quipu_picture::timeline::{Entry, Timeline};
 
+use crate::claims::label;
 use crate::plan::Plan;
 use crate::plan::fault_texts::describe;
 use crate::run::Outcome;
@@ -72,8 +73,10 @@ pub(crate) fn record(plan: &Plan, outcome: &Outcome, again: &str) -> Replay {
     entries.extend(recorder.events.split_off(recorder.events.len().saturating_sub(MAX_EVENTS)));
     entries.sort_by_key(|entry| entry.at_ms);
 
-    let claim =
-        outcome.broken.as_ref().map(|it| format!("Claim {} is broken: {}", it.claim, it.says));
+    let claim = outcome
+        .broken
+        .as_ref()
+        .map(|it| format!("Claim {} is broken: {}", label(it.claim), it.says));
     entries.extend(claim.clone().map(|claim| entry(end_us, "claim", claim)));
     Replay {
         title: format!("Seed {}", plan.seed),

@@ -5,6 +5,7 @@ pub mod applied;
 pub(crate) mod balancing;
 pub(crate) mod connections;
 pub mod history;
+mod labels;
 pub(crate) mod load;
 pub mod state;
 pub(crate) mod tiering;
@@ -22,6 +23,8 @@ use crate::committed_partitions::CommittedPartitions;
 use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
+
+pub use labels::label;
 
 /// The result of a check. An error names the records, offsets and members involved.
 pub type Verdict = Result<(), String>;

@@ -18,7 +18,7 @@ pub(super) const RARE_PROBES: [&str; 2] =
     ["disk: a log found damaged at work", "start: from a snapshot beyond the log"];
 
 /// The number of claims in a line of the table.
-const COLUMNS: usize = 8;
+const COLUMNS: usize = 2;
 
 /// The most seeds that the table names.
 const NAMED_SEEDS: usize = 20;
@@ -59,8 +59,13 @@ impl Shares {
         let mut table = String::from("share of the seeds in which each claim has applied:\n");
         for line in claims.chunks(COLUMNS) {
             for claim in line {
-                write!(table, "  {claim:<3} {:5.1} %", self.percent(self.count(claim)))
-                    .expect("a string takes it");
+                write!(
+                    table,
+                    "  {:5.1} % {:<42}",
+                    self.percent(self.count(claim)),
+                    claims::label(claim)
+                )
+                .expect("a string takes it");
             }
             table.push('\n');
         }
@@ -139,6 +144,10 @@ mod tests {
     fn table_shows_claims_that_never_applied() {
         let table = shares(50, 0).table();
 
-        assert!(table.contains("H1   50.0 %") && table.contains("S27   0.0 %"), "{table}");
+        assert!(
+            table.contains(" 50.0 % H1 (acknowledged-records-stay)")
+                && table.contains(" 0.0 % S27 ("),
+            "{table}"
+        );
     }
 }

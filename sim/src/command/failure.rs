@@ -3,13 +3,14 @@
 use std::process::Command;
 
 use super::{plan_file, shrink};
+use crate::claims::label;
 use crate::plan::Plan;
 use crate::plan::brokers::has_bucket;
 use crate::watch::Broken;
 
 /// Prints a failure, with the smallest plan that still fails if `small` is wanted.
 pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
-    println!("\nCLAIM BROKEN  {}: {}", broken.claim, broken.says);
+    println!("\nCLAIM BROKEN  {}: {}", label(broken.claim), broken.says);
     println!("  story    {}", broken.story);
     println!("  seed     {}", plan.seed);
     println!("  commit   {}", commit());

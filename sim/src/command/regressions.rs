@@ -1,6 +1,7 @@
 //! `quipu-sim regressions`: runs the plans again that once found bugs.
 
 use crate::claims;
+use crate::claims::label;
 use crate::plan::Plan;
 use crate::run;
 
@@ -26,8 +27,8 @@ pub(super) fn run_all() -> Result<bool, String> {
         } else {
             failed += 1
         }
-        let state =
-            broken.map_or("holds".to_string(), |b| format!("{} BREAKS: {}", b.claim, b.story));
+        let state = broken
+            .map_or("holds".to_string(), |b| format!("{} BREAKS: {}", label(b.claim), b.story));
         println!("{claim} seed {seed}: {words}\n    {state}");
     }
     println!("checks: {passed} passed, {failed} failed, 0 skipped");

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::plan_file;
+use crate::claims::label;
 use crate::shell::{self, Outcome};
 
 /// The longest that a seed may run, in real time, on any machine. After that, something is in a
@@ -40,7 +41,12 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
         discarded.map(|why| format!("{DISCARDED}{why}")).unwrap_or_default()
     );
     if let Some(broken) = &broken {
-        println!("CLAIM BROKEN  {}: {}\n  story    {}", broken.claim, broken.says, broken.story);
+        println!(
+            "CLAIM BROKEN  {}: {}\n  story    {}",
+            label(broken.claim),
+            broken.says,
+            broken.story
+        );
         println!("  again    cargo xtask madsim --seed {seed}");
     }
     broken.is_none()

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::claim_coverage::{RARE_PROBES, Shares};
 use super::coverage::{self, Coverage};
 use super::failure;
+use crate::claims::label;
 use crate::coverage::Counts;
 use crate::plan::brokers::Brokers;
 use crate::plan::trigger::Trigger;
@@ -214,7 +215,7 @@ impl Swept {
             .iter()
             .for_each(|(seed, broken)| claims.entry(broken.claim).or_default().push(*seed));
         claims.iter().for_each(|(claim, seeds)| {
-            println!("BROKEN {claim} in {} seeds: {seeds:?}", seeds.len())
+            println!("BROKEN {} in {} seeds: {seeds:?}", label(claim), seeds.len())
         });
         let failed = self.broken.len() as u64;
         let proved = self.seeds - self.discarded.values().sum::<u64>();
