@@ -27,8 +27,9 @@ class Broker:
         self.base, self.settings, self.source = base, settings or {}, source
         self.home = pathlib.Path(tempfile.mkdtemp(dir=".")).resolve()
 
-        # The test can act as another node here.
-        self.mock = socket.create_server(("127.0.0.1", 0))
+        # The test can act as another node here. Clients of other suites may still call a port that the system chooses.
+        self.reserved = Reserved()
+        self.mock = socket.create_server(("127.0.0.1", self.reserved.take()))
         known_ports = {"provider": self.provider_port, "mock": self.mock.getsockname()[1], **(ports or {})}
 
         self.reserved = Reserved()
@@ -51,8 +52,8 @@ class Broker:
 
     def __exit__(self, *_):
         self.process.end()
-        self.reserved.release()
         self.mock.close()
+        self.reserved.release()
         shutil.rmtree(self.home)
 
     def is_settled(self):
