@@ -42,7 +42,7 @@ impl ActiveController {
     /// Decides records, and answers once they are committed.
     ///
     /// An answer without new records reports earlier decisions, and a controller must know that
-    /// they still hold: see [`confirm_office`]. A standalone broker only waits until all
+    /// they still hold: see `confirm_office`. A standalone broker only waits until all
     /// earlier decisions are committed (Kafka: `QuorumController`, whose answers wait for the
     /// highest pending offset). Metadata and FindCoordinator do not wait: they report only
     /// committed metadata, and are most needed when nothing can be committed.

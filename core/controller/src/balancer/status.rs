@@ -1,9 +1,8 @@
 //! The active controller's answer to a request for the balancer's status
 //! ([`quipu_metadata::cluster::balancer::status`]).
 
-use quipu_base::balancer::status::BrokerStatus;
+use quipu_base::balancer::status::{BrokerStatus, STATUS};
 use quipu_base::config::balancer::BalancerMode;
-use quipu_base::health::status::STATUS;
 use quipu_base::security::acl::Operation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::balancer::plan::{Obstacle, PlannedMove, Standing};

@@ -42,7 +42,8 @@ fn obstacles(trio: &mut Trio) -> String {
     let response = ask(trio, 0, DescribeConfigsRequest { resources, ..Default::default() });
     let Response::DescribeConfigs(response) = response else { panic!("another answer") };
 
-    let values = response.results[0].configs.iter().filter_map(|it| it.value.as_deref());
+    let entries = response.results[0].configs.iter().filter(|it| it.name == STATUS);
+    let values = entries.filter_map(|it| it.value.as_deref());
     format!(
         "{:?}",
         BalancerStatus::decode(values)

@@ -37,12 +37,13 @@ pub(super) struct Record {
 
 /// The real logs with their batches, by the epochs of their records and their high watermarks.
 #[derive(Default)]
-pub(super) struct Logs(RefCell<BTreeMap<LogKey, Rc<(Log, Vec<Batch>)>>>);
+pub(super) struct Logs(RefCell<BTreeMap<LogKey, Rc<RealLog>>>);
 
 type LogKey = (Vec<LeaderEpoch>, usize);
+type RealLog = (Log, Vec<Batch>);
 
 impl Logs {
-    fn of(&self, node: &Node) -> Rc<(Log, Vec<Batch>)> {
+    fn of(&self, node: &Node) -> Rc<RealLog> {
         let key = (node.records.iter().map(|record| record.epoch).collect(), node.high);
 
         Rc::clone(self.0.borrow_mut().entry(key).or_insert_with_key(|(epochs, high)| {
