@@ -2,7 +2,6 @@
 
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::heartbeats as cluster_heartbeats;
 use quipu_metadata::cluster::heartbeats::{self, BrokerControlState};
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
@@ -34,7 +33,7 @@ pub(crate) fn heartbeat(
 
     let now = step.now.mono;
     let decided = controller.deciding(metadata, now, |view, liveness, (now, end)| {
-        cluster_heartbeats::heartbeat(view, liveness, beat, now, end)
+        heartbeats::heartbeat(view, liveness, beat, now, end)
     });
 
     let standing = match decided {

@@ -82,7 +82,8 @@ pub enum Event {
     ToController(Box<ToController>),
     /// `__share_group_state` must be created, unless it exists.
     NeedsShareStateTopic,
-    /// This CreateTopics request must be served, on behalf of a group's member. [`Coordinators::topics_created`] gets the response.
+    /// This CreateTopics request must be served, on behalf of a group's member.
+    /// [`Coordinators::topics_created`] gets the response.
     CreateTopics(Box<HeldRequest>),
     /// A broker has not answered a request in time.
     TimedOut(BrokerId),
@@ -116,9 +117,7 @@ impl Coordinators {
             producer_ids: ProducerIds::default(),
         }
     }
-}
 
-impl Coordinators {
     /// Takes the oldest event.
     #[inline]
     pub fn next_event(&mut self) -> Option<Event> {

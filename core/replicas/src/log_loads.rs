@@ -86,7 +86,7 @@ impl Loads {
 }
 
 impl Replicas {
-    /// Reads the first piece of these offsets, to replay them. [`Event::ReadForReplay`] follows.
+    /// Reads the first piece of these offsets, to replay them. `Event::ReadForReplay` follows.
     pub fn replay(
         &mut self,
         metadata: &Metadata,

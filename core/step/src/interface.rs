@@ -267,7 +267,7 @@ pub enum Effect {
         /// The order.
         order: Box<RemoteOrder>,
     },
-    /// Run [`quipu_remote::sweep::run`], in the same way.
+    /// Run `quipu_remote::sweep::run`, in the same way.
     Sweep(Box<SweepOrder>),
     /// Use this access key and secret for the remote storage, or else those of the start.
     AccessKeys(Option<AccessKeys>),
