@@ -60,7 +60,7 @@ pub fn check(history: &History) -> Verdict {
 
 /// Returns true if a record of the compacted topic need not be there any more: it deletes its key,
 /// or the key has a newer record. If nobody knows the offset of a record, others may be newer. A
-/// newer deletion need not be there either.
+/// newer deletion need not be there either, nor a newer record that injected damage has taken.
 fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Option<i64>) -> bool {
     if &*of.topic != COMPACTED {
         return false;
@@ -75,7 +75,14 @@ fn is_superseded(history: &History, of: &TopicPartition, number: u64, offset: Op
         };
         is_newer && sent.partition == *of && change(number) == (key, true)
     };
-    history.logs[of].records.iter().rev().any(newer) || (0..).zip(&history.sends).any(deletes)
+    let damaged_from = history.excused.get(of).map_or(i64::MAX, |from| (*from).max(offset + 1));
+    let is_lost_successor = |(number, sent): (u64, &Sent)| {
+        let is_damaged = matches!(sent.fate, Fate::Done(Some(at)) if at >= damaged_from);
+        is_damaged && sent.partition == *of && change(number).0 == key
+    };
+
+    history.logs[of].records.iter().rev().any(newer)
+        || (0..).zip(&history.sends).any(|send| deletes(send) || is_lost_successor(send))
 }
 
 /// Returns true if compaction may have removed a record because its transaction was aborted. So is
@@ -203,6 +210,31 @@ mod tests {
 
         history.unmarked.insert((partition, 0));
         assert!(check(&history).is_ok());
+    }
+
+    #[test]
+    fn record_may_be_compacted_away_for_a_newer_one_that_damage_has_taken() {
+        let partition = TopicPartition::new(COMPACTED, 0);
+        let older = (0..).find(|number| !change(*number).1).expect("a value");
+        let newer = (older + 1..).find(|number| change(*number) == change(older)).expect("its key");
+
+        let is_excused = |damaged_from| {
+            let send = |number| {
+                let is_written = number == older || number == newer;
+                let fate = if is_written { Fate::Done(Some(number as i64)) } else { Fate::Failed };
+                Sent { partition: partition.clone(), ..sent(fate) }
+            };
+            let mut history = History {
+                sends: (0..=newer).map(send).collect(),
+                logs: [(partition.clone(), log(0, &[]))].into(),
+                ..History::default()
+            };
+
+            history.excuse_from(partition.clone(), damaged_from);
+            is_superseded(&history, &partition, older, Some(older as i64))
+        };
+
+        assert_eq!([newer as i64, newer as i64 + 1].map(is_excused), [true, false]);
     }
 
     #[test]
