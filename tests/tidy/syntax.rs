@@ -3,9 +3,7 @@
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
 use syn::visit::{self, Visit};
-use syn::{Attribute, Expr, FnArg, ImplItem, Item, Lit, Meta, Pat, Type, UseTree};
-
-use crate::tokens::Name;
+use syn::{Attribute, Expr, FnArg, Item, Lit, Meta, Pat, UseTree};
 
 /// The findings in the syntax tree of one file.
 #[derive(Default)]
@@ -14,8 +12,6 @@ pub(crate) struct Syntax {
     pub(crate) paths: Vec<NamedPath>,
     /// For each `mod name;`, where its file is.
     pub(crate) modules: Vec<ModuleFile>,
-    /// The type of each inherent `impl` with a function, outside of tests.
-    pub(crate) inherent_impls: Vec<Name>,
     /// The lines of functions with a tuple pattern for a parameter, outside of tests.
     pub(crate) tuple_parameters: Vec<usize>,
     /// The lines of `let (a, b) = (x, y)`, outside of tests.
@@ -213,24 +209,6 @@ impl<'ast> Visit<'ast> for Reader {
     fn visit_macro(&mut self, call: &'ast syn::Macro) {
         self.visit_path(&call.path);
         self.within(Usage::Macro, |reader| reader.add_macro_paths(call.tokens.clone()));
-    }
-
-    fn visit_item_impl(&mut self, block: &'ast syn::ItemImpl) {
-        let is_method = |item: &ImplItem| match item {
-            ImplItem::Fn(function) => !function.attrs.iter().any(is_cfg_test),
-            _ => false,
-        };
-
-        if self.usage != Usage::Test
-            && block.trait_.is_none()
-            && block.items.iter().any(is_method)
-            && let Type::Path(owner) = &*block.self_ty
-            && let Some(last) = owner.path.segments.last()
-        {
-            self.syntax.inherent_impls.push(Name::of(&last.ident));
-        }
-
-        visit::visit_item_impl(self, block);
     }
 
     fn visit_signature(&mut self, signature: &'ast syn::Signature) {
