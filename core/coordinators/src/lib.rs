@@ -32,40 +32,37 @@ use quipu_step::peer::message::ToController;
 use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::{StepContext, earliest};
 
-use crate::api::list_transactions;
 use crate::group::Groups;
 use crate::peer_requests::broker_requests::BrokerRequests;
-use crate::peer_requests::broker_responses;
+use crate::runtime::commit_queues::CommitQueues;
 use crate::runtime::concurrent_transactions::ConcurrentTransactions;
+use crate::runtime::configs;
 use crate::runtime::listings::Listings;
+use crate::runtime::node::Node;
 use crate::runtime::producer_ids::ProducerIds;
 use crate::runtime::streams_topics::TopicCreations;
-use crate::runtime::undecided_markers::UndecidedMarkers;
 use crate::runtime::unverified_writes::UnverifiedWrites;
-use crate::runtime::{
-    configs, groups, shard_loading, share_state, transactions, verify_transaction,
-};
 use crate::share::coordinator::{ShareCoordinator, Verdict};
-use crate::share_partitions::partitions;
-use crate::transaction::Transactions;
+use crate::transaction::{Markers, Transactions};
 
 /// The coordinators on this broker.
 pub struct Coordinators {
     /// The shards led here whose logs were not completely on disk when this broker began to lead,
     /// with their log end offsets at that time.
-    pub(crate) shards_behind: BTreeMap<LogId, Offset>,
-    pub(crate) groups: Groups,
-    pub(crate) transactions: Transactions,
-    pub(crate) concurrent_transactions: ConcurrentTransactions,
-    pub(crate) listings: Listings,
-    pub(crate) undecided_markers: UndecidedMarkers,
-    pub(crate) share_state: ShareCoordinator,
+    shards_behind: BTreeMap<LogId, Offset>,
+    groups: Groups,
+    transactions: Transactions,
+    concurrent_transactions: ConcurrentTransactions,
+    listings: Listings,
+    /// The markers that wait until the decision about their transaction is committed.
+    undecided_markers: CommitQueues<Markers>,
+    share_state: ShareCoordinator,
     /// The share coordinator's answers that wait until a log is committed up to an offset.
-    pub(crate) share_verdicts: BTreeMap<LogId, VecDeque<(Offset, ReceivedRequest, Verdict)>>,
-    pub(crate) topic_creations: TopicCreations,
+    share_verdicts: CommitQueues<(ReceivedRequest, Verdict)>,
+    topic_creations: TopicCreations,
     /// The seed of the ids that the group coordinator draws.
-    pub(crate) seed: u64,
-    pub(crate) producer_ids: ProducerIds,
+    seed: u64,
+    producer_ids: ProducerIds,
     /// The shards whose replay has failed, and when it begins again.
     shard_retries: BTreeMap<LogId, Instant>,
     unverified: UnverifiedWrites,
@@ -103,9 +100,9 @@ impl Coordinators {
             ),
             concurrent_transactions: ConcurrentTransactions::default(),
             listings: Listings::default(),
-            undecided_markers: UndecidedMarkers::default(),
+            undecided_markers: CommitQueues::new(),
             share_state: ShareCoordinator::new(config.groups.share.partitions),
-            share_verdicts: BTreeMap::new(),
+            share_verdicts: CommitQueues::new(),
             shard_retries: BTreeMap::new(),
             unverified: UnverifiedWrites::default(),
             shares: Shares::default(),
@@ -153,42 +150,37 @@ impl Coordinators {
         step: &mut StepContext,
         delta: &MetadataDelta,
     ) {
+        let node = &mut Node { metadata, replicas, step };
+
         // Groups drop their offsets in a deleted topic, unless `__consumer_offsets` is gone as well.
         for (_, name) in &delta.deleted_topics {
             if let Some(name) =
                 name.as_ref().filter(|_| metadata.shard_log(StateTopic::GroupOffsets, 0).is_some())
             {
-                groups::group_topic_deleted(metadata, replicas, self, step, name);
+                self.group_topic_deleted(node, name);
             }
         }
 
         let has_share_state = || {
             metadata
                 .shard_log(StateTopic::ShareState, 0)
-                .is_some_and(|log| !replicas.logs_of(log.topic).is_empty())
+                .is_some_and(|log| !node.replicas.logs_of(log.topic).is_empty())
         };
         if !delta.deleted_topics.is_empty() && has_share_state() {
-            share_state::prune_share_state(metadata, replicas, self, step, None);
+            self.prune_share_state(node, None);
         }
 
         for topic in &delta.new_state_topics {
-            shard_loading::count_shards(metadata, self, *topic);
+            self.count_shards(metadata, *topic);
         }
         if let Some(topic) =
             metadata.image().topic(SHARE_STATE).filter(|_| delta.has_other_share_state)
         {
-            shard_loading::share_state_topic_changed(metadata, replicas, self, step, topic.id);
+            self.share_state_topic_changed(node, topic.id);
         }
 
         if let Some(block) = &delta.producer_ids {
-            transactions::producer_ids_granted(
-                metadata,
-                replicas,
-                self,
-                step,
-                block.start,
-                block.end,
-            );
+            self.producer_ids_granted(node, block.start, block.end);
         }
     }
 
@@ -202,9 +194,10 @@ impl Coordinators {
         log: LogId,
         high_watermark: Offset,
     ) {
-        self.shard_committed(replicas, log, high_watermark);
-        transactions::decisions_committed(metadata, replicas, self, step, log, high_watermark);
-        share_state::share_state_committed(self, step, log, high_watermark);
+        let node = &mut Node { metadata, replicas, step };
+        self.shard_committed(node.replicas, log, high_watermark);
+        self.decisions_committed(node, log, high_watermark);
+        self.share_state_committed(node.step, log, high_watermark);
         self.shares.log_changed(log);
     }
 
@@ -220,7 +213,7 @@ impl Coordinators {
         self.shares.log_changed(log);
 
         if let Some(topic) = shard_of {
-            self.resign_shard(metadata, replicas, step, topic, log);
+            self.resign_shard(&mut Node { metadata, replicas, step }, topic, log);
         }
     }
 
@@ -234,7 +227,7 @@ impl Coordinators {
     ) -> bool {
         let Some(key) = self.shares.touched.pop_first() else { return false };
 
-        partitions::settle_share(metadata, replicas, self, step, &key);
+        self.settle_share(&mut Node { metadata, replicas, step }, &key);
         true
     }
 
@@ -260,15 +253,16 @@ impl Coordinators {
 
     /// Handles what is due.
     pub fn wake(&mut self, metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
-        shard_loading::retry_shard_loads(metadata, replicas, self, step);
-        partitions::wake_shares(metadata, replicas, self, step);
+        let node = &mut Node { metadata, replicas, step };
+        self.retry_shard_loads(node);
+        self.wake_shares(node);
 
         if metadata.is_ready() {
-            groups::wake_groups(metadata, replicas, self, step);
-            transactions::wake_transactions(metadata, replicas, self, step);
-            list_transactions::wake(metadata, replicas, self, step);
-            broker_responses::wake_broker_requests(metadata, replicas, self, step);
-            verify_transaction::wake_unverified_writes(metadata, replicas, self, step);
+            self.wake_groups(node);
+            self.wake_transactions(node);
+            self.wake_listings(node);
+            self.wake_broker_requests(node);
+            self.wake_unverified_writes(node);
         }
     }
 

@@ -1,57 +1,45 @@
 //! InitProducerId: a producer id for an idempotent or a transactional producer.
 
-use quipu_metadata::Metadata;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::init_producer_id::InitProducerIdRequest;
-use quipu_replicas::Replicas;
-use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
-use crate::runtime::{producer_ids, transaction_requests};
-use crate::transaction::Id;
+use crate::runtime::node::{Node, Requester};
+use crate::runtime::producer_ids;
+use crate::transaction::init_failed;
 
-/// Handles InitProducerId. The transaction coordinator answers requests with a transactional
-/// id.
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    request: InitProducerIdRequest,
-) {
-    if let Some(id) = request.transactional_id.as_deref().filter(|id| !id.is_empty()) {
-        let id = Id::from(id);
+impl Coordinators {
+    /// Handles InitProducerId. The transaction coordinator answers requests with a transactional
+    /// id.
+    pub(crate) fn init_producer_id(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        request: InitProducerIdRequest,
+    ) {
+        if request.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
+            return match node.metadata.check_transactions() {
+                Ok(()) => self.transaction_request(node, from, request.into()),
+                Err((code, why)) => {
+                    node.step
+                        .warn(format!("InitProducerId with a transactional id refused: {why}"));
+                    node.reply(from.to, init_failed(code));
+                }
+            };
+        }
 
-        return match metadata.check_transactions() {
-            Ok(()) => transaction_requests::decide_in_order(
-                context,
-                metadata,
-                replicas,
-                coordinators,
-                &id,
-                request.into(),
-            ),
-            Err((code, why)) => {
-                context.step.warn(format!("InitProducerId with a transactional id refused: {why}"));
-                context.reply(metadata, producer_ids::failed(code).into());
+        // A producer that continues sends both its id and its epoch.
+        let is_halved = (request.producer_id < 0) != (request.producer_epoch < 0);
+        if request.transactional_id.is_some() || is_halved {
+            return node.reply(from.to, init_failed(ErrorCode::INVALID_REQUEST));
+        }
+
+        match self.producer_ids.take() {
+            Some(id) => node.reply(from.to, producer_ids::granted(id)),
+            None => {
+                self.producer_ids.waiting.push_back(from.to);
+                self.ask_for_producer_ids(node.metadata);
             }
-        };
-    }
-
-    if request.transactional_id.is_some() {
-        return context.reply(metadata, producer_ids::failed(ErrorCode::INVALID_REQUEST).into());
-    }
-
-    // A producer that continues sends both its id and its epoch.
-    if (request.producer_id < 0) != (request.producer_epoch < 0) {
-        return context.reply(metadata, producer_ids::failed(ErrorCode::INVALID_REQUEST).into());
-    }
-
-    match coordinators.producer_ids.take() {
-        Some(id) => context.reply(metadata, producer_ids::granted(id).into()),
-        None => {
-            coordinators.producer_ids.wait(context.to);
-            producer_ids::ask_for_producer_ids(metadata, coordinators);
         }
     }
 }

@@ -1,19 +1,11 @@
 //! Requests for groups and transactions: the table of their handlers, and a file for each API with work of its own.
 
-pub(crate) mod add_offsets_to_txn;
-pub(crate) mod add_partitions_to_txn;
-pub(crate) mod consumer_group_heartbeat;
-pub(crate) mod end_txn;
-pub(crate) mod init_producer_id;
-pub(crate) mod join_group;
-pub(crate) mod list_transactions;
-pub(crate) mod share_acknowledge;
-pub(crate) mod share_fetch;
-pub(crate) mod share_group_heartbeat;
-pub(crate) mod streams_group_heartbeat;
-pub(crate) mod streams_group_topology_description_update;
-pub(crate) mod txn_offset_commit;
-pub(crate) mod write_txn_markers;
+mod group_members;
+mod init_producer_id;
+mod list_transactions;
+mod share_fetch;
+mod txn_offset_commit;
+mod write_txn_markers;
 
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::LogId;
@@ -24,8 +16,7 @@ use quipu_replicas::Replicas;
 use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
-use crate::runtime::{groups, transaction_requests};
-use crate::share_partitions::admin_offsets;
+use crate::runtime::node::{Node, Requester};
 
 impl Coordinators {
     /// Handles a request for groups and transactions.
@@ -36,7 +27,17 @@ impl Coordinators {
         replicas: &mut Replicas,
         api: Api,
     ) {
+        let from = &Requester::of(&context);
+        let node = &mut Node { metadata, replicas, step: context.step };
+
         match api {
+            Api::JoinGroup(_)
+            | Api::ConsumerGroupHeartbeat(_)
+            | Api::ShareGroupHeartbeat(_)
+            | Api::StreamsGroupHeartbeat(_) => self.member_request(node, from, api),
+            Api::StreamsGroupTopologyDescriptionUpdate(request) => {
+                self.describe_topology(node, from, request)
+            }
             Api::SyncGroup(_)
             | Api::Heartbeat(_)
             | Api::LeaveGroup(_)
@@ -45,59 +46,22 @@ impl Coordinators {
             | Api::StreamsGroupDescribe(_)
             | Api::DescribeGroups(_)
             | Api::ListGroups(_)
-            | Api::OffsetDelete(_) => groups::group_request(context, metadata, replicas, self, api),
-            Api::OffsetCommit(_) | Api::OffsetFetch(_) => {
-                groups::offset_request(context, metadata, replicas, self, api)
-            }
+            | Api::OffsetDelete(_) => self.group_request(node, from, api),
+            Api::OffsetCommit(_) | Api::OffsetFetch(_) => self.offset_request(node, from, api),
             Api::DescribeShareGroupOffsets(_)
             | Api::AlterShareGroupOffsets(_)
             | Api::DeleteShareGroupOffsets(_)
-            | Api::DeleteGroups(_) => admin_offsets::begin(context, metadata, replicas, self, api),
-            Api::DescribeTransactions(_) => {
-                transaction_requests::decide(context, metadata, replicas, self, api)
-            }
-            Api::JoinGroup(request) => {
-                join_group::handle(context, metadata, replicas, self, request)
-            }
-            Api::ConsumerGroupHeartbeat(request) => {
-                consumer_group_heartbeat::handle(context, metadata, replicas, self, request)
-            }
-            Api::ShareGroupHeartbeat(request) => {
-                share_group_heartbeat::handle(context, metadata, replicas, self, request)
-            }
-            Api::StreamsGroupHeartbeat(request) => {
-                streams_group_heartbeat::handle(context, metadata, replicas, self, request)
-            }
-            Api::StreamsGroupTopologyDescriptionUpdate(request) => {
-                streams_group_topology_description_update::handle(
-                    context, metadata, replicas, self, request,
-                )
-            }
-            Api::ShareFetch(request) => {
-                share_fetch::handle(context, metadata, replicas, self, request)
-            }
-            Api::ShareAcknowledge(request) => {
-                share_acknowledge::handle(context, metadata, replicas, self, request)
-            }
-            Api::InitProducerId(request) => {
-                init_producer_id::handle(context, metadata, replicas, self, request)
-            }
-            Api::AddPartitionsToTxn(request) => {
-                add_partitions_to_txn::handle(context, metadata, replicas, self, request)
-            }
-            Api::AddOffsetsToTxn(request) => {
-                add_offsets_to_txn::handle(context, metadata, replicas, self, request)
-            }
-            Api::EndTxn(request) => end_txn::handle(context, metadata, replicas, self, request),
-            Api::ListTransactions(request) => {
-                list_transactions::handle(context, metadata, replicas, self, request)
-            }
-            Api::TxnOffsetCommit(request) => {
-                txn_offset_commit::handle(context, metadata, replicas, self, request)
-            }
-            Api::WriteTxnMarkers(request) => {
-                write_txn_markers::handle(context, metadata, replicas, self, request, &[])
-            }
+            | Api::DeleteGroups(_) => self.begin_offsets(node, from, api),
+            Api::ShareFetch(request) => self.shares.share_fetch(node, from, request),
+            Api::ShareAcknowledge(request) => self.shares.share_acknowledge(node, from, request),
+            Api::InitProducerId(request) => self.init_producer_id(node, from, request),
+            Api::AddPartitionsToTxn(_)
+            | Api::AddOffsetsToTxn(_)
+            | Api::EndTxn(_)
+            | Api::DescribeTransactions(_) => self.transaction_request(node, from, api),
+            Api::ListTransactions(request) => self.list_transactions(node, from, request),
+            Api::TxnOffsetCommit(request) => self.txn_offset_commit(node, from, request),
+            Api::WriteTxnMarkers(request) => self.write_txn_markers(node, from.to, request, &[]),
             _ => context.refuse_misrouted(),
         }
     }
@@ -111,6 +75,7 @@ impl Coordinators {
         request: WriteTxnMarkersRequest,
         links: &[(LogId, CommitLink)],
     ) {
-        write_txn_markers::handle(context, metadata, replicas, self, request, links);
+        let node = &mut Node { metadata, replicas, step: context.step };
+        self.write_txn_markers(node, context.to, request, links);
     }
 }

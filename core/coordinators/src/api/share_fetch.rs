@@ -1,41 +1,54 @@
-//! ShareFetch (KIP-932): a member of a share group acquires records, and may acknowledge earlier
-//! ones.
+//! ShareFetch and ShareAcknowledge (KIP-932): a member of a share group acquires records, and accepts,
+//! releases or rejects earlier ones.
 
-use quipu_metadata::Metadata;
+use quipu_protocol::wire::messages::share_acknowledge::ShareAcknowledgeRequest;
 use quipu_protocol::wire::messages::share_fetch::ShareFetchRequest;
 use quipu_protocol::wire::{ErrorCode, Request};
-use quipu_replicas::Replicas;
 use quipu_step::authorization::refusals::refusal;
-use quipu_step::request_context::RequestContext;
 
-use crate::Coordinators;
-use crate::share_partitions::ShareApi;
-use crate::share_partitions::requests::share_request;
+use crate::runtime::node::{Node, Requester};
+use crate::share_partitions::{ShareApi, Shares};
 
-/// Handles ShareFetch.
-pub(crate) fn handle(
-    mut context: RequestContext,
-    metadata: &Metadata,
-    replicas: &Replicas,
-    coordinators: &mut Coordinators,
-    request: ShareFetchRequest,
-) {
-    let result = share_request(
-        &mut context,
-        metadata,
-        replicas,
-        &mut coordinators.shares,
-        &request,
-        ShareApi::Fetch,
-    );
-    let Err((code, why)) = result else { return };
+impl Shares {
+    /// Handles ShareFetch.
+    pub(crate) fn share_fetch(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        request: ShareFetchRequest,
+    ) {
+        let Err((code, why)) = self.share_request(node, from, &request, ShareApi::Fetch) else {
+            return;
+        };
 
-    let wait_ms = request.max_wait_ms;
-    let refused = refusal(&Request::ShareFetch(request), code, &why);
+        let wait_ms = request.max_wait_ms;
+        let refused = refusal(&Request::ShareFetch(request), code, &why);
 
-    if code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
-        coordinators.shares.refuse_later(context.step.now.mono, context.to, wait_ms, refused);
-    } else {
-        context.reply(metadata, refused);
+        if code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
+            self.refuse_later(node.step.now.mono, from.to, wait_ms, refused);
+        } else {
+            node.reply(from.to, refused);
+        }
+    }
+
+    /// Handles ShareAcknowledge as a fetch of nothing.
+    pub(crate) fn share_acknowledge(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        request: ShareAcknowledgeRequest,
+    ) {
+        let fetch = ShareFetchRequest {
+            group_id: request.group_id,
+            member_id: request.member_id,
+            share_session_epoch: request.share_session_epoch,
+            is_renew_ack: request.is_renew_ack,
+            topics: request.topics,
+            ..Default::default()
+        };
+
+        if let Err((code, why)) = self.share_request(node, from, &fetch, ShareApi::Acknowledge) {
+            node.reply(from.to, refusal(&ShareAcknowledgeRequest::default().into(), code, &why));
+        }
     }
 }

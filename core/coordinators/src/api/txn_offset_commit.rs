@@ -1,61 +1,44 @@
 //! TxnOffsetCommit: offsets of a group that take effect with a transaction.
 
-use std::sync::Arc;
-
-use quipu_metadata::Metadata;
+use quipu_base::caller::ReplyTo;
 use quipu_metadata::cache::state_topic::StateTopic;
+use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use quipu_protocol::wire::{ErrorCode, Request as Api};
-use quipu_replicas::Replicas;
-use quipu_step::request_context::RequestContext;
 
 use crate::Coordinators;
+use crate::runtime::node::{Node, Requester};
 use crate::runtime::unverified_writes::TxnWrite;
 
-/// Handles TxnOffsetCommit.
-pub(crate) fn handle(
-    mut context: RequestContext,
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    mut request: TxnOffsetCommitRequest,
-) {
-    if context.version_flags.offsets_topic_ids {
-        refuse_unknown_ids(&mut context, metadata, &mut request);
-        if request.topics.is_empty() {
-            return context.reply(metadata, TxnOffsetCommitResponse::default().into());
+impl Coordinators {
+    /// Handles TxnOffsetCommit.
+    pub(crate) fn txn_offset_commit(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        mut request: TxnOffsetCommitRequest,
+    ) {
+        if from.version_flags.offsets_topic_ids {
+            refuse_unknown_ids(node, from.to, &mut request);
+            if request.topics.is_empty() {
+                return node.reply(from.to, TxnOffsetCommitResponse::default());
+            }
         }
-    }
 
-    let shard = coordinators.groups.shard_of(&request.group_id);
-    if let Err(error) = coordinators.check_shard(StateTopic::GroupOffsets, shard) {
-        return context
-            .reply(metadata, crate::group::refusal(&Api::TxnOffsetCommit(request), error));
-    }
+        let shard = self.groups.shard_of(&request.group_id);
+        if let Err(error) = self.check_shard(StateTopic::GroupOffsets, shard) {
+            return node.reply(from.to, crate::group::refusal(&request.into(), error));
+        }
 
-    coordinators.write_in_transaction(
-        metadata,
-        replicas,
-        context.step,
-        TxnWrite::Offsets {
-            to: context.to,
-            from: Arc::clone(context.client),
-            version_flags: context.version_flags,
-            request,
-        },
-    );
+        self.write_in_transaction(node, TxnWrite::Offsets(from.clone(), request));
+    }
 }
 
 /// Takes the topics with unknown ids out of a request. No ACL was checked for them, and they may
 /// become known while the request waits for the transaction's coordinator.
-fn refuse_unknown_ids(
-    context: &mut RequestContext,
-    metadata: &Metadata,
-    request: &mut TxnOffsetCommitRequest,
-) {
-    let image = metadata.image();
+fn refuse_unknown_ids(node: &mut Node, to: ReplyTo, request: &mut TxnOffsetCommitRequest) {
+    let image = node.metadata.image();
     let topics: Vec<_> = request
         .topics
         .extract_if(.., |topic| image.topic_by_id(topic.topic_id).is_none())
@@ -66,5 +49,5 @@ fn refuse_unknown_ids(
 
     let unknown = TxnOffsetCommitRequest { topics, ..Default::default() };
     let refused = crate::group::refusal(&unknown.into(), ErrorCode::UNKNOWN_TOPIC_ID);
-    context.step.replies().amendments.entry(context.to).or_default().add_answered(refused);
+    node.step.replies().amendments.entry(to).or_default().add_answered(refused);
 }

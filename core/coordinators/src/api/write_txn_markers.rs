@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::caller::ReplyTo;
 use quipu_log::replica::Role;
-use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{LogId, ProducerId};
@@ -16,13 +16,12 @@ use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use quipu_replicas::{CommitWait, Replicas};
-use quipu_step::request_context::RequestContext;
-use quipu_step::step_context::StepContext;
+use quipu_replicas::CommitWait;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests::PATIENCE_MS;
 use crate::runtime::decisions;
+use crate::runtime::node::Node;
 
 /// A marker that is to be written to several partitions.
 struct MarkerOrder<'a> {
@@ -31,112 +30,105 @@ struct MarkerOrder<'a> {
     links: &'a BTreeMap<LogId, CommitLink>,
 }
 
-/// Handles WriteTxnMarkers. The response waits until the markers are committed.
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    request: WriteTxnMarkersRequest,
-    links: &[(LogId, CommitLink)],
-) {
-    let links = BTreeMap::from_iter(links.iter().copied());
+impl Coordinators {
+    /// Handles WriteTxnMarkers. The response waits until the markers are committed.
+    pub(crate) fn write_txn_markers(
+        &mut self,
+        node: &mut Node,
+        to: ReplyTo,
+        request: WriteTxnMarkersRequest,
+        links: &[(LogId, CommitLink)],
+    ) {
+        let links = BTreeMap::from_iter(links.iter().copied());
 
-    let mut response = WriteTxnMarkersResponse::default();
-    let mut logs = Vec::new();
+        let mut response = WriteTxnMarkersResponse::default();
+        let mut logs = Vec::new();
 
-    for marker in request.markers {
-        let order = MarkerOrder {
-            marker: parse(&marker),
-            raises_epoch: marker.transaction_version >= 2,
-            links: &links,
-        };
-        let mut topics = Vec::new();
-
-        for topic in marker.topics {
-            let write = |index: i32| {
-                let written = write_marker(
-                    metadata,
-                    replicas,
-                    coordinators,
-                    context.step,
-                    &topic.name,
-                    index,
-                    &order,
-                );
-                logs.extend(written.ok());
-                let error_code = written.err().unwrap_or(ErrorCode::NONE);
-                WritableTxnMarkerPartitionResult { partition_index: index, error_code }
+        for marker in request.markers {
+            let order = MarkerOrder {
+                marker: parse(&marker),
+                raises_epoch: marker.transaction_version >= 2,
+                links: &links,
             };
+            let mut topics = Vec::new();
 
-            let partitions = topic.partition_indexes.into_iter().map(write).collect();
-            topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+            for topic in marker.topics {
+                let write = |index: i32| {
+                    let written = self.write_marker(node, &topic.name, index, &order);
+                    logs.extend(written.ok());
+                    let error_code = written.err().unwrap_or(ErrorCode::NONE);
+                    WritableTxnMarkerPartitionResult { partition_index: index, error_code }
+                };
+
+                let partitions = topic.partition_indexes.into_iter().map(write).collect();
+                topics.push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+            }
+
+            response
+                .markers
+                .push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
         }
 
-        response.markers.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics });
+        let deadline = node.step.now.mono.after_ms(PATIENCE_MS);
+        let take_back = decisions::taken_back;
+        let waiting = CommitWait { to, response: response.into(), logs, deadline, take_back };
+        node.replicas.answer_once_committed(node.metadata, node.step, waiting);
     }
 
-    let deadline = context.step.now.mono.after_ms(PATIENCE_MS);
-    let take_back = decisions::taken_back;
-    let waiting =
-        CommitWait { to: context.to, response: response.into(), logs, deadline, take_back };
-    replicas.answer_once_committed(metadata, context.step, waiting);
-}
-
-/// Appends a marker to a partition. Returns the log, which must be committed up to its end.
-fn write_marker(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    topic: &str,
-    index: i32,
-    order: &MarkerOrder,
-) -> Result<LogId, ErrorCode> {
-    let MarkerOrder { marker, raises_epoch, links } = *order;
-    if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
-        return Err(ErrorCode::INVALID_REQUEST);
-    }
-
-    let log = metadata.log_of(topic, index)?;
-    let min_isr = metadata.min_isr(log);
-    let partition = replicas.usable(metadata, log).map_err(|(code, _)| code)?;
-
-    if let Role::Leads(leading) = &partition.role {
-        leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
-    }
-
-    let shards = StateTopic::named(topic).filter(|of| metadata.shard_log(*of, index).is_some());
-    if let Some(topic) = shards {
-        coordinators.check_shard(topic, index)?;
-    }
-
-    match partition.log.producers().check_marker(&marker, raises_epoch) {
-        MarkerCheck::Next => {}
-        // The first marker may not be committed yet.
-        MarkerCheck::Repeated => return Ok(log),
-        MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
-        MarkerCheck::CoordinatorFenced { .. } => {
-            return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
+    /// Appends a marker to a partition. Returns the log, which must be committed up to its end.
+    fn write_marker(
+        &mut self,
+        node: &mut Node,
+        topic: &str,
+        index: i32,
+        order: &MarkerOrder,
+    ) -> Result<LogId, ErrorCode> {
+        let MarkerOrder { marker, raises_epoch, links } = *order;
+        if marker.producer_id.0 < 0 || marker.producer_epoch < 0 {
+            return Err(ErrorCode::INVALID_REQUEST);
         }
+
+        let log = node.metadata.log_of(topic, index)?;
+        let min_isr = node.metadata.min_isr(log);
+        let partition = node.replicas.usable(node.metadata, log).map_err(|(code, _)| code)?;
+
+        if let Role::Leads(leading) = &partition.role {
+            leading.check_isr(min_isr).map_err(|_| ErrorCode::NOT_ENOUGH_REPLICAS)?;
+        }
+
+        let shards =
+            StateTopic::named(topic).filter(|of| node.metadata.shard_log(*of, index).is_some());
+        if let Some(topic) = shards {
+            self.check_shard(topic, index)?;
+        }
+
+        match partition.log.producers().check_marker(&marker, raises_epoch) {
+            MarkerCheck::Next => {}
+            // The first marker may not be committed yet.
+            MarkerCheck::Repeated => return Ok(log),
+            MarkerCheck::Fenced { .. } => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
+            MarkerCheck::CoordinatorFenced { .. } => {
+                return Err(ErrorCode::TRANSACTION_COORDINATOR_FENCED);
+            }
+        }
+
+        // Only the index of aborted transactions is built from the headers of markers.
+        let is_plain = marker.outcome == Outcome::Commit
+            && node.metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
+        let now = node.step.corrected_wall.unwrap_or(node.step.now.wall);
+        let batch = match links.get(&log) {
+            Some(link) => marker.build_linked(now, link),
+            None if is_plain => marker.build(now),
+            None => partition.log.marker(marker, now),
+        };
+
+        let end = node.replicas.append(node.metadata, node.step, log, batch).end;
+        if let Some(topic) = shards {
+            self.transaction_ended(topic, index, &marker, end);
+        }
+
+        Ok(log)
     }
-
-    // Only the index of aborted transactions is built from the headers of markers.
-    let is_plain =
-        marker.outcome == Outcome::Commit && metadata.has_feature(FeatureLevel::PLAIN_BATCHES);
-    let now = step.corrected_wall.unwrap_or(step.now.wall);
-    let batch = match links.get(&log) {
-        Some(link) => marker.build_linked(now, link),
-        None if is_plain => marker.build(now),
-        None => partition.log.marker(marker, now),
-    };
-
-    let end = replicas.append(metadata, step, log, batch).end;
-    if let Some(topic) = shards {
-        coordinators.transaction_ended(topic, index, &marker, end);
-    }
-
-    Ok(log)
 }
 
 fn parse(marker: &WritableTxnMarker) -> Marker {

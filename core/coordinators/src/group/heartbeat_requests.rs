@@ -196,7 +196,7 @@ impl Groups {
 }
 
 /// Returns the one group that a request is about.
-pub(super) fn group_of(request: &Request) -> &str {
+pub(crate) fn group_of(request: &Request) -> &str {
     match request {
         Request::JoinGroup(r) => &r.group_id,
         Request::SyncGroup(r) => &r.group_id,

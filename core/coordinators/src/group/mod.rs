@@ -44,6 +44,7 @@ pub(crate) use consumer::heartbeat::MAX_ID_BYTES;
 pub(crate) use error_responses::refusal;
 pub use error_responses::taken_back;
 pub use groups::Groups;
+pub(crate) use heartbeat_requests::group_of;
 pub use metrics::{GroupCursor, GroupOffsets};
 pub use offsets::OffsetClamp;
 pub use quipu_base::status::HISTORY;

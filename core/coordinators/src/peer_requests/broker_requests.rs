@@ -18,6 +18,7 @@ use quipu_step::pending_replies::ReceivedRequest;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
+use crate::runtime::node::Node;
 use crate::transaction::Markers;
 
 /// How long a broker waits for a response, in milliseconds. The request or the response may be lost
@@ -74,7 +75,7 @@ impl BrokerRequests {
     }
 
     /// Returns the next number for a request, sent or received.
-    pub(crate) fn next_number(&mut self) -> u64 {
+    fn next_number(&mut self) -> u64 {
         self.last += 1;
         self.last
     }
@@ -85,28 +86,38 @@ impl BrokerRequests {
         Some(oldest.remove())
     }
 
-    /// Returns whether a request is new and its sender still waits for the response. A marker that
-    /// arrives twice could otherwise end the next transaction of a producer that keeps its epoch.
-    pub(crate) fn is_new(&mut self, from: BrokerId, id: &RequestId) -> bool {
-        let number = RequestNumber { number: id.number, settled: id.settled };
-        self.seen.is_new(from, (LeaderEpoch(0), id.run), number)
+    /// Sends a request to a broker, which may be this one. Fails if too many requests wait.
+    pub(crate) fn ask_broker(
+        &mut self,
+        node: &mut Node,
+        to: BrokerId,
+        api: &Api,
+        purpose: RequestPurpose,
+    ) -> Option<()> {
+        let frame = encode(node.metadata, api)?;
+
+        let id = self.await_response(node, to, purpose)?;
+        node.step.send(to, PeerMessage::Request { id, frame });
+        Some(())
     }
-}
 
-/// Sends a request to a broker, which may be this one. Fails if too many requests wait.
-pub(crate) fn ask_broker(
-    metadata: &Metadata,
-    broker_requests: &mut BrokerRequests,
-    step: &mut StepContext,
-    to: BrokerId,
-    api: &Api,
-    purpose: RequestPurpose,
-) -> Result<(), RequestPurpose> {
-    let Some(frame) = encode(metadata, api) else { return Err(purpose) };
+    /// Returns the id for a request that is about to be sent. Fails if too many requests wait.
+    pub(crate) fn await_response(
+        &mut self,
+        node: &Node,
+        to: BrokerId,
+        purpose: RequestPurpose,
+    ) -> Option<RequestId> {
+        if self.waiting.len() >= node.metadata.bounds().broker_requests {
+            return None;
+        }
 
-    let id = await_response(metadata, broker_requests, step, to, purpose)?;
-    step.send(to, PeerMessage::Request { id, frame });
-    Ok(())
+        let number = self.next_number();
+        let deadline = node.step.now.mono.after_ms(PATIENCE_MS);
+        self.waiting.insert(number, SentRequest { to, deadline, purpose });
+        let settled = self.waiting.keys().next().copied().unwrap_or(number);
+        Some(RequestId { run: node.metadata.run(), number, settled })
+    }
 }
 
 /// Returns the frame of a request to a broker, if the request can be encoded.
@@ -124,46 +135,6 @@ pub(crate) fn encode(metadata: &Metadata, api: &Api) -> Option<Vec<u8>> {
     Some(frames::joined(out))
 }
 
-/// Returns the id for a request that is about to be sent. Fails if too many requests wait.
-pub(crate) fn await_response(
-    metadata: &Metadata,
-    broker_requests: &mut BrokerRequests,
-    step: &StepContext,
-    to: BrokerId,
-    purpose: RequestPurpose,
-) -> Result<RequestId, RequestPurpose> {
-    let requests = broker_requests;
-    if requests.waiting.len() >= metadata.bounds().broker_requests {
-        return Err(purpose);
-    }
-
-    let number = requests.next_number();
-    let deadline = step.now.mono.after_ms(PATIENCE_MS);
-    requests.waiting.insert(number, SentRequest { to, deadline, purpose });
-    let settled = requests.waiting.keys().next().copied().unwrap_or(number);
-    Ok(RequestId { run: metadata.run(), number, settled })
-}
-
-/// Returns whether a request arrives for the first time, and was not left in the network by an
-/// earlier run.
-pub(crate) fn is_new_request(
-    metadata: &Metadata,
-    broker_requests: &mut BrokerRequests,
-    from: BrokerId,
-    id: &RequestId,
-) -> bool {
-    is_current_run(metadata, from, id.run) && broker_requests.is_new(from, id)
-}
-
-/// Sends the response to a request.
-pub(crate) fn respond(
-    step: &mut StepContext,
-    ReceivedRequest { to, id }: &ReceivedRequest,
-    frame: Vec<u8>,
-) {
-    step.send(*to, PeerMessage::Response { run: id.run, number: id.number, frame });
-}
-
 /// Returns whether a run of a broker is its newest one that this broker knows of.
 fn is_current_run(metadata: &Metadata, of: BrokerId, run: Incarnation) -> bool {
     let registered = metadata.image().brokers().get(&of).map(|registered| registered.incarnation);
@@ -171,9 +142,15 @@ fn is_current_run(metadata: &Metadata, of: BrokerId, run: Incarnation) -> bool {
 }
 
 impl Coordinators {
-    /// Returns whether a request of a broker is to be served: it is new, and this broker is ready.
+    /// Returns whether a request of a broker is to be served: this broker is ready, and the request
+    /// arrives for the first time, and was not left in the network by an earlier run. A marker that
+    /// arrives twice could otherwise end the next transaction of a producer that keeps its epoch.
     pub fn accepts_request(&mut self, metadata: &Metadata, from: BrokerId, id: &RequestId) -> bool {
-        metadata.is_ready() && is_new_request(metadata, &mut self.requests, from, id)
+        let number = RequestNumber { number: id.number, settled: id.settled };
+
+        metadata.is_ready()
+            && is_current_run(metadata, from, id.run)
+            && self.requests.seen.is_new(from, (LeaderEpoch(0), id.run), number)
     }
 
     /// Returns the address of the response to such a request.

@@ -11,9 +11,8 @@ use quipu_step::peer::frames;
 use quipu_step::step_context::StepContext;
 
 use crate::peer_requests::broker_requests::{RequestPurpose, SentRequest, ShareRequester};
-use crate::runtime::{transactions, verify_transaction};
+use crate::runtime::node::Node;
 use crate::share::coordinator::Verdict;
-use crate::share_partitions::{admin_offsets, dead_letter_writes, partitions};
 use crate::{Coordinators, Event};
 
 impl Coordinators {
@@ -33,7 +32,7 @@ impl Coordinators {
         let Some(SentRequest { purpose, .. }) = self.requests.waiting.remove(&number) else {
             return;
         };
-        continue_after_response(metadata, replicas, self, step, purpose, frame.into());
+        self.continue_after_response(&mut Node { metadata, replicas, step }, purpose, frame.into());
     }
 
     /// Gives up the requests to a broker after the link to it broke. They may be lost, and are sent
@@ -45,107 +44,58 @@ impl Coordinators {
         step: &mut StepContext,
         broker: BrokerId,
     ) {
-        let waiting = &mut self.requests.waiting;
-        let lost: Vec<SentRequest> = waiting
-            .extract_if(.., |_, waiting| waiting.to == broker)
-            .map(|(_, waiting)| waiting)
-            .collect();
-        lost.into_iter().for_each(|waiting| {
-            continue_after_response(metadata, replicas, self, step, waiting.purpose, Bytes::new())
-        });
-    }
-}
+        let node = &mut Node { metadata, replicas, step };
+        let lost = self.requests.waiting.extract_if(.., |_, sent| sent.to == broker);
 
-/// Handles an answer. The frame is empty if none has come.
-fn share_state_answered(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    asker: ShareRequester,
-    frame: &[u8],
-) {
-    let verdict = postcard::from_bytes(frame).unwrap_or(Verdict::Unavailable);
-    match asker {
-        ShareRequester::Leader(log, group, number) => partitions::share_stored(
-            metadata,
-            replicas,
-            &mut coordinators.shares,
-            step,
-            &(log, group),
-            number,
-            verdict,
-        ),
-        ShareRequester::Operator(number) => {
-            admin_offsets::offsets_answered(metadata, replicas, coordinators, step, number, verdict)
+        for (_, sent) in lost.collect::<Vec<_>>() {
+            self.continue_after_response(node, sent.purpose, Bytes::new());
         }
     }
-}
 
-/// Gives up the requests whose responses have not come in time.
-pub(crate) fn wake_broker_requests(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    while let Some(SentRequest { to, purpose, .. }) = coordinators.requests.expired(step.now.mono) {
-        coordinators.events.push_back(Event::TimedOut(to));
-        continue_after_response(metadata, replicas, coordinators, step, purpose, Bytes::new());
-    }
-}
-
-/// The frame is empty if no response has come.
-fn continue_after_response(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    purpose: RequestPurpose,
-    frame: Bytes,
-) {
-    // A broker that is stopping appends nothing more.
-    if !metadata.is_ready() {
-        return;
-    }
-
-    let response =
-        |key| decode_response(key, frames::version(key), &frame).ok().map(|(_, response)| response);
-    match purpose {
-        RequestPurpose::Verify(transactional_id) => verify_transaction::write_verified(
-            metadata,
-            replicas,
-            coordinators,
-            step,
-            &transactional_id,
-            response(ApiKey::AddPartitionsToTxn),
-        ),
-        RequestPurpose::Markers(sent) => transactions::markers_answered(
-            metadata,
-            replicas,
-            coordinators,
-            step,
-            &sent,
-            response(ApiKey::WriteTxnMarkers),
-        ),
-        RequestPurpose::ShareState(asker) => {
-            share_state_answered(metadata, replicas, coordinators, step, asker, &frame)
+    /// Handles an answer. The frame is empty if none has come.
+    fn share_state_answered(&mut self, node: &mut Node, asker: ShareRequester, frame: &[u8]) {
+        let verdict = postcard::from_bytes(frame).unwrap_or(Verdict::Unavailable);
+        match asker {
+            ShareRequester::Leader(log, group, number) => {
+                self.shares.share_stored(node, &(log, group), number, verdict)
+            }
+            ShareRequester::Operator(number) => self.offsets_answered(node, number, verdict),
         }
-        RequestPurpose::DeadLetters(number) => dead_letter_writes::dead_letters_answered(
-            metadata,
-            replicas,
-            coordinators,
-            step,
-            number,
-            response(ApiKey::Produce),
-        ),
-        RequestPurpose::ShareLag(number) => admin_offsets::ends_listed(
-            metadata,
-            replicas,
-            coordinators,
-            step,
-            number,
-            response(ApiKey::ListOffsets),
-        ),
+    }
+
+    /// Gives up the requests whose responses have not come in time.
+    pub(crate) fn wake_broker_requests(&mut self, node: &mut Node) {
+        while let Some(SentRequest { to, purpose, .. }) = self.requests.expired(node.step.now.mono)
+        {
+            self.events.push_back(Event::TimedOut(to));
+            self.continue_after_response(node, purpose, Bytes::new());
+        }
+    }
+
+    /// The frame is empty if no response has come.
+    fn continue_after_response(&mut self, node: &mut Node, purpose: RequestPurpose, frame: Bytes) {
+        // A broker that is stopping appends nothing more.
+        if !node.metadata.is_ready() {
+            return;
+        }
+
+        let response = |key| {
+            decode_response(key, frames::version(key), &frame).ok().map(|(_, response)| response)
+        };
+        match purpose {
+            RequestPurpose::Verify(transactional_id) => {
+                self.write_verified(node, &transactional_id, response(ApiKey::AddPartitionsToTxn))
+            }
+            RequestPurpose::Markers(sent) => {
+                self.markers_answered(node, &sent, response(ApiKey::WriteTxnMarkers))
+            }
+            RequestPurpose::ShareState(asker) => self.share_state_answered(node, asker, &frame),
+            RequestPurpose::DeadLetters(number) => {
+                self.dead_letters_answered(node, number, response(ApiKey::Produce))
+            }
+            RequestPurpose::ShareLag(number) => {
+                self.ends_listed(node, number, response(ApiKey::ListOffsets))
+            }
+        }
     }
 }

@@ -16,7 +16,7 @@ use crate::coordinator::timers::Alarms;
 use crate::transaction::{Id, Outcome};
 
 /// A request with its sender.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct TransactionRequest {
     pub(crate) to: ReplyTo,
     pub(crate) version_flags: VersionFlags,
@@ -26,7 +26,7 @@ pub(crate) struct TransactionRequest {
 /// The requests that wait, at most one for each transactional id.
 #[derive(Debug, Default)]
 pub(crate) struct ConcurrentTransactions {
-    pub(crate) waiting: BTreeMap<Id, TransactionRequest>,
+    waiting: BTreeMap<Id, TransactionRequest>,
     deadlines: Alarms<Id>,
 }
 
@@ -43,14 +43,9 @@ impl ConcurrentTransactions {
 
     /// Drops the requests of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
-        let ConcurrentTransactions { waiting, deadlines } = self;
-        waiting.retain(|id, asked| {
-            let stays = !asked.to.is_on(conn);
-            if !stays {
-                deadlines.cancel(id);
-            }
-            stays
-        });
+        for (id, _) in self.waiting.extract_if(.., |_, asked| asked.to.is_on(conn)) {
+            self.deadlines.cancel(&id);
+        }
     }
 
     /// Lets a request wait, if its response in `outcome` says that a transaction is ending and no

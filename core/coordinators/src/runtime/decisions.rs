@@ -9,12 +9,12 @@ use quipu_protocol::record::build::BatchBuilder;
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::messages::write_txn_markers::WriteTxnMarkersResponse;
 use quipu_protocol::wire::{ErrorCode, Response};
-use quipu_replicas::{CommitWait, Replicas};
+use quipu_replicas::CommitWait;
 use quipu_step::history::EventKind;
-use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
 use crate::coordinator::{Answer, CoordinatorRecord, Decision};
+use crate::runtime::node::Node;
 
 /// The size in bytes at which a batch ends, so that batches are not much larger than those that
 /// clients may send.
@@ -23,50 +23,44 @@ const FULL_BATCH_BYTES: usize = 512 << 10;
 /// The sequence number of batches that a coordinator writes for a producer.
 const NO_SEQUENCE: i32 = -1;
 
-/// Appends and applies the records of a decision. Its answers wait until the records are
-/// committed.
-pub(crate) fn carry_out(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    topic: StateTopic,
-    decision: Decision,
-) {
-    decision.warnings.into_iter().for_each(|warning| step.warn(warning));
-    for line in decision.rebalances {
-        step.note_event(EventKind::Rebalance, None, line.clone());
-        step.audit().rebalanced(line);
-    }
-
-    let mut records = decision.records.into_iter().peekable();
-
-    while let Some((shard, first)) = records.next() {
-        let mut bytes = first.bytes();
-        let mut batch = vec![first];
-        while batch.len() < metadata.bounds().records_in_a_batch
-            && bytes < FULL_BATCH_BYTES
-            && let Some((_, record)) = records.next_if(|(next, _)| *next == shard)
-        {
-            bytes += record.bytes();
-            batch.push(record);
+impl Coordinators {
+    /// Appends and applies the records of a decision. Its answers wait until the records are
+    /// committed.
+    pub(crate) fn carry_out(&mut self, node: &mut Node, topic: StateTopic, decision: Decision) {
+        let metadata = node.metadata;
+        decision.warnings.into_iter().for_each(|warning| node.step.warn(warning));
+        for line in decision.rebalances {
+            node.step.note_event(EventKind::Rebalance, None, line.clone());
+            node.step.audit().rebalanced(line);
         }
 
-        let log = metadata.shard_log(topic, shard).expect("records of a shard that is led here");
-        let built = build_batch(metadata, step.now.wall, topic, decision.transaction, &batch);
-        let end = replicas.append(metadata, step, log, built).end;
+        let producer = decision.transaction.map(|(id, _)| id);
+        let mut records = decision.records.into_iter().peekable();
 
-        let shards = coordinators.of(topic).shard_logs();
-        shards.appended(shard, end);
-        batch
-            .iter()
-            .for_each(|record| shards.apply(shard, record, decision.transaction.map(|(id, _)| id)));
+        while let Some((shard, first)) = records.next() {
+            let mut bytes = first.bytes();
+            let mut batch = vec![first];
+            while batch.len() < metadata.bounds().records_in_a_batch
+                && bytes < FULL_BATCH_BYTES
+                && let Some((_, record)) = records.next_if(|(next, _)| *next == shard)
+            {
+                bytes += record.bytes();
+                batch.push(record);
+            }
+
+            let log =
+                metadata.shard_log(topic, shard).expect("records of a shard that is led here");
+            let built =
+                build_batch(metadata, node.step.now.wall, topic, decision.transaction, &batch);
+            let end = node.replicas.append(metadata, node.step, log, built).end;
+
+            let shards = self.of(topic).shard_logs();
+            shards.appended(shard, end);
+            batch.iter().for_each(|record| shards.apply(shard, record, producer));
+        }
+
+        decision.replies.into_iter().for_each(|answer| answer_after(node, topic, answer));
     }
-
-    decision
-        .replies
-        .into_iter()
-        .for_each(|answer| answer_after(metadata, replicas, step, topic, answer));
 }
 
 fn build_batch(
@@ -88,23 +82,15 @@ fn build_batch(
     batch.build()
 }
 
-fn answer_after(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    topic: StateTopic,
-    answer: Answer,
-) {
+fn answer_after(node: &mut Node, topic: StateTopic, answer: Answer) {
+    let Node { metadata, replicas, step } = node;
     let Answer { to, response, after } = answer;
     let logs = after.into_iter().filter_map(|shard| metadata.shard_log(topic, shard)).collect();
     let deadline =
         step.now.mono.after_ms(i64::from(metadata.config().groups.offsets_commit_timeout_ms));
 
-    replicas.answer_once_committed(
-        metadata,
-        step,
-        CommitWait { to, response, logs, deadline, take_back: taken_back },
-    );
+    let waiting = CommitWait { to, response, logs, deadline, take_back: taken_back };
+    replicas.answer_once_committed(metadata, step, waiting);
 }
 
 /// Replaces a response that reports something that was not committed. Returns `None` if it is not

@@ -12,6 +12,7 @@ use quipu_step::reply::reply;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
+use crate::transaction::init_failed;
 
 /// The current block of producer ids, and the requests that wait for the next one.
 #[derive(Debug, Default)]
@@ -34,17 +35,6 @@ impl ProducerIds {
     pub(crate) fn gone(&mut self, conn: ConnId) {
         self.waiting.retain(|to| !to.is_on(conn));
     }
-
-    /// Lets a request wait for the next block.
-    pub(crate) fn wait(&mut self, to: ReplyTo) {
-        self.waiting.push_back(to);
-    }
-
-    /// Returns the requests that wait for ids, since the requested block will not arrive.
-    pub(crate) fn give_up(&mut self) -> VecDeque<ReplyTo> {
-        self.asked = false;
-        std::mem::take(&mut self.waiting)
-    }
 }
 
 impl Coordinators {
@@ -57,26 +47,23 @@ impl Coordinators {
 
     /// Refuses the requests that wait for producer ids, since the requested block will not arrive.
     pub fn give_up_producer_ids(&mut self, metadata: &Metadata, step: &mut StepContext) {
-        for to in self.producer_ids.give_up() {
-            reply(metadata, step, to, failed(ErrorCode::COORDINATOR_NOT_AVAILABLE).into());
+        self.producer_ids.asked = false;
+        for to in self.producer_ids.waiting.drain(..) {
+            reply(metadata, step, to, init_failed(ErrorCode::COORDINATOR_NOT_AVAILABLE).into());
         }
 
         let refused = self.transactions.no_producer_ids();
         refused.into_iter().for_each(|answer| reply(metadata, step, answer.to, answer.response));
     }
-}
 
-/// Requests the next block, unless that has happened already.
-pub(crate) fn ask_for_producer_ids(metadata: &Metadata, coordinators: &mut Coordinators) {
-    if !std::mem::replace(&mut coordinators.producer_ids.asked, true) {
-        coordinators.repeat_producer_id_request(metadata);
+    /// Requests the next block, unless that has happened already.
+    pub(crate) fn ask_for_producer_ids(&mut self, metadata: &Metadata) {
+        if !std::mem::replace(&mut self.producer_ids.asked, true) {
+            self.repeat_producer_id_request(metadata);
+        }
     }
 }
 
 pub(crate) fn granted(producer_id: i64) -> InitProducerIdResponse {
     InitProducerIdResponse { producer_id, ..Default::default() }
-}
-
-pub(crate) fn failed(error_code: ErrorCode) -> InitProducerIdResponse {
-    InitProducerIdResponse { error_code, producer_epoch: -1, ..Default::default() }
 }

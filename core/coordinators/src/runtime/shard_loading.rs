@@ -12,16 +12,15 @@ use quipu_protocol::record::{Batch, Records};
 use quipu_protocol::wire::ErrorCode;
 use quipu_replicas::{Access, Loaded, Replicas};
 use quipu_step::log_line::Subject;
-use quipu_step::reply::reply;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
-use crate::coordinator::{Coordinator, CoordinatorRecord};
+use crate::coordinator::{Coordinator, CoordinatorRecord, ShardLogs};
 use crate::group::Groups;
 use crate::runtime::coordinator_lookup::Topics;
-use crate::runtime::{configs, decisions, share_state};
-use crate::share::coordinator::ShareCoordinator;
-use crate::share_partitions::dead_letter_reminders;
+use crate::runtime::node::Node;
+use crate::runtime::{configs, share_state};
+use crate::share::coordinator::{ShareCoordinator, Verdict};
 
 /// The shortest pause before a failed load is retried.
 const FIRST_RETRY: Duration = Duration::from_millis(100);
@@ -72,26 +71,20 @@ impl Coordinators {
     }
 
     /// Resigns as the coordinator of the shard in a log, and answers the requests that wait for it.
-    pub(crate) fn resign_shard(
-        &mut self,
-        metadata: &Metadata,
-        replicas: &mut Replicas,
-        step: &mut StepContext,
-        topic: StateTopic,
-        log: LogId,
-    ) {
-        replicas.cancel_replay(log);
+    pub(crate) fn resign_shard(&mut self, node: &mut Node, topic: StateTopic, log: LogId) {
+        node.replicas.cancel_replay(log);
         self.shard_retries.remove(&log);
         self.shards_behind.remove(&log);
-        self.undecided_markers.forget(log);
 
-        for (_, asker, _) in self.share_verdicts.remove(&log).into_iter().flatten() {
-            share_state::share_question_dropped(step, &asker);
+        // The next coordinator sends the markers, and the brokers with questions ask again.
+        self.undecided_markers.remove(log);
+        for (asker, _) in self.share_verdicts.remove(log) {
+            share_state::respond(node.step, &asker, &Verdict::Unavailable);
         }
 
         let answers = self.of(topic).resign(log.partition);
 
-        answers.into_iter().for_each(|answer| reply(metadata, step, answer.to, answer.response));
+        answers.into_iter().for_each(|answer| node.reply(answer.to, answer.response));
     }
 
     /// Becomes the coordinator of the shard in a log, if the log has one. The shard answers
@@ -129,7 +122,7 @@ impl Coordinators {
         if start < end {
             replicas.replay(metadata, step, log, start..end)
         } else {
-            shard_loaded(metadata, replicas, self, step, log)
+            self.shard_loaded(&mut Node { metadata, replicas, step }, log)
         }
     }
 
@@ -158,46 +151,12 @@ impl Coordinators {
         upto: Offset,
         result: Loaded,
     ) {
-        let batches = match result {
-            Ok(batches) => batches,
-            Err(error) => {
-                return shard_unreadable(metadata, replicas, self, step, log, error.to_string());
-            }
-        };
-        let Some(next) = batches.last().map(|last| last.header().next_offset()) else {
-            return shard_unreadable(
-                metadata,
-                replicas,
-                self,
-                step,
-                log,
-                format!("nothing could be read below offset {upto}"),
-            );
-        };
+        let node = &mut Node { metadata, replicas, step };
 
-        for batch in &batches {
-            match Records::read_all(batch, MAX_REPLAYED_BATCH_BYTES) {
-                Ok(records) => records
-                    .into_iter()
-                    .for_each(|record| replay_shard_record(replicas, self, log, batch, record)),
-                Err(cause) => {
-                    let offset = batch.header().base_offset;
-                    return shard_unreadable(
-                        metadata,
-                        replicas,
-                        self,
-                        step,
-                        log,
-                        format!("the batch at offset {offset} is damaged: {cause}"),
-                    );
-                }
-            }
-        }
-
-        if next < upto {
-            replicas.replay(metadata, step, log, next..upto)
-        } else {
-            shard_loaded(metadata, replicas, self, step, log)
+        match self.replay_batches(node.replicas, log, upto, result) {
+            Ok(next) if next < upto => node.replicas.replay(metadata, node.step, log, next..upto),
+            Ok(_) => self.shard_loaded(node, log),
+            Err(why) => self.shard_unreadable(node, log, why),
         }
     }
 
@@ -221,138 +180,130 @@ impl Coordinators {
         log: LogId,
     ) {
         if let Some(topic) = state_topic(replicas, log) {
-            self.resign_shard(metadata, replicas, step, topic, log);
+            self.resign_shard(&mut Node { metadata, replicas, step }, topic, log);
             self.lead_shard(metadata, replicas, step, log);
         }
     }
-}
 
-/// Sets the number of a coordinator's shards to the number of partitions that its topic has,
-/// whatever is configured today, since the shard of an id depends on it.
-pub(crate) fn count_shards(
-    metadata: &Metadata,
-    coordinators: &mut Coordinators,
-    topic: StateTopic,
-) {
-    let known = metadata.image().topic(topic.name());
-    let Some(count) = known.map(|t| t.partitions.len() as i32).filter(|count| *count > 0) else {
-        return;
-    };
+    /// Sets the number of a coordinator's shards to the number of partitions that its topic has,
+    /// whatever is configured today, since the shard of an id depends on it.
+    pub(crate) fn count_shards(&mut self, metadata: &Metadata, topic: StateTopic) {
+        let known = metadata.image().topic(topic.name());
+        let Some(count) = known.map(|t| t.partitions.len() as i32).filter(|count| *count > 0)
+        else {
+            return;
+        };
 
-    match topic {
-        StateTopic::GroupOffsets => {
-            let config = configs::group_config(metadata.config(), coordinators.seed);
-            coordinators.groups = Groups::new(config, count);
-        }
-        StateTopic::ShareState => coordinators.share_state = ShareCoordinator::new(count),
-        StateTopic::Transactions => {
-            coordinators.transactions.recount(count);
+        match topic {
+            StateTopic::GroupOffsets => {
+                let config = configs::group_config(metadata.config(), self.seed);
+                self.groups = Groups::new(config, count);
+            }
+            StateTopic::ShareState => self.share_state = ShareCoordinator::new(count),
+            StateTopic::Transactions => self.transactions.recount(count),
         }
     }
-}
 
-/// Starts the share coordinator anew, after its topic has become a user's or ceased to be one, or a
-/// user has added partitions to it.
-pub(crate) fn share_state_topic_changed(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    id: TopicId,
-) {
-    let topic = StateTopic::ShareState;
-    let own = replicas.logs_of(id);
+    /// Starts the share coordinator anew, after its topic has become a user's or ceased to be one, or a
+    /// user has added partitions to it.
+    pub(crate) fn share_state_topic_changed(&mut self, node: &mut Node, id: TopicId) {
+        let topic = StateTopic::ShareState;
+        let own = node.replicas.logs_of(id);
 
-    for log in &own {
-        coordinators.resign_shard(metadata, replicas, step, topic, *log);
+        for log in &own {
+            self.resign_shard(node, topic, *log);
+        }
+
+        self.count_shards(node.metadata, topic);
+        own.into_iter()
+            .for_each(|log| self.lead_shard(node.metadata, node.replicas, node.step, log));
     }
 
-    count_shards(metadata, coordinators, topic);
-    own.into_iter().for_each(|log| coordinators.lead_shard(metadata, replicas, step, log));
-}
+    /// Replays batches of a coordinator's log. Returns the offset after them, or why they cannot be read.
+    fn replay_batches(
+        &mut self,
+        replicas: &Replicas,
+        log: LogId,
+        upto: Offset,
+        result: Loaded,
+    ) -> Result<Offset, String> {
+        let batches = result.map_err(|error| error.to_string())?;
+        let last =
+            batches.last().ok_or_else(|| format!("nothing could be read below offset {upto}"))?;
 
-/// Replays one record of a batch in a coordinator's log.
-pub(crate) fn replay_shard_record(
-    replicas: &Replicas,
-    coordinators: &mut Coordinators,
-    log: LogId,
-    batch: &Batch,
-    record: Record,
-) {
-    let Some(topic) = state_topic(replicas, log) else { return };
-    let shards = coordinators.of(topic).shard_logs();
-    let header = batch.header();
+        for batch in &batches {
+            let offset = batch.header().base_offset;
+            let records = Records::read_all(batch, MAX_REPLAYED_BATCH_BYTES)
+                .map_err(|cause| format!("the batch at offset {offset} is damaged: {cause}"))?;
 
-    if let Some(marker) = Marker::read(batch) {
-        shards.end_transaction(
-            log.partition,
-            marker.producer_id,
-            marker.outcome == Outcome::Commit,
-        );
-    } else if let Some(key) = record.key {
-        let transaction = header.is_transactional().then_some(header.producer_id);
-        shards.replay(log.partition, &CoordinatorRecord { key, value: record.value }, transaction);
+            if let Some(topic) = state_topic(replicas, log) {
+                let shards = self.of(topic).shard_logs();
+                records.into_iter().for_each(|record| replay(shards, log.partition, batch, record));
+            }
+        }
+
+        Ok(last.header().next_offset())
     }
-}
 
-/// Starts to answer requests for a shard whose log is replayed.
-pub(crate) fn shard_loaded(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    log: LogId,
-) {
-    let Some(topic) = state_topic(replicas, log) else { return };
-    replicas.shard_loaded(log);
-    coordinators.groups.set_defaults(&metadata.config().groups.consumer);
-    coordinators.groups.configure(metadata.image().group_configs());
+    /// Starts to answer requests for a shard whose log is replayed.
+    fn shard_loaded(&mut self, node: &mut Node, log: LogId) {
+        let Some(topic) = state_topic(node.replicas, log) else { return };
+        node.replicas.shard_loaded(log);
+        self.groups.set_defaults(&node.metadata.config().groups.consumer);
+        self.groups.configure(node.metadata.image().group_configs());
 
-    let coordinator = coordinators.of(topic);
-    let decision = coordinator.loaded(step.now, log.partition, &Topics(metadata.image()));
-    let shards = coordinator.shard_logs();
-    let loaded = &replicas[log].log;
-    shards.appended(log.partition, loaded.end());
-    shards.committed(log.partition, loaded.high_watermark());
+        let coordinator = self.of(topic);
+        let decision =
+            coordinator.loaded(node.step.now, log.partition, &Topics(node.metadata.image()));
+        let shards = coordinator.shard_logs();
+        let loaded = &node.replicas[log].log;
+        shards.appended(log.partition, loaded.end());
+        shards.committed(log.partition, loaded.high_watermark());
 
-    let skipped = shards.skipped(log.partition);
-    if skipped > 0 {
-        step.warn(Subject::partition(topic.name(), log.partition).line(format!(
-            "{}-{}: {skipped} records were skipped, because they are damaged or of a type that \
-             this version of Quipu does not support; what they store is not in effect",
+        let skipped = shards.skipped(log.partition);
+        if skipped > 0 {
+            node.step.warn(Subject::partition(topic.name(), log.partition).line(format!(
+                "{}-{}: {skipped} records were skipped, because they are damaged or of a type that \
+                 this version of Quipu does not support; what they store is not in effect",
+                topic.name(),
+                log.partition
+            )));
+        }
+
+        self.carry_out(node, topic, decision);
+        if topic == StateTopic::ShareState {
+            self.prune_share_state(node, Some(log.partition));
+            self.watch_dead_letters(node.step.now.mono, log.partition);
+        }
+    }
+
+    /// Drops what was loaded of a shard whose log cannot be read, and schedules another try.
+    fn shard_unreadable(&mut self, node: &mut Node, log: LogId, why: String) {
+        let Some(topic) = state_topic(node.replicas, log) else { return };
+        node.step.warn(Subject::partition(topic.name(), log.partition).line(format!(
+            "{}-{} cannot be read, its {} are not available until a retry succeeds: {why}",
             topic.name(),
-            log.partition
+            log.partition,
+            topic.contents()
         )));
+        self.resign_shard(node, topic, log);
+
+        let failing_for =
+            node.replicas.access_failed(node.metadata, node.step, log, Access::Load, &why);
+        let pause = failing_for.clamp(FIRST_RETRY, LONGEST_RETRY);
+        self.shard_retries.insert(log, node.step.now.mono + pause);
     }
 
-    decisions::carry_out(metadata, replicas, coordinators, step, topic, decision);
-    if topic == StateTopic::ShareState {
-        share_state::prune_share_state(metadata, replicas, coordinators, step, Some(log.partition));
-        dead_letter_reminders::watch(coordinators, step.now.mono, log.partition);
+    /// Loads the shards again whose pause after a failed load is over.
+    pub(crate) fn retry_shard_loads(&mut self, node: &mut Node) {
+        let due = self.shard_retries.extract_if(.., |_, at| *at <= node.step.now.mono);
+
+        for (log, _) in due.collect::<Vec<_>>() {
+            if node.metadata.is_ready() {
+                self.lead_shard(node.metadata, node.replicas, node.step, log);
+            }
+        }
     }
-}
-
-/// Drops what was loaded of a shard whose log cannot be read, and schedules another try.
-pub(crate) fn shard_unreadable(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    log: LogId,
-    why: String,
-) {
-    let Some(topic) = state_topic(replicas, log) else { return };
-    step.warn(Subject::partition(topic.name(), log.partition).line(format!(
-        "{}-{} cannot be read, its {} are not available until a retry succeeds: {why}",
-        topic.name(),
-        log.partition,
-        topic.contents()
-    )));
-    coordinators.resign_shard(metadata, replicas, step, topic, log);
-
-    let failing_for = replicas.access_failed(metadata, step, log, Access::Load, &why);
-    let pause = failing_for.clamp(FIRST_RETRY, LONGEST_RETRY);
-    coordinators.shard_retries.insert(log, step.now.mono + pause);
 }
 
 /// Returns the coordinator's topic that a log belongs to, if this broker has the log.
@@ -360,18 +311,14 @@ fn state_topic(replicas: &Replicas, log: LogId) -> Option<StateTopic> {
     StateTopic::named(&replicas.get(log)?.topic)
 }
 
-/// Loads the shards again whose pause after a failed load is over.
-pub(crate) fn retry_shard_loads(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    let due = coordinators.shard_retries.extract_if(.., |_, at| *at <= step.now.mono);
+/// Replays one record of a batch in the log of a shard.
+fn replay(shards: &mut dyn ShardLogs, shard: i32, batch: &Batch, record: Record) {
+    let header = batch.header();
 
-    for (log, _) in due.collect::<Vec<_>>() {
-        if metadata.is_ready() {
-            coordinators.lead_shard(metadata, replicas, step, log);
-        }
+    if let Some(marker) = Marker::read(batch) {
+        shards.end_transaction(shard, marker.producer_id, marker.outcome == Outcome::Commit);
+    } else if let Some(key) = record.key {
+        let transaction = header.is_transactional().then_some(header.producer_id);
+        shards.replay(shard, &CoordinatorRecord { key, value: record.value }, transaction);
     }
 }

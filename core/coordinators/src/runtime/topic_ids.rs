@@ -4,13 +4,13 @@
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::TopicId;
 use quipu_protocol::wire::messages::offset_commit::{
-    OffsetCommitRequestTopic, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use quipu_protocol::wire::messages::offset_fetch::{
-    OffsetFetchRequestTopics, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
+    OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 use quipu_protocol::wire::messages::txn_offset_commit::{
-    TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use quipu_protocol::wire::{ErrorCode, Request, Response};
 
@@ -28,48 +28,29 @@ pub(crate) struct Nameless {
 /// topics that do not exist.
 pub(crate) fn name_offsets(metadata: &Metadata, request: &mut Request) -> Vec<Nameless> {
     let mut nameless = Vec::new();
+    let mut look_up = |name: &mut String, id, group, partitions: &dyn Fn() -> Vec<i32>| {
+        match metadata.image().topic_by_id(id) {
+            Some(topic) => name.clone_from(&topic.name),
+            None => nameless.push(Nameless { group, id, partitions: partitions() }),
+        }
+        !name.is_empty()
+    };
+
     match request {
-        Request::OffsetCommit(commit) => {
-            commit.topics.retain_mut(|topic: &mut OffsetCommitRequestTopic| {
-                let partitions = || topic.partitions.iter().map(|p| p.partition_index).collect();
-                name_or_note(
-                    metadata,
-                    &mut topic.name,
-                    topic.topic_id,
-                    0,
-                    partitions,
-                    &mut nameless,
-                )
-            })
-        }
-        Request::TxnOffsetCommit(commit) => {
-            commit.topics.retain_mut(|topic: &mut TxnOffsetCommitRequestTopic| {
-                let partitions = || topic.partitions.iter().map(|p| p.partition_index).collect();
-                name_or_note(
-                    metadata,
-                    &mut topic.name,
-                    topic.topic_id,
-                    0,
-                    partitions,
-                    &mut nameless,
-                )
-            })
-        }
+        Request::OffsetCommit(commit) => commit.topics.retain_mut(|topic| {
+            let partitions = || topic.partitions.iter().map(|p| p.partition_index).collect();
+            look_up(&mut topic.name, topic.topic_id, 0, &partitions)
+        }),
+        Request::TxnOffsetCommit(commit) => commit.topics.retain_mut(|topic| {
+            let partitions = || topic.partitions.iter().map(|p| p.partition_index).collect();
+            look_up(&mut topic.name, topic.topic_id, 0, &partitions)
+        }),
         Request::OffsetFetch(fetch) => {
             for (group, asked) in fetch.groups.iter_mut().enumerate() {
-                let topics = asked.topics.iter_mut();
-                topics.for_each(|topics| {
-                    topics.retain_mut(|topic: &mut OffsetFetchRequestTopics| {
-                        let partitions = || topic.partition_indexes.clone();
-                        name_or_note(
-                            metadata,
-                            &mut topic.name,
-                            topic.topic_id,
-                            group,
-                            partitions,
-                            &mut nameless,
-                        )
-                    });
+                let Some(topics) = &mut asked.topics else { continue };
+                topics.retain_mut(|topic| {
+                    let partitions = || topic.partition_indexes.clone();
+                    look_up(&mut topic.name, topic.topic_id, group, &partitions)
                 });
             }
         }
@@ -96,7 +77,8 @@ pub(crate) fn identify_offsets(
         }
         Some(Response::OffsetFetch(fetched)) => {
             for topic in fetched.groups.iter_mut().flat_map(|group| &mut group.topics) {
-                topic.topic_id = id_of(metadata, &topic.name).unwrap_or_default();
+                topic.topic_id =
+                    metadata.image().topic(&topic.name).map(|known| known.id).unwrap_or_default();
             }
 
             fetched.groups.iter_mut().for_each(|g| g.topics.retain(|t| !t.topic_id.is_zero()));
@@ -107,29 +89,6 @@ pub(crate) fn identify_offsets(
         }
         _ => {}
     }
-}
-
-fn name_or_note(
-    metadata: &Metadata,
-    name: &mut String,
-    id: TopicId,
-    group: usize,
-    partitions: impl Fn() -> Vec<i32>,
-    nameless: &mut Vec<Nameless>,
-) -> bool {
-    match name_of(metadata, id) {
-        Some(found) => *name = found,
-        None => nameless.push(Nameless { group, id, partitions: partitions() }),
-    }
-    !name.is_empty()
-}
-
-fn name_of(metadata: &Metadata, id: TopicId) -> Option<String> {
-    metadata.image().topic_by_id(id).map(|topic| topic.name.clone())
-}
-
-fn id_of(metadata: &Metadata, name: &str) -> Option<TopicId> {
-    metadata.image().topic(name).map(|topic| topic.id)
 }
 
 fn uncommitted(topic: Nameless) -> OffsetCommitResponseTopic {

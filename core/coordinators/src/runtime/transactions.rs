@@ -1,325 +1,261 @@
 //! Requests and timers of the transaction coordinator, and the markers that end a transaction in
 //! its partitions.
 
-use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::topic_names;
 use quipu_protocol::ids::{BrokerId, LogId, Offset, ProducerId};
 use quipu_protocol::record::commit_link::CommitLink;
 use quipu_protocol::wire::{ErrorCode, Request, Response};
-use quipu_replicas::Replicas;
 use quipu_step::peer::message::PeerMessage;
-use quipu_step::reply::reply;
-use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
 use crate::peer_requests::broker_requests;
 use crate::peer_requests::broker_requests::RequestPurpose;
 use crate::runtime::concurrent_transactions::TransactionRequest;
 use crate::runtime::coordinator_lookup::Topics;
-use crate::runtime::{commit_links, decisions, producer_ids, undecided_markers};
+use crate::runtime::node::{Node, Requester};
+use crate::runtime::{commit_links, marker_requests, producer_ids};
 use crate::transaction::{Id, Markers, Outcome, Partitions};
 
 /// The most requests that are answered in one wake because they have waited long enough.
 const EXPIRED_PER_WAKE: usize = 256;
 
-/// Decides a request for the transaction coordinator. The caller carries out the outcome.
-pub(crate) fn decide_transaction_request(
-    metadata: &Metadata,
-    coordinators: &mut Coordinators,
-    step: &StepContext,
-    asked: TransactionRequest,
-) -> Outcome {
-    let TransactionRequest { to, version_flags, request } = asked;
-    if let Some(topic) = metadata.image().topic(topic_names::TRANSACTION_STATE) {
-        let limit = metadata.topic_config(topic.id).max_message_bytes;
-        coordinators.transactions.limit_records(limit as usize);
+/// The longest time that a request waits for the previous transaction of its id.
+const LONGEST_WAIT_MS: i64 = 100;
+
+impl Coordinators {
+    /// Has the coordinator decide a request. If the previous transaction of its id is still ending, a
+    /// producer's request waits.
+    pub(crate) fn transaction_request(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        request: Request,
+    ) {
+        let id = Id::from(match &request {
+            Request::InitProducerId(r) => r.transactional_id.as_deref().unwrap_or(""),
+            Request::AddOffsetsToTxn(r) => &r.transactional_id,
+            Request::EndTxn(r) => &r.transactional_id,
+            // The id is empty in the versions that brokers send, so their requests never wait: in the
+            // meantime, their own partitions may get the markers.
+            Request::AddPartitionsToTxn(r) => &r.v3_and_below_transactional_id,
+            _ => "",
+        });
+        let asked = TransactionRequest { to: from.to, version_flags: from.version_flags, request };
+        if id.is_empty() {
+            return self.answer_transaction_request(node, asked);
+        }
+
+        let mut outcome = self.decide_transaction_request(node, asked.clone());
+        let until = node.step.now.mono.after_ms(LONGEST_WAIT_MS);
+        if self.concurrent_transactions.len() < node.metadata.bounds().transaction_requests {
+            self.concurrent_transactions.hold(asked, &id, until, &mut outcome);
+        }
+
+        self.carry_out_transactions(node, outcome);
+        self.give_producer_ids(node);
+        self.answer_after_transaction(node, &id);
     }
 
-    let transactions = &mut coordinators.transactions;
-    let topics = Topics(metadata.image());
-    match request {
-        Request::InitProducerId(r) => transactions.init_producer_id(step.now, to, version_flags, r),
-        Request::AddPartitionsToTxn(r) => {
-            transactions.add_partitions_to_txn(step.now, to, version_flags, r, &topics)
+    /// Decides a request for the transaction coordinator. The caller carries out the outcome.
+    fn decide_transaction_request(&mut self, node: &Node, asked: TransactionRequest) -> Outcome {
+        let TransactionRequest { to, version_flags, request } = asked;
+        if let Some(topic) = node.metadata.image().topic(topic_names::TRANSACTION_STATE) {
+            let limit = node.metadata.topic_config(topic.id).max_message_bytes;
+            self.transactions.limit_records(limit as usize);
         }
-        Request::AddOffsetsToTxn(r) => {
-            let shard = coordinators.groups.shard_of(&r.group_id);
-            let stored_in = (topic_names::GROUP_OFFSETS, shard);
-            transactions.add_offsets_to_txn(step.now, to, version_flags, &r, stored_in)
+
+        let transactions = &mut self.transactions;
+        let now = node.step.now;
+        let topics = Topics(node.metadata.image());
+        match request {
+            Request::InitProducerId(r) => transactions.init_producer_id(now, to, version_flags, r),
+            Request::AddPartitionsToTxn(r) => {
+                transactions.add_partitions_to_txn(now, to, version_flags, r, &topics)
+            }
+            Request::AddOffsetsToTxn(r) => {
+                let shard = self.groups.shard_of(&r.group_id);
+                let stored_in = (topic_names::GROUP_OFFSETS, shard);
+                transactions.add_offsets_to_txn(now, to, version_flags, &r, stored_in)
+            }
+            Request::EndTxn(r) => transactions.end_txn(now, to, version_flags, r),
+            Request::DescribeTransactions(r) => transactions.describe(to, r),
+            other => panic!("{} is not for the transaction coordinator", other.key().name()),
         }
-        Request::EndTxn(r) => transactions.end_txn(step.now, to, version_flags, r),
-        Request::DescribeTransactions(r) => transactions.describe(to, r),
-        other => panic!("{} is not for the transaction coordinator", other.key().name()),
     }
-}
 
-/// Appends and applies the records of an outcome. Its answers and markers wait until the
-/// records are committed.
-pub(crate) fn carry_out_transactions(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    outcome: Outcome,
-) {
-    decisions::carry_out(
-        metadata,
-        replicas,
-        coordinators,
-        step,
-        StateTopic::Transactions,
-        outcome.decision,
-    );
-    outcome.markers.into_iter().for_each(|markers| {
-        send_markers_once_committed(metadata, replicas, coordinators, step, markers)
-    });
-}
+    /// Appends and applies the records of an outcome. Its answers and markers wait until the
+    /// records are committed.
+    pub(crate) fn carry_out_transactions(&mut self, node: &mut Node, outcome: Outcome) {
+        self.carry_out(node, StateTopic::Transactions, outcome.decision);
+        for markers in outcome.markers {
+            self.send_markers_once_committed(node, markers);
+        }
+    }
 
-/// Gives new producer ids to the transactional ids that wait for one.
-pub(crate) fn give_producer_ids(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    while coordinators.transactions.wants_producer_id() {
-        let Some(id) = coordinators.producer_ids.take() else {
-            return producer_ids::ask_for_producer_ids(metadata, coordinators);
+    /// Gives new producer ids to the transactional ids that wait for one.
+    fn give_producer_ids(&mut self, node: &mut Node) {
+        while self.transactions.wants_producer_id() {
+            let Some(id) = self.producer_ids.take() else {
+                return self.ask_for_producer_ids(node.metadata);
+            };
+
+            let outcome = self.transactions.producer_id_given(node.step.now, ProducerId(id));
+            self.carry_out_transactions(node, outcome);
+        }
+    }
+
+    fn answer_transaction_request(&mut self, node: &mut Node, asked: TransactionRequest) {
+        let outcome = self.decide_transaction_request(node, asked);
+        self.carry_out_transactions(node, outcome);
+        self.give_producer_ids(node);
+    }
+
+    /// Answers the request that waits for the end of a transaction, if that has ended.
+    fn answer_after_transaction(&mut self, node: &mut Node, id: &Id) {
+        if !self.transactions.is_ending(id)
+            && let Some(asked) = self.concurrent_transactions.take(id)
+        {
+            self.answer_transaction_request(node, asked);
+        }
+    }
+
+    /// Sends the markers whose decisions are committed now.
+    pub(crate) fn decisions_committed(&mut self, node: &mut Node, log: LogId, high: Offset) {
+        // A broker that is stopping leaves the markers to the next coordinator.
+        while node.metadata.is_ready()
+            && let Some(markers) = self.undecided_markers.next_committed(log, high)
+        {
+            self.send_markers(node, log, &markers);
+        }
+    }
+
+    /// Handles a leader's response to markers. Without one, they are sent again.
+    pub(crate) fn markers_answered(
+        &mut self,
+        node: &mut Node,
+        sent: &Markers,
+        response: Option<Response>,
+    ) {
+        let Some(Response::WriteTxnMarkers(response)) = response else {
+            return self.markers_written(node, sent, &sent.partitions);
         };
 
-        let outcome = coordinators.transactions.producer_id_given(step.now, ProducerId(id));
-        carry_out_transactions(metadata, replicas, coordinators, step, outcome);
-    }
-}
+        let mut written = Partitions::new();
+        for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
+            // A producer with a newer epoch has begun after the end of this transaction.
+            let is_done =
+                |code| matches!(code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH);
+            let done = topic.partitions.iter().filter(|part| is_done(part.error_code));
+            written.entry(topic.name).or_default().extend(done.map(|part| part.partition_index));
+        }
 
-pub(crate) fn answer_transaction_request(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    asked: TransactionRequest,
-) {
-    let outcome = decide_transaction_request(metadata, coordinators, step, asked);
-    carry_out_transactions(metadata, replicas, coordinators, step, outcome);
-    give_producer_ids(metadata, replicas, coordinators, step);
-}
-
-/// Answers the request that waits for the end of a transaction, if that has ended.
-pub(crate) fn answer_after_transaction(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    id: &Id,
-) {
-    if !coordinators.transactions.is_ending(id)
-        && let Some(asked) = coordinators.concurrent_transactions.take(id)
-    {
-        answer_transaction_request(metadata, replicas, coordinators, step, asked);
-    }
-}
-
-/// Sends the markers whose decisions are committed now.
-pub(crate) fn decisions_committed(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    log: LogId,
-    high: Offset,
-) {
-    // A broker that is stopping leaves the markers to the next coordinator.
-    while metadata.is_ready()
-        && let Some(markers) = coordinators.undecided_markers.next_committed(log, high)
-    {
-        send_markers(metadata, replicas, coordinators, step, log, &markers);
-    }
-}
-
-/// Handles a leader's response to markers. Without one, they are sent again.
-pub(crate) fn markers_answered(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    sent: &Markers,
-    response: Option<Response>,
-) {
-    let Some(Response::WriteTxnMarkers(response)) = response else {
-        return markers_written(metadata, replicas, coordinators, step, sent, &sent.partitions);
-    };
-
-    let mut written = Partitions::new();
-    for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
-        // A producer with a newer epoch has begun after the end of this transaction.
-        let is_done = |code| matches!(code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH);
-        let done = topic.partitions.iter().filter(|part| is_done(part.error_code));
-        written.entry(topic.name).or_default().extend(done.map(|part| part.partition_index));
+        self.markers_written(node, sent, &marker_requests::without(&sent.partitions, &written));
     }
 
-    markers_written(
-        metadata,
-        replicas,
-        coordinators,
-        step,
-        sent,
-        &undecided_markers::without(&sent.partitions, &written),
-    );
-}
+    /// Takes the committed block that this broker requested, and answers the waiting requests.
+    pub(crate) fn producer_ids_granted(&mut self, node: &mut Node, first: i64, end: i64) {
+        self.producer_ids.asked = false;
+        (self.producer_ids.next, self.producer_ids.end) = (first, end);
+        while let Some(to) = self.producer_ids.waiting.pop_front() {
+            match self.producer_ids.take() {
+                Some(id) => node.reply(to, producer_ids::granted(id)),
+                None => {
+                    self.producer_ids.waiting.push_front(to);
+                    return self.ask_for_producer_ids(node.metadata);
+                }
+            }
+        }
 
-/// Takes the committed block that this broker requested, and answers the waiting requests.
-pub(crate) fn producer_ids_granted(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    first: i64,
-    end: i64,
-) {
-    coordinators.producer_ids.asked = false;
-    (coordinators.producer_ids.next, coordinators.producer_ids.end) = (first, end);
-    while let Some(to) = coordinators.producer_ids.waiting.pop_front() {
-        match coordinators.producer_ids.take() {
-            Some(id) => reply(metadata, step, to, producer_ids::granted(id).into()),
-            None => {
-                coordinators.producer_ids.waiting.push_front(to);
-                return producer_ids::ask_for_producer_ids(metadata, coordinators);
+        self.give_producer_ids(node);
+    }
+
+    /// Handles transactions that have timed out, markers to send again, and ids that have expired.
+    pub(crate) fn wake_transactions(&mut self, node: &mut Node) {
+        if self.transactions.next_deadline().is_some_and(|at| at <= node.step.now.mono) {
+            self.transactions.trust_clock(node.step.is_clock_trusted);
+            let outcome = self.transactions.on_wake(node.step.now);
+            self.carry_out_transactions(node, outcome);
+        }
+
+        // These requests have waited long enough.
+        let mut budget = EXPIRED_PER_WAKE;
+        while let Some(asked) =
+            self.concurrent_transactions.next_expired(node.step.now.mono, &mut budget)
+        {
+            self.answer_transaction_request(node, asked);
+        }
+    }
+
+    /// Sends markers once the decision about their transaction, which has just been appended, is
+    /// committed.
+    fn send_markers_once_committed(&mut self, node: &mut Node, markers: Markers) {
+        let Some(log) = node.metadata.shard_log(StateTopic::Transactions, markers.shard) else {
+            return;
+        };
+        let Some(partition) = node.replicas.get(log) else { return };
+
+        let end = partition.log.end();
+        if partition.log.high_watermark() >= end {
+            self.send_markers(node, log, &markers);
+        } else {
+            self.undecided_markers.push(log, end, markers);
+        }
+    }
+
+    fn send_markers(&mut self, node: &mut Node, log: LogId, markers: &Markers) {
+        let coordinator_epoch = node.replicas.get(log).map_or(-1, |shard| shard.epoch.0);
+        let by_leader = marker_requests::by_leader(node.metadata, markers);
+        let mut existing = Partitions::new();
+
+        for (topic, indexes) in by_leader.values().flatten() {
+            existing.entry(topic.clone()).or_default().extend(indexes);
+        }
+
+        let deleted = marker_requests::without(&markers.partitions, &existing);
+        if !deleted.is_empty() || markers.partitions.is_empty() {
+            let part = Markers { partitions: deleted, ..markers.clone() };
+            self.markers_written(node, &part, &Partitions::new());
+        }
+
+        let links = commit_links::of(node.metadata, &self.transactions, markers);
+        for (leader, partitions) in by_leader {
+            let links = commit_links::among(node.metadata, &links, &partitions);
+            let part = Markers { partitions, ..markers.clone() };
+            let sent = leader
+                .and_then(|to| self.send_markers_to(node, to, &part, coordinator_epoch, links));
+
+            if sent.is_none() {
+                self.markers_written(node, &part, &part.partitions);
             }
         }
     }
 
-    give_producer_ids(metadata, replicas, coordinators, step);
-}
+    /// Sends markers to the leader of their partitions. Returns `None` if too many requests wait.
+    fn send_markers_to(
+        &mut self,
+        node: &mut Node,
+        leader: BrokerId,
+        markers: &Markers,
+        coordinator_epoch: i32,
+        links: Vec<(LogId, CommitLink)>,
+    ) -> Option<()> {
+        let request = marker_requests::request(markers, coordinator_epoch).into();
+        let frame = broker_requests::encode(node.metadata, &request)?;
+        let purpose = RequestPurpose::Markers(markers.clone());
+        let id = self.requests.await_response(node, leader, purpose)?;
 
-/// Handles transactions that have timed out, markers to send again, and ids that have expired.
-pub(crate) fn wake_transactions(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    if coordinators.transactions.next_deadline().is_some_and(|at| at <= step.now.mono) {
-        coordinators.transactions.trust_clock(step.is_clock_trusted);
-        let outcome = coordinators.transactions.on_wake(step.now);
-        carry_out_transactions(metadata, replicas, coordinators, step, outcome);
+        let message = match links.is_empty() {
+            true => PeerMessage::Request { id, frame },
+            false => PeerMessage::LinkedMarkers { id, frame, links },
+        };
+        node.step.send(leader, message);
+        Some(())
     }
 
-    wake_concurrent_transactions(metadata, replicas, coordinators, step);
-}
-
-/// Answers the requests that have waited long enough.
-fn wake_concurrent_transactions(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    let mut budget = EXPIRED_PER_WAKE;
-    while let Some(asked) =
-        coordinators.concurrent_transactions.next_expired(step.now.mono, &mut budget)
-    {
-        answer_transaction_request(metadata, replicas, coordinators, step, asked);
+    fn markers_written(&mut self, node: &mut Node, sent: &Markers, failed: &Partitions) {
+        let outcome = self.transactions.markers_done(node.step.now, sent, failed);
+        self.carry_out_transactions(node, outcome);
+        self.answer_after_transaction(node, &sent.transactional_id);
     }
-}
-
-/// Sends markers once the decision about their transaction, which has just been appended, is
-/// committed.
-fn send_markers_once_committed(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    markers: Markers,
-) {
-    let Some(log) = metadata.shard_log(StateTopic::Transactions, markers.shard) else {
-        return;
-    };
-    let Some(partition) = replicas.get(log) else { return };
-
-    let end = partition.log.end();
-    if partition.log.high_watermark() >= end {
-        send_markers(metadata, replicas, coordinators, step, log, &markers);
-    } else {
-        coordinators.undecided_markers.0.entry(log).or_default().push_back((end, markers));
-    }
-}
-
-fn send_markers(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    log: LogId,
-    markers: &Markers,
-) {
-    let coordinator_epoch = replicas.get(log).map_or(-1, |shard| shard.epoch.0);
-    let by_leader = undecided_markers::by_leader(metadata, markers);
-    let mut existing = Partitions::new();
-
-    for (topic, indexes) in by_leader.values().flatten() {
-        existing.entry(topic.clone()).or_default().extend(indexes);
-    }
-
-    let deleted = undecided_markers::without(&markers.partitions, &existing);
-    if !deleted.is_empty() || markers.partitions.is_empty() {
-        let part = Markers { partitions: deleted, ..markers.clone() };
-        markers_written(metadata, replicas, coordinators, step, &part, &Partitions::new());
-    }
-
-    let links = commit_links::of(metadata, &coordinators.transactions, markers);
-    for (leader, partitions) in by_leader {
-        let links = commit_links::among(metadata, &links, &partitions);
-        let part = Markers { partitions, ..markers.clone() };
-        let sent = leader.and_then(|to| {
-            send_to(metadata, coordinators, step, to, &part, coordinator_epoch, links)
-        });
-
-        if sent.is_none() {
-            markers_written(metadata, replicas, coordinators, step, &part, &part.partitions);
-        }
-    }
-}
-
-/// Sends markers to the leader of their partitions. Returns `None` if too many requests wait.
-fn send_to(
-    metadata: &Metadata,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    leader: BrokerId,
-    markers: &Markers,
-    coordinator_epoch: i32,
-    links: Vec<(LogId, CommitLink)>,
-) -> Option<()> {
-    let request = undecided_markers::request(markers, coordinator_epoch).into();
-    let frame = broker_requests::encode(metadata, &request)?;
-    let purpose = RequestPurpose::Markers(markers.clone());
-    let id = broker_requests::await_response(
-        metadata,
-        &mut coordinators.requests,
-        step,
-        leader,
-        purpose,
-    )
-    .ok()?;
-
-    let message = match links.is_empty() {
-        true => PeerMessage::Request { id, frame },
-        false => PeerMessage::LinkedMarkers { id, frame, links },
-    };
-    step.send(leader, message);
-    Some(())
-}
-
-fn markers_written(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    sent: &Markers,
-    failed: &Partitions,
-) {
-    let outcome = coordinators.transactions.markers_done(step.now, sent, failed);
-    carry_out_transactions(metadata, replicas, coordinators, step, outcome);
-    answer_after_transaction(metadata, replicas, coordinators, step, &sent.transactional_id);
 }

@@ -2,14 +2,13 @@
 //! partitions belong to it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
-use quipu_base::caller::{Client, ReplyTo};
 use quipu_protocol::ids::{ConnId, Offset, ProducerId};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
-use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_step::interface::Produce;
+
+use crate::runtime::node::Requester;
 
 /// A partition, by topic name and index.
 pub(crate) type TopicPartition = (String, i32);
@@ -18,37 +17,23 @@ pub(crate) type TopicPartition = (String, i32);
 #[derive(Debug)]
 pub(crate) enum TxnWrite {
     /// Records.
-    Produce { to: ReplyTo, from: Arc<Client>, version_flags: VersionFlags, produce: Produce },
+    Produce(Requester, Produce),
     /// Offsets of a group.
-    Offsets {
-        to: ReplyTo,
-        from: Arc<Client>,
-        version_flags: VersionFlags,
-        request: TxnOffsetCommitRequest,
-    },
+    Offsets(Requester, TxnOffsetCommitRequest),
 }
 
 impl TxnWrite {
     /// Returns the transactional id.
     pub(crate) fn transactional_id(&self) -> &str {
         match self {
-            TxnWrite::Produce { produce, .. } => produce.transactional_id.as_deref().unwrap_or(""),
-            TxnWrite::Offsets { request, .. } => &request.transactional_id,
+            TxnWrite::Produce(_, produce) => produce.transactional_id.as_deref().unwrap_or(""),
+            TxnWrite::Offsets(_, request) => &request.transactional_id,
         }
     }
 
-    /// Returns what the request's version means.
-    pub(crate) fn version_flags(&self) -> VersionFlags {
+    pub(crate) fn requester(&self) -> &Requester {
         match self {
-            TxnWrite::Produce { version_flags, .. } | TxnWrite::Offsets { version_flags, .. } => {
-                *version_flags
-            }
-        }
-    }
-
-    fn to(&self) -> ReplyTo {
-        match self {
-            TxnWrite::Produce { to, .. } | TxnWrite::Offsets { to, .. } => *to,
+            TxnWrite::Produce(from, _) | TxnWrite::Offsets(from, _) => from,
         }
     }
 }
@@ -135,8 +120,8 @@ impl UnverifiedWrites {
     /// Forgets the writes of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
         for verification in self.by_id.values_mut() {
-            verification.write.take_if(|write| write.to().is_on(conn));
-            verification.behind.retain(|write| !write.to().is_on(conn));
+            verification.write.take_if(|write| write.requester().to.is_on(conn));
+            verification.behind.retain(|write| !write.requester().to.is_on(conn));
         }
     }
 }

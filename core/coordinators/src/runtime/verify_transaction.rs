@@ -3,7 +3,6 @@
 //! transaction that nobody ends.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::state_topic::StateTopic;
@@ -19,13 +18,12 @@ use quipu_protocol::wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 use quipu_replicas::{Refusals, Replicas};
 use quipu_step::interface::Produce;
-use quipu_step::reply::reply;
 use quipu_step::request_context::RequestContext;
-use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
-use crate::peer_requests::broker_requests::{self, RequestPurpose};
-use crate::runtime::groups;
+use crate::group::refusal;
+use crate::peer_requests::broker_requests::RequestPurpose;
+use crate::runtime::node::{Node, Requester};
 use crate::runtime::unverified_writes::{TopicPartition, TransactionCheck, TxnWrite, Verification};
 
 /// The longest time to wait before the coordinator is asked again while it ends the producer's
@@ -45,77 +43,187 @@ impl Coordinators {
         replicas: &mut Replicas,
         produce: Produce,
     ) {
-        let RequestContext { step, to, client, version_flags } = context;
-        let write = TxnWrite::Produce { to, from: Arc::clone(client), version_flags, produce };
-
-        self.write_in_transaction(metadata, replicas, step, write);
+        let write = TxnWrite::Produce(Requester::of(&context), produce);
+        self.write_in_transaction(&mut Node { metadata, replicas, step: context.step }, write);
     }
 
     /// Handles a write in a transaction: at once, or after the transaction's coordinator has
     /// confirmed it.
-    pub(crate) fn write_in_transaction(
-        &mut self,
-        metadata: &Metadata,
-        replicas: &mut Replicas,
-        step: &mut StepContext,
-        write: TxnWrite,
-    ) {
+    pub(crate) fn write_in_transaction(&mut self, node: &mut Node, write: TxnWrite) {
         if let Some(write) = self.unverified.queue(write) {
-            ask_coordinator(metadata, replicas, self, step, write, 0);
+            self.ask_coordinator(node, write, 0);
         }
     }
-}
 
-/// Continues a write after the response of the transaction's coordinator, or without one. Then
-/// the writes behind it follow.
-pub(crate) fn write_verified(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    id: &str,
-    response: Option<Response>,
-) {
-    let Some(verification) = coordinators.unverified.take(id) else { return };
-    let answers = match response {
-        Some(Response::AddPartitionsToTxn(response)) => codes(response),
-        _ => BTreeMap::new(),
-    };
-    let adds =
-        verification.write.as_ref().is_some_and(|write| write.version_flags().txn_adds_partitions);
-    let ends = answers.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
+    /// Continues a write after the response of the transaction's coordinator, or without one. Then
+    /// the writes behind it follow.
+    pub(crate) fn write_verified(&mut self, node: &mut Node, id: &str, response: Option<Response>) {
+        let Some(verification) = self.unverified.take(id) else { return };
+        let answers = match response {
+            Some(Response::AddPartitionsToTxn(response)) => codes(response),
+            _ => BTreeMap::new(),
+        };
+        let adds = verification
+            .write
+            .as_ref()
+            .is_some_and(|write| write.requester().version_flags.txn_adds_partitions);
+        let ends = answers.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
 
-    if adds && ends && verification.attempts < MAX_RETRIES {
-        // The producer's previous transaction gets its markers now.
-        let wait_ms = LONGEST_WAIT_MS.min(1 << verification.attempts);
-        let until = step.now.mono.after_ms(wait_ms);
-        return coordinators.unverified.postpone(id, verification, until);
+        if adds && ends && verification.attempts < MAX_RETRIES {
+            // The producer's previous transaction gets its markers now.
+            let wait_ms = LONGEST_WAIT_MS.min(1 << verification.attempts);
+            let until = node.step.now.mono.after_ms(wait_ms);
+            return self.unverified.postpone(id, verification, until);
+        }
+
+        let Verification { question, write, behind, .. } = verification;
+        if let Some(write) = write {
+            let refused = self.validate_write(node, &write, &question, &answers);
+
+            self.finish_write(node, write, &refused);
+        }
+
+        behind.into_iter().for_each(|next| self.write_in_transaction(node, next));
     }
 
-    let Verification { question, write, behind, .. } = verification;
-    if let Some(write) = write {
-        let refused = validate_write(metadata, replicas, coordinators, &write, &question, &answers);
+    /// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked
+    /// before.
+    fn ask_coordinator(&mut self, node: &mut Node, write: TxnWrite, attempts: u32) {
+        let question = match &write {
+            TxnWrite::Produce(_, produce) => question_about_records(node, produce),
+            TxnWrite::Offsets(_, request) => self.question_about_offsets(node, request),
+        };
+        let Some(question) = question else {
+            return self.finish_write(node, write, &Refusals::new());
+        };
 
-        finish_write(metadata, replicas, coordinators, step, write, &refused);
+        let id = write.transactional_id().to_owned();
+        let request =
+            request(id.clone(), &question, !write.requester().version_flags.txn_adds_partitions);
+        self.unverified.wait(write, question, attempts);
+
+        let coordinator = self.coordinator_of(node.metadata, StateTopic::Transactions, &id);
+        let purpose = RequestPurpose::Verify(id.clone());
+        let sent = coordinator.and_then(|to| self.requests.ask_broker(node, to, &request, purpose));
+
+        if sent.is_none() {
+            self.write_verified(node, &id, None);
+        }
     }
 
-    behind
-        .into_iter()
-        .for_each(|next| coordinators.write_in_transaction(metadata, replicas, step, next));
+    /// Returns what the coordinator must confirm before these offsets are written: that the
+    /// partition which stores the group belongs to the transaction.
+    fn question_about_offsets(
+        &self,
+        node: &Node,
+        request: &TxnOffsetCommitRequest,
+    ) -> Option<TransactionCheck> {
+        let producer = (ProducerId(request.producer_id), request.producer_epoch);
+        let partitions = [self.offsets_place(node, &request.group_id, producer.0)].into();
+        Some(TransactionCheck { producer, partitions })
+    }
+
+    fn offsets_place(
+        &self,
+        node: &Node,
+        group: &str,
+        producer: ProducerId,
+    ) -> (TopicPartition, Option<Offset>) {
+        let topic = StateTopic::GroupOffsets;
+        let shard = self.groups.shard_of(group);
+        let log = node.metadata.shard_log(topic, shard).and_then(|log| node.replicas.get(log));
+        let last = log.and_then(|p| p.log.producers().transactions().last_marker_of(producer));
+        ((topic.name().to_owned(), shard), last.map(|last| last.offset))
+    }
+
+    /// Asks the coordinators again that were ending a transaction.
+    pub(crate) fn wake_unverified_writes(&mut self, node: &mut Node) {
+        while let Some(Verification { write, behind, attempts, .. }) =
+            self.unverified.next_due(node.step.now.mono)
+        {
+            if let Some(write) = write {
+                self.ask_coordinator(node, write, attempts + 1);
+            }
+            behind.into_iter().for_each(|next| self.write_in_transaction(node, next));
+        }
+    }
+
+    /// Returns the partitions of a write that the coordinator has not confirmed, each with the
+    /// error.
+    fn validate_write(
+        &self,
+        node: &Node,
+        write: &TxnWrite,
+        question: &TransactionCheck,
+        answers: &BTreeMap<TopicPartition, ErrorCode>,
+    ) -> Refusals {
+        let (id, epoch) = question.producer;
+        // Partitions whose transaction has ended meanwhile, or whose batch has another producer.
+        let mut stale = Vec::new();
+
+        // Partitions that needed no confirmation before. Meanwhile their transaction has ended, or
+        // this broker leads them.
+        let mut unasked = Vec::new();
+
+        match write {
+            TxnWrite::Produce(_, produce) => {
+                for (topic, index, header) in headers(produce) {
+                    let place = (topic.to_owned(), index);
+                    let now = begins_transaction(node, topic, index, header);
+                    let Some(before) = question.partitions.get(&place) else {
+                        unasked.extend(now.map(|_| place));
+                        continue;
+                    };
+
+                    let is_same = (header.producer_id, header.producer_epoch) == (id, epoch);
+                    if !is_same || now.is_some_and(|now| now != *before) {
+                        stale.push(place);
+                    }
+                }
+            }
+            TxnWrite::Offsets(_, request) => {
+                let (place, now) = self.offsets_place(node, &request.group_id, id);
+                stale.extend(
+                    Some(place).filter(|place| question.partitions.get(place) != Some(&now)),
+                );
+            }
+        }
+
+        let validated = question.partitions.keys().chain(&unasked).filter_map(|place| {
+            let (code, why) = refusal_of(answers.get(place).copied(), stale.contains(place))?;
+            Some((place.clone(), (write.requester().version_flags.txn_error(code), why)))
+        });
+        validated.collect()
+    }
+
+    fn finish_write(&mut self, node: &mut Node, write: TxnWrite, refused: &Refusals) {
+        match write {
+            TxnWrite::Produce(Requester { to, client, version_flags }, produce) => {
+                let context =
+                    RequestContext { step: node.step, to, client: &client, version_flags };
+                node.replicas.append_records(context, node.metadata, produce, refused);
+            }
+            TxnWrite::Offsets(from, request) => match refused.values().next() {
+                Some((code, _)) => {
+                    node.reply(from.to, refusal(&request.into(), offsets_error(*code)))
+                }
+                None => self.offset_request(node, &from, request.into()),
+            },
+        }
+    }
 }
 
 /// Returns whether a batch would begin a transaction in its partition, and with it the offset
 /// of the producer's last marker there. Returns `None` also for batches that will be refused
 /// for another reason.
 fn begins_transaction(
-    metadata: &Metadata,
-    replicas: &Replicas,
+    node: &Node,
     topic: &str,
     index: i32,
     batch: &BatchHeader,
 ) -> Option<Option<Offset>> {
-    let log = metadata.log_of(topic, index).ok()?;
-    let producers = replicas.surely_led(metadata, log).ok()?.log.producers();
+    let log = node.metadata.log_of(topic, index).ok()?;
+    let producers = node.replicas.surely_led(node.metadata, log).ok()?.log.producers();
     let is_open = producers.transactions().open_of(batch.producer_id).is_some()
         && producers.newest_epoch(batch.producer_id) == Some(batch.producer_epoch);
     let begins = batch.is_transactional()
@@ -126,194 +234,19 @@ fn begins_transaction(
         .then(|| producers.transactions().last_marker_of(batch.producer_id).map(|last| last.offset))
 }
 
-/// Asks the coordinator about a write, if necessary. `attempts` is how often it was asked
-/// before.
-fn ask_coordinator(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    write: TxnWrite,
-    attempts: u32,
-) {
-    let question = match &write {
-        TxnWrite::Produce { produce, .. } => question_about_records(metadata, replicas, produce),
-        TxnWrite::Offsets { request, .. } => {
-            question_about_offsets(metadata, replicas, coordinators, request)
-        }
-    };
-    let Some(question) = question else {
-        return finish_write(metadata, replicas, coordinators, step, write, &Refusals::new());
-    };
-
-    let id = write.transactional_id().to_owned();
-    let request = request(id.clone(), &question, !write.version_flags().txn_adds_partitions);
-    coordinators.unverified.wait(write, question, attempts);
-
-    let coordinator = coordinators.coordinator_of(metadata, StateTopic::Transactions, &id);
-
-    let is_sent = coordinator.is_some_and(|coordinator| {
-        broker_requests::ask_broker(
-            metadata,
-            &mut coordinators.requests,
-            step,
-            coordinator,
-            &request,
-            RequestPurpose::Verify(id.clone()),
-        )
-        .is_ok()
-    });
-
-    if !is_sent {
-        write_verified(metadata, replicas, coordinators, step, &id, None);
-    }
-}
-
 /// Returns what the coordinator must confirm before these records are appended, or `None` if
 /// they continue transactions that are open.
-fn question_about_records(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    produce: &Produce,
-) -> Option<TransactionCheck> {
+fn question_about_records(node: &Node, produce: &Produce) -> Option<TransactionCheck> {
     let mut partitions = BTreeMap::new();
     let mut producer = None;
     for (topic, index, header) in headers(produce) {
-        if let Some(marker) = begins_transaction(metadata, replicas, topic, index, header) {
+        if let Some(marker) = begins_transaction(node, topic, index, header) {
             producer = producer.or(Some((header.producer_id, header.producer_epoch)));
             partitions.insert((topic.to_owned(), index), marker);
         }
     }
 
     Some(TransactionCheck { producer: producer?, partitions })
-}
-
-/// Returns what the coordinator must confirm before these offsets are written: that the
-/// partition which stores the group belongs to the transaction.
-fn question_about_offsets(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    coordinators: &Coordinators,
-    request: &TxnOffsetCommitRequest,
-) -> Option<TransactionCheck> {
-    let producer = (ProducerId(request.producer_id), request.producer_epoch);
-    let partitions =
-        [offsets_place(metadata, replicas, coordinators, &request.group_id, producer.0)].into();
-    Some(TransactionCheck { producer, partitions })
-}
-
-fn offsets_place(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    coordinators: &Coordinators,
-    group: &str,
-    producer: ProducerId,
-) -> (TopicPartition, Option<Offset>) {
-    let topic = StateTopic::GroupOffsets;
-    let shard = coordinators.groups.shard_of(group);
-    let log = metadata.shard_log(topic, shard).and_then(|log| replicas.get(log));
-    let last = log.and_then(|p| p.log.producers().transactions().last_marker_of(producer));
-    ((topic.name().to_owned(), shard), last.map(|last| last.offset))
-}
-
-/// Asks the coordinators again that were ending a transaction.
-pub(crate) fn wake_unverified_writes(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-) {
-    while let Some(Verification { write, behind, attempts, .. }) =
-        coordinators.unverified.next_due(step.now.mono)
-    {
-        if let Some(write) = write {
-            ask_coordinator(metadata, replicas, coordinators, step, write, attempts + 1);
-        }
-        behind
-            .into_iter()
-            .for_each(|next| coordinators.write_in_transaction(metadata, replicas, step, next));
-    }
-}
-
-/// Returns the partitions of a write that the coordinator has not confirmed, each with the
-/// error.
-fn validate_write(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    coordinators: &Coordinators,
-    write: &TxnWrite,
-    question: &TransactionCheck,
-    answers: &BTreeMap<TopicPartition, ErrorCode>,
-) -> Refusals {
-    let (id, epoch) = question.producer;
-    // Partitions whose transaction has ended meanwhile, or whose batch has another producer.
-    let mut stale = Vec::new();
-
-    // Partitions that needed no confirmation before. Meanwhile their transaction has ended, or
-    // this broker leads them.
-    let mut unasked = Vec::new();
-
-    match write {
-        TxnWrite::Produce { produce, .. } => {
-            for (topic, index, header) in headers(produce) {
-                let place = (topic.to_owned(), index);
-                let now = begins_transaction(metadata, replicas, topic, index, header);
-                let Some(before) = question.partitions.get(&place) else {
-                    unasked.extend(now.map(|_| place));
-                    continue;
-                };
-
-                let is_same = (header.producer_id, header.producer_epoch) == (id, epoch);
-                if !is_same || now.is_some_and(|now| now != *before) {
-                    stale.push(place);
-                }
-            }
-        }
-        TxnWrite::Offsets { request, .. } => {
-            let (place, now) =
-                offsets_place(metadata, replicas, coordinators, &request.group_id, id);
-            stale.extend(Some(place).filter(|place| question.partitions.get(place) != Some(&now)));
-        }
-    }
-
-    let validated = question.partitions.keys().chain(&unasked).filter_map(|place| {
-        let (code, why) = refusal_of(answers.get(place).copied(), stale.contains(place))?;
-        Some((place.clone(), (write.version_flags().txn_error(code), why)))
-    });
-    validated.collect()
-}
-
-fn finish_write(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    write: TxnWrite,
-    refused: &Refusals,
-) {
-    match write {
-        TxnWrite::Produce { to, from, version_flags, produce } => {
-            let context = RequestContext { step, to, client: &from, version_flags };
-            replicas.append_records(context, metadata, produce, refused);
-        }
-        TxnWrite::Offsets { to, from, version_flags, request } => match refused.values().next() {
-            Some((code, _)) => {
-                let response =
-                    crate::group::refusal(&Api::TxnOffsetCommit(request), offsets_error(*code));
-                reply(metadata, step, to, response);
-            }
-            None => {
-                let context = RequestContext { step, to, client: &from, version_flags };
-                groups::offset_request(
-                    context,
-                    metadata,
-                    replicas,
-                    coordinators,
-                    Api::TxnOffsetCommit(request),
-                );
-            }
-        },
-    }
 }
 
 /// Returns the headers of all valid batches in a request, with their partitions.

@@ -7,16 +7,15 @@ use quipu_base::caller::Client;
 use quipu_base::config::group_protocols::ShareRules;
 use quipu_base::security::acl::{Operation, ResourceType};
 use quipu_log::log::Log;
-use quipu_metadata::Metadata;
 use quipu_protocol::ids::{LeaderEpoch, LogId, LogRange, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{ErrorCode, Records};
-use quipu_replicas::Replicas;
 use quipu_step::authorization::check;
 use quipu_step::authorization::fetch_topics::FetchTopics;
 use quipu_step::step_context::StepContext;
 
+use crate::runtime::node::Node;
 use crate::share::in_flight::InFlight;
 use crate::share_partitions::{Change, Key, Piece, SharePartition, Shares, Wants};
 
@@ -200,72 +199,65 @@ impl Shares {
 
         on_disk
     }
-}
 
-/// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
-/// fetch waits there.
-pub(crate) fn acquire(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    shares: &mut Shares,
-    step: &mut StepContext,
-    number: u64,
-    only: Option<LogId>,
-) {
-    let Some(request) = shares.requests.get(&number) else { return };
-    let from = Arc::clone(&request.from);
-    let group = request.group.clone();
-    let session = request.session;
-    let Some(mut wants) = request.wants else { return };
+    /// Reserves records for a fetch, in one of its partitions or in all. If there are none, the
+    /// fetch waits there.
+    pub(crate) fn acquire(&mut self, node: &mut Node, number: u64, only: Option<LogId>) {
+        let Some(request) = self.requests.get(&number) else { return };
+        let from = Arc::clone(&request.from);
+        let group = request.group.clone();
+        let session = request.session;
+        let Some(mut wants) = request.wants else { return };
 
-    let rules = metadata.share_rules(&group);
-    let mut is_urgent = false;
-    let mut on_disk = None;
+        let rules = node.metadata.share_rules(&group);
+        let mut is_urgent = false;
+        let mut on_disk = None;
 
-    for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
-        let key = (log, group.clone());
-        let checked = check_share_log(metadata, replicas, step, &from, log)
-            .and_then(|epoch| shares.wait_at(step, &key, epoch, number));
-        let error = checked.err().unwrap_or(ErrorCode::NONE);
+        for log in only.map_or_else(|| request.logs.clone(), |log| vec![log]) {
+            let key = (log, group.clone());
+            let checked = check_share_log(node, &from, log)
+                .and_then(|epoch| self.wait_at(node.step, &key, epoch, number));
+            let error = checked.err().unwrap_or(ErrorCode::NONE);
 
-        // An error that the member knows already does not end the wait, or it would ask again
-        // without a pause.
-        is_urgent |= shares
-            .sessions
-            .get_mut(session)
-            .is_none_or(|s| s.is_news(log, error) && error.is_err());
+            // An error that the member knows already does not end the wait, or it would ask again
+            // without a pause.
+            is_urgent |= self
+                .sessions
+                .get_mut(session)
+                .is_none_or(|s| s.is_news(log, error) && error.is_err());
 
-        let mut taking = Taking {
-            number,
-            rules,
-            wants: &mut wants,
-            chunks: Vec::new(),
-            base_offsets: Vec::new(),
-        };
-        if checked.is_ok() {
-            let local = &replicas[log].log;
-            let start = metadata.image().remote().log_start(local);
-            let range = shares.take(&key, local, start, &mut taking);
-            on_disk = on_disk.or(range.filter(|_| shares.may_read(step, &key)));
+            let mut taking = Taking {
+                number,
+                rules,
+                wants: &mut wants,
+                chunks: Vec::new(),
+                base_offsets: Vec::new(),
+            };
+            if checked.is_ok() {
+                let local = &node.replicas[log].log;
+                let start = node.metadata.image().remote().log_start(local);
+                let range = self.take(&key, local, start, &mut taking);
+                on_disk = on_disk.or(range.filter(|_| self.may_read(node.step, &key)));
+            }
+
+            if error.is_err() || !taking.chunks.is_empty() {
+                let request = self.requests.get_mut(&number).expect("it waits");
+                request.base_offsets.insert(log, taking.base_offsets);
+
+                let part = request.part(log);
+                (part.error_code, part.records) = (error, Records::Held(taking.chunks));
+            }
         }
 
-        if error.is_err() || !taking.chunks.is_empty() {
-            let request = shares.requests.get_mut(&number).expect("it waits");
-            request.base_offsets.insert(log, taking.base_offsets);
-
-            let part = request.part(log);
-            (part.error_code, part.records) = (error, Records::Held(taking.chunks));
+        // One read at a time keeps up with a member, however many partitions it has.
+        if let Some(range) = on_disk {
+            let range = LogRange { max_bytes: node.metadata.bounds().share_read_bytes, ..range };
+            self.read(node.step, group.clone(), range, &rules);
         }
-    }
 
-    // One read at a time keeps up with a member, however many partitions it has.
-    if let Some(range) = on_disk {
-        let range = LogRange { max_bytes: metadata.bounds().share_read_bytes, ..range };
-        shares.read(step, group.clone(), range, &rules);
-    }
-
-    if wants.has_some || is_urgent {
-        shares.stop_fetching(metadata, step, number);
+        if wants.has_some || is_urgent {
+            self.stop_fetching(node, number);
+        }
     }
 }
 
@@ -285,12 +277,11 @@ pub(crate) fn next_range(records: &InFlight, log: &Log, rules: &ShareRules) -> O
 
 /// Checks that a client may read a partition here now, and returns its leader epoch.
 pub(crate) fn check_share_log(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    step: &mut StepContext,
+    node: &mut Node,
     from: &Client,
     log: LogId,
 ) -> Result<LeaderEpoch, ErrorCode> {
+    let Node { metadata, replicas, step } = node;
     let by_id = VersionFlags { fetch_topic_ids: true, ..VersionFlags::default() };
     let (_, refused) = FetchTopics::of(metadata, step, from, by_id).find("", log.topic);
     if let (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Some(topic)) =

@@ -10,43 +10,40 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::ops::Lookup;
 
 use crate::Coordinators;
-use crate::share_partitions::{Key, Shares, reads};
+use crate::runtime::node::Node;
+use crate::share_partitions::{Key, Shares};
 
-/// Applies `share.auto.offset.reset` to a group that has no place in a partition yet.
-pub(crate) fn find_share_start(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    shares: &mut Shares,
-    step: &mut StepContext,
-    key: &Key,
-    rules: &ShareRules,
-) {
-    let replica = &replicas[key.0];
-    let below = if rules.reads_committed {
-        replica.log.last_stable_offset()
-    } else {
-        replica.log.high_watermark()
-    };
+impl Shares {
+    /// Applies `share.auto.offset.reset` to a group that has no place in a partition yet.
+    pub(crate) fn find_share_start(&mut self, node: &mut Node, key: &Key, rules: &ShareRules) {
+        let replica = &node.replicas[key.0];
+        let below = if rules.reads_committed {
+            replica.log.last_stable_offset()
+        } else {
+            replica.log.high_watermark()
+        };
 
-    let start = match rules.reset {
-        OffsetReset::Earliest => metadata.image().remote().log_start(&replica.log),
-        _ if !replica.knows_end() || shares.lookups.values().any(|(of, _)| of == key) => {
-            return;
-        }
-        OffsetReset::Latest => below,
-        OffsetReset::Ago(ms) => {
-            let since = Timestamp(step.now.wall.0.saturating_sub(ms).max(0));
+        let start = match rules.reset {
+            OffsetReset::Earliest => node.metadata.image().remote().log_start(&replica.log),
+            _ if !replica.knows_end() || self.lookups.values().any(|(of, _)| of == key) => {
+                return;
+            }
+            OffsetReset::Latest => below,
+            OffsetReset::Ago(ms) => {
+                let since = Timestamp(node.step.now.wall.0.saturating_sub(ms).max(0));
 
-            let wanted = Wanted { log: key.0, what: Lookup::AtOrAfter(since), below };
+                let wanted = Wanted { log: key.0, what: Lookup::AtOrAfter(since), below };
 
-            shares
-                .lookups
-                .insert(replicas.search_by_time(metadata, step, wanted), (key.clone(), below));
-            return;
-        }
-    };
+                self.lookups.insert(
+                    node.replicas.search_by_time(node.metadata, node.step, wanted),
+                    (key.clone(), below),
+                );
+                return;
+            }
+        };
 
-    shares.records(key).into_iter().for_each(|records| records.skip(-1..start.0));
+        self.records(key).into_iter().for_each(|records| records.skip(-1..start.0));
+    }
 }
 
 impl Coordinators {
@@ -59,6 +56,7 @@ impl Coordinators {
         lookup: LookupId,
         result: Looked,
     ) {
+        let node = &mut Node { metadata, replicas, step };
         let shares = &mut self.shares;
         let Some((key, end)) = shares.lookups.remove(&lookup) else { return };
 
@@ -66,9 +64,7 @@ impl Coordinators {
             (Ok(found), Some(records)) => {
                 records.skip(-1..found.map_or(end, |found| found.offset).0)
             }
-            (other, _) => {
-                reads::share_read_failed(metadata, replicas, shares, step, key, other.err())
-            }
+            (other, _) => shares.share_read_failed(node, key, other.err()),
         }
     }
 }

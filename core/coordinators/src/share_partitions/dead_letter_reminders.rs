@@ -11,6 +11,7 @@ use quipu_step::peer::message::PeerMessage;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
+use crate::runtime::node::Node;
 use crate::share::coordinator::SharePartitionId;
 use crate::share_partitions::Alarm;
 
@@ -19,42 +20,6 @@ const INTERVAL_MS: i64 = 2_000;
 /// The most reminders that one timer sends, and the milliseconds until the next ones.
 const AT_ONCE: usize = 100;
 const PAUSE_MS: i64 = 10;
-
-/// Sets the timer of a shard that has waiting records, unless it is set.
-pub(crate) fn watch(coordinators: &mut Coordinators, now: Instant, shard: i32) {
-    let alarm = Alarm::Reminders(shard);
-
-    if coordinators.share_state.archiving(shard, None).next().is_some()
-        && !coordinators.shares.alarms.is_set(&alarm)
-    {
-        coordinators.shares.alarms.set(alarm, now.after_ms(INTERVAL_MS));
-    }
-}
-
-/// Reminds the leaders of the next partitions in a shard.
-pub(crate) fn remind(
-    metadata: &Metadata,
-    coordinators: &mut Coordinators,
-    step: &mut StepContext,
-    shard: i32,
-    after: Option<&SharePartitionId>,
-) {
-    let due: Vec<_> = coordinators.share_state.archiving(shard, after).take(AT_ONCE).collect();
-
-    for (group, log) in &due {
-        if let Some(leader) = metadata.image().partition(*log).and_then(|state| state.leader) {
-            step.send(leader, PeerMessage::DeadLettersWait { group: group.clone(), log: *log });
-        }
-    }
-
-    match due.get(AT_ONCE - 1) {
-        Some(&last) => {
-            let alarm = Alarm::MoreReminders(shard, last.clone());
-            coordinators.shares.alarms.set(alarm, step.now.mono.after_ms(PAUSE_MS));
-        }
-        None => watch(coordinators, step.now.mono, shard),
-    }
-}
 
 impl Coordinators {
     /// Opens the share partition that a reminder names, if this broker leads it.
@@ -71,6 +36,44 @@ impl Coordinators {
 
         if self.shares.open(step, &key, replica.epoch).is_ok() {
             self.shares.touched.insert(key);
+        }
+    }
+
+    /// Sets the timer of a shard that has waiting records, unless it is set.
+    pub(crate) fn watch_dead_letters(&mut self, now: Instant, shard: i32) {
+        let alarm = Alarm::Reminders(shard);
+
+        if self.share_state.archiving(shard, None).next().is_some()
+            && !self.shares.alarms.is_set(&alarm)
+        {
+            self.shares.alarms.set(alarm, now.after_ms(INTERVAL_MS));
+        }
+    }
+
+    /// Reminds the leaders of the next partitions in a shard.
+    pub(crate) fn remind_leaders(
+        &mut self,
+        node: &mut Node,
+        shard: i32,
+        after: Option<&SharePartitionId>,
+    ) {
+        let due: Vec<_> = self.share_state.archiving(shard, after).take(AT_ONCE).collect();
+
+        for (group, log) in &due {
+            if let Some(leader) =
+                node.metadata.image().partition(*log).and_then(|state| state.leader)
+            {
+                node.step
+                    .send(leader, PeerMessage::DeadLettersWait { group: group.clone(), log: *log });
+            }
+        }
+
+        match due.get(AT_ONCE - 1) {
+            Some(&last) => {
+                let alarm = Alarm::MoreReminders(shard, last.clone());
+                self.shares.alarms.set(alarm, node.step.now.mono.after_ms(PAUSE_MS));
+            }
+            None => self.watch_dead_letters(node.step.now.mono, shard),
         }
     }
 }

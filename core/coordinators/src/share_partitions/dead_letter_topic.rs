@@ -18,7 +18,6 @@ use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::Coordinators;
-use crate::peer_requests::broker_requests;
 
 /// How long a batch may wait for the replicas, in milliseconds. Its sender waits a little longer.
 const TIMEOUT_MS: i32 = 2_500;
@@ -80,8 +79,7 @@ impl Coordinators {
         log: LogId,
         batches: &[Batch],
     ) {
-        let is_new = metadata.is_ready()
-            && broker_requests::is_new_request(metadata, &mut self.requests, asker.to, &asker.id);
+        let is_new = self.accepts_request(metadata, asker.to, &asker.id);
         let [batch] = batches else { return };
         if !is_new {
             return;
@@ -114,7 +112,7 @@ impl Coordinators {
             topics: vec![topic],
         };
 
-        let to = step.replies().serve_broker(self.requests.next_number(), asker);
+        let to = self.reply_to_broker(step, asker);
         let version_flags = VersionFlags::default();
         let context = RequestContext { step, to, client: &Arc::default(), version_flags };
         replicas.append_records(context, metadata, produce, &refused);

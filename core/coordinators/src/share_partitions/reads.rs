@@ -15,6 +15,7 @@ use quipu_storage::error::ReadError;
 use quipu_storage::reader::Chunks;
 
 use crate::Coordinators;
+use crate::runtime::node::Node;
 use crate::share_partitions::{Key, Piece, Shares};
 
 /// The most reads that are under way, and the most that are kept.
@@ -44,35 +45,32 @@ impl Shares {
         self.reads.insert(load, ((range.log, group), piece));
         step.emit(Effect::Read { load, range });
     }
-}
 
-pub(crate) fn share_read_failed(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    shares: &mut Shares,
-    step: &mut StepContext,
-    key: Key,
-    error: Option<ReadError>,
-) {
-    match error {
-        Some(ReadError::Damaged(why)) => replicas.log_damaged(step, key.0, &why),
-        Some(error @ ReadError::Io(_)) => {
-            step.warn(
-                Subject::log(key.0)
-                    .line(format!("{:?} cannot be read for a share group: {error}", key.0)),
-            );
-            replicas.read_failed(metadata, step, key.0, &error.to_string());
+    pub(crate) fn share_read_failed(
+        &mut self,
+        node: &mut Node,
+        key: Key,
+        error: Option<ReadError>,
+    ) {
+        match error {
+            Some(ReadError::Damaged(why)) => node.replicas.log_damaged(node.step, key.0, &why),
+            Some(error @ ReadError::Io(_)) => {
+                node.step.warn(
+                    Subject::log(key.0)
+                        .line(format!("{:?} cannot be read for a share group: {error}", key.0)),
+                );
+                node.replicas.read_failed(node.metadata, node.step, key.0, &error.to_string());
+            }
+            Some(ReadError::Gone(_) | ReadError::Remote(_)) | None => {}
         }
-        Some(ReadError::Gone(_) | ReadError::Remote(_)) | None => {}
+
+        self.partitions
+            .get_mut(&key)
+            .into_iter()
+            .for_each(|partition| partition.failed(node.step.now.mono));
+
+        self.touched.insert(key);
     }
-
-    shares
-        .partitions
-        .get_mut(&key)
-        .into_iter()
-        .for_each(|partition| partition.failed(step.now.mono));
-
-    shares.touched.insert(key);
 }
 
 impl Coordinators {
@@ -89,14 +87,8 @@ impl Coordinators {
         let chunks = match result {
             Ok(chunks) if !chunks.is_empty() => chunks,
             other => {
-                return share_read_failed(
-                    metadata,
-                    replicas,
-                    &mut self.shares,
-                    step,
-                    key,
-                    other.err(),
-                );
+                let node = &mut Node { metadata, replicas, step };
+                return self.shares.share_read_failed(node, key, other.err());
             }
         };
 

@@ -9,15 +9,12 @@ use quipu_protocol::ids::{ConnId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::share_fetch::{AcknowledgementBatch, ShareFetchRequest};
 use quipu_protocol::wire::{ErrorCode, Response};
-use quipu_replicas::Replicas;
-use quipu_step::reply::reply;
-use quipu_step::request_context::RequestContext;
-use quipu_step::step_context::StepContext;
 
 use crate::group::{MAX_ID_BYTES, MAX_SHARE_ID_BYTES};
+use crate::runtime::node::{Node, Requester};
 use crate::share::in_flight::are_valid;
 use crate::share::sessions::{CLOSES, OPENS, SessionId};
-use crate::share_partitions::acquire::{self, acquire};
+use crate::share_partitions::acquire;
 use crate::share_partitions::{Alarm, Change, Key, ShareApi, ShareRequest, Shares, Wants};
 
 /// The longest that a fetch waits for records.
@@ -63,14 +60,9 @@ impl Shares {
     }
 
     /// Sends a refusal whose wait is over.
-    pub(crate) fn send_refusal(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        number: u64,
-    ) {
+    pub(crate) fn send_refusal(&mut self, node: &mut Node, number: u64) {
         if let Some((to, refusal)) = self.refusals.remove(&number) {
-            reply(metadata, step, to, refusal);
+            node.reply(to, refusal);
         }
     }
 
@@ -83,26 +75,18 @@ impl Shares {
         api: ShareApi,
     ) -> Result<SessionId, ApiError> {
         let (group, member) = validate(r, api)?;
+        let most = metadata.config().groups.share.max_sessions;
         let id = self
             .sessions
-            .take_up(
-                conn,
-                group,
-                member,
-                r.share_session_epoch,
-                metadata.config().groups.share.max_sessions,
-            )
+            .take_up(conn, group, member, r.share_session_epoch, most)
             .map_err(explained)?;
 
         let forgotten = r.forgotten_topics_data.iter().flat_map(|t| {
             t.partitions.iter().map(|&partition| LogId { topic: t.topic_id, partition })
         });
+        let fetched = named(r).map(|(log, _)| log).filter(|_| api == ShareApi::Fetch);
 
-        for log in self
-            .sessions
-            .update(id, named(r).map(|(log, _)| log).filter(|_| api == ShareApi::Fetch), forgotten)
-            .map_err(explained)?
-        {
+        for log in self.sessions.update(id, fetched, forgotten).map_err(explained)? {
             // An operator may have reset the group while it was empty. A write finds that out.
             self.records(&(log, group.into())).into_iter().for_each(|records| records.version += 1);
         }
@@ -119,35 +103,29 @@ impl Shares {
                 .for_each(|records| records.unlock(&rules, |by, _| by == id));
         }
     }
-}
 
-pub(crate) fn share_request(
-    context: &mut RequestContext,
-    metadata: &Metadata,
-    replicas: &Replicas,
-    shares: &mut Shares,
-    r: &ShareFetchRequest,
-    api: ShareApi,
-) -> Result<(), ApiError> {
-    let RequestContext { step, to, client: from, .. } = context;
-    let to = *to;
-    let id = shares.take_up(metadata, to.connection(), r, api)?;
-    let number = shares.next_number();
-    let session = shares.sessions.get_mut(id).expect("it was just taken up");
-    let group = session.group.clone();
-    let earlier = std::mem::replace(&mut session.request, number);
-    let fetches =
-        !r.is_renew_ack && r.share_session_epoch != CLOSES && r.max_records.min(r.max_bytes) > 0;
-    let logs = if fetches { session.in_turn() } else { Vec::new() };
-    shares.stop_fetching(metadata, step, earlier);
-    let wants = Some(wants(r, metadata.config().fetch_max_bytes));
-    let from = Arc::clone(from);
+    pub(crate) fn share_request(
+        &mut self,
+        node: &mut Node,
+        from: &Requester,
+        r: &ShareFetchRequest,
+        api: ShareApi,
+    ) -> Result<(), ApiError> {
+        let id = self.take_up(node.metadata, from.to.connection(), r, api)?;
+        let number = self.next_number();
+        let session = self.sessions.get_mut(id).expect("it was just taken up");
+        let group = session.group.clone();
+        let earlier = std::mem::replace(&mut session.request, number);
+        let fetches = !r.is_renew_ack
+            && r.share_session_epoch != CLOSES
+            && r.max_records.min(r.max_bytes) > 0;
+        let logs = if fetches { session.in_turn() } else { Vec::new() };
+        self.stop_fetching(node, earlier);
+        let wants = Some(wants(r, node.metadata.config().fetch_max_bytes));
 
-    shares.requests.insert(
-        number,
-        ShareRequest {
-            to,
-            from,
+        let request = ShareRequest {
+            to: from.to,
+            from: Arc::clone(&from.client),
             group: group.clone(),
             session: id,
             api,
@@ -157,81 +135,72 @@ pub(crate) fn share_request(
             parts: Default::default(),
             base_offsets: Default::default(),
             unstored: Default::default(),
-        },
-    );
-    for (log, batches) in named(r) {
-        let key = (log, group.clone());
-        let acknowledged = Acknowledged { batches, renews: r.is_renew_ack };
-        let result = acknowledge(metadata, replicas, shares, step, number, &key, acknowledged);
-        let part = shares.requests.get_mut(&number).expect("it is not answered yet").part(log);
+        };
+        self.requests.insert(number, request);
 
-        if let Err((code, why)) = result {
-            (part.acknowledge_error_code, part.acknowledge_error_message) =
-                (code, Some(why.into()));
+        for (log, batches) in named(r) {
+            let key = (log, group.clone());
+
+            let result = self.acknowledge(node, number, &key, batches, r.is_renew_ack);
+            let part = self.requests.get_mut(&number).expect("it is not answered yet").part(log);
+
+            if let Err((code, why)) = result {
+                (part.acknowledge_error_code, part.acknowledge_error_message) =
+                    (code, Some(why.into()));
+            }
         }
+
+        if r.share_session_epoch == CLOSES {
+            self.close_session(node.metadata, id);
+        }
+
+        let wait_ms = r.max_wait_ms.clamp(0, MAX_WAIT_MS);
+        self.alarms.set(Alarm::Request(number), node.step.now.mono.after_ms(wait_ms.into()));
+        self.acquire(node, number, None);
+        if r.max_wait_ms <= 0 || !fetches {
+            self.stop_fetching(node, number);
+        }
+        Ok(())
     }
 
-    if r.share_session_epoch == CLOSES {
-        shares.close_session(metadata, id);
-    }
-    shares.alarms.set(
-        Alarm::Request(number),
-        step.now.mono.after_ms(r.max_wait_ms.clamp(0, MAX_WAIT_MS).into()),
-    );
-    acquire(metadata, replicas, shares, step, number, None);
-    if r.max_wait_ms <= 0 || !fetches {
-        shares.stop_fetching(metadata, step, number);
-    }
-    Ok(())
-}
+    fn acknowledge(
+        &mut self,
+        node: &mut Node,
+        number: u64,
+        key: &Key,
+        batches: &[AcknowledgementBatch],
+        may_renew: bool,
+    ) -> Result<(), (ErrorCode, &'static str)> {
+        if batches.is_empty() {
+            return Ok(());
+        }
 
-/// The acknowledgements of a request for one partition.
-struct Acknowledged<'a> {
-    batches: &'a [AcknowledgementBatch],
-    /// Whether they may renew locks.
-    renews: bool,
-}
+        let rules = node.metadata.share_rules(&key.1);
+        let ShareRequest { session, from, .. } = &self.requests[&number];
+        let session = *session;
+        let from = Arc::clone(from);
+        if !are_valid(batches, may_renew) {
+            return Err((
+                ErrorCode::INVALID_REQUEST,
+                "Acknowledgements must be in order and of known types.",
+            ));
+        }
+        if !are_valid(batches, rules.renews) {
+            let why = "Renewals need share.renew.acknowledge.enable=true in the group's configs.";
+            return Err((ErrorCode::INVALID_RECORD_STATE, why));
+        }
 
-fn acknowledge(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    shares: &mut Shares,
-    step: &mut StepContext,
-    number: u64,
-    key: &Key,
-    acknowledged: Acknowledged,
-) -> Result<(), (ErrorCode, &'static str)> {
-    let Acknowledged { batches, renews } = acknowledged;
-    if batches.is_empty() {
-        return Ok(());
+        acquire::check_share_log(node, &from, key.0).map_err(|code| (code, code.message()))?;
+        let records = self.records(key).ok_or(ErrorCode::INVALID_RECORD_STATE);
+        let why = "The member does not hold these records. If it needs more time, raise \
+                   share.record.lock.duration.ms.";
+
+        records
+            .and_then(|records| records.acknowledge(session, batches, node.step.now.mono, &rules))
+            .map_err(|code| (code, why))?;
+        self.await_storage(number, key, Change::Acknowledged);
+        Ok(())
     }
-
-    let rules = metadata.share_rules(&key.1);
-    let ShareRequest { session, from, .. } = &shares.requests[&number];
-    let session = *session;
-    let from = Arc::clone(from);
-    if !are_valid(batches, renews) {
-        return Err((
-            ErrorCode::INVALID_REQUEST,
-            "Acknowledgements must be in order and of known types.",
-        ));
-    }
-    if !are_valid(batches, rules.renews) {
-        let why = "Renewals need share.renew.acknowledge.enable=true in the group's configs.";
-        return Err((ErrorCode::INVALID_RECORD_STATE, why));
-    }
-
-    acquire::check_share_log(metadata, replicas, step, &from, key.0)
-        .map_err(|code| (code, code.message()))?;
-    let records = shares.records(key).ok_or(ErrorCode::INVALID_RECORD_STATE);
-    let why = "The member does not hold these records. If it needs more time, raise \
-               share.record.lock.duration.ms.";
-
-    records
-        .and_then(|records| records.acknowledge(session, batches, step.now.mono, &rules))
-        .map_err(|code| (code, why))?;
-    shares.await_storage(number, key, Change::Acknowledged);
-    Ok(())
 }
 
 fn named(r: &ShareFetchRequest) -> impl Iterator<Item = (LogId, &[AcknowledgementBatch])> {

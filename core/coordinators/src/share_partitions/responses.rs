@@ -14,28 +14,23 @@ use quipu_protocol::wire::messages::share_fetch::{
 };
 use quipu_protocol::wire::{ErrorCode, Records};
 use quipu_step::leader_hints;
-use quipu_step::reply::reply;
 use quipu_step::share::snapshot::Span;
-use quipu_step::step_context::StepContext;
 
+use crate::runtime::node::Node;
 use crate::share_partitions::{Alarm, ShareApi, ShareRequest, Shares};
 
 impl Shares {
     /// Ends a request's wait for records. It is answered once its changes are stored.
-    pub(crate) fn stop_fetching(
-        &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
-        number: u64,
-    ) {
+    pub(crate) fn stop_fetching(&mut self, node: &mut Node, number: u64) {
         let Some(request) = self.requests.get_mut(&number) else { return };
         if request.wants.take().is_some() {
-            let patience_ms = metadata.config().groups.offsets_commit_timeout_ms;
-            self.alarms.set(Alarm::Request(number), step.now.mono.after_ms(patience_ms.into()));
+            let patience_ms = node.metadata.config().groups.offsets_commit_timeout_ms;
+            self.alarms
+                .set(Alarm::Request(number), node.step.now.mono.after_ms(patience_ms.into()));
         }
 
         if request.unstored.is_empty() {
-            self.answer(metadata, step, number);
+            self.answer(node, number);
         }
     }
 
@@ -43,8 +38,7 @@ impl Shares {
     /// error.
     pub(crate) fn storage_ended(
         &mut self,
-        metadata: &Metadata,
-        step: &mut StepContext,
+        node: &mut Node,
         number: u64,
         log: LogId,
         error: ErrorCode,
@@ -54,15 +48,15 @@ impl Shares {
             request.part(log).acknowledge_error_code = error;
         }
         if request.wants.is_none() {
-            self.stop_fetching(metadata, step, number);
+            self.stop_fetching(node, number);
         }
     }
 
     /// Handles the end of a request's time to wait.
-    pub(crate) fn time_out(&mut self, metadata: &Metadata, step: &mut StepContext, number: u64) {
+    pub(crate) fn time_out(&mut self, node: &mut Node, number: u64) {
         match self.requests.get(&number).is_some_and(|request| request.wants.is_some()) {
-            true => self.stop_fetching(metadata, step, number),
-            false => self.answer(metadata, step, number),
+            true => self.stop_fetching(node, number),
+            false => self.answer(node, number),
         }
     }
 
@@ -83,9 +77,9 @@ impl Shares {
         }
     }
 
-    fn answer(&mut self, metadata: &Metadata, step: &mut StepContext, number: u64) {
+    fn answer(&mut self, node: &mut Node, number: u64) {
         let Some(mut request) = self.requests.remove(&number) else { return };
-        let lock_ms = metadata.share_rules(&request.group).lock_ms;
+        let lock_ms = node.metadata.share_rules(&request.group).lock_ms;
         for (log, part) in &mut request.parts {
             if request.unstored.get(log) == Some(&true) {
                 let why = "The acknowledgement is not stored yet; check the replicas of \
@@ -99,7 +93,7 @@ impl Shares {
                 session.locked.insert(*log);
                 let records = self.records(&(*log, request.group.clone()));
                 let spans = records.map(|r| {
-                    r.deliver(number, request.session, step.now.mono.after_ms(lock_ms.into()))
+                    r.deliver(number, request.session, node.step.now.mono.after_ms(lock_ms.into()))
                 });
 
                 let bases = request.base_offsets.get(log).map_or(&[][..], Vec::as_slice);
@@ -114,15 +108,13 @@ impl Shares {
         }
 
         self.forget(number, &request);
-        let to = request.to;
-        let api = request.api;
-        let fetched = share_response(metadata, request, lock_ms);
-        reply(
-            metadata,
-            step,
-            to,
-            if api == ShareApi::Fetch { fetched.into() } else { acknowledged(fetched).into() },
-        );
+        let ShareRequest { to, api, .. } = request;
+        let fetched = share_response(node.metadata, request, lock_ms);
+
+        match api {
+            ShareApi::Fetch => node.reply(to, fetched),
+            ShareApi::Acknowledge => node.reply(to, acknowledged(fetched)),
+        }
     }
 }
 

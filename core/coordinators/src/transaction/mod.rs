@@ -48,6 +48,7 @@ mod tests;
 pub use config::TransactionConfig;
 pub use context::Outcome;
 pub use coordinator::Transactions;
+pub(crate) use error_responses::init_failed;
 pub use error_responses::taken_back;
 pub(crate) use records::Id;
 pub use shard::Markers;

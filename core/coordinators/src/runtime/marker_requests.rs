@@ -1,37 +1,14 @@
-//! The markers that wait for a commit, and the requests that carry markers to the leaders of
-//! partitions.
+//! The requests that carry markers to the leaders of partitions.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::{BrokerId, LogId, Offset};
+use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
 use crate::transaction::{Markers, Partitions, Verdict};
-
-/// The markers that wait until the decision about their transaction is committed, by the log that
-/// stores it. Each has the end of the decision.
-#[derive(Debug, Default)]
-pub(crate) struct UndecidedMarkers(pub(crate) BTreeMap<LogId, VecDeque<(Offset, Markers)>>);
-
-impl UndecidedMarkers {
-    pub(crate) fn next_committed(&mut self, log: LogId, high: Offset) -> Option<Markers> {
-        let waiting = self.0.get_mut(&log)?;
-        let next = waiting.pop_front_if(|(end, _)| *end <= high);
-        if waiting.is_empty() {
-            self.0.remove(&log);
-        }
-        next.map(|(_, markers)| markers)
-    }
-
-    /// Forgets the markers of a shard that this broker no longer leads. The next coordinator sends
-    /// them.
-    pub(crate) fn forget(&mut self, log: LogId) {
-        self.0.remove(&log);
-    }
-}
 
 /// Splits markers by the leaders of their partitions. Under `None` are the partitions without a
 /// leader. Deleted partitions are left out.
