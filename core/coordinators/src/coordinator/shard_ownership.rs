@@ -55,6 +55,8 @@ pub struct Shards<S> {
     /// The earliest deadline of all shards, if none has changed since it was looked up. The shell
     /// asks for it after every step.
     deadline: OnceCell<Option<Instant>>,
+    /// The shard that the next wake starts with.
+    first_to_wake: i32,
 }
 
 impl<S: Replicated + Default> Shards<S> {
@@ -64,7 +66,7 @@ impl<S: Replicated + Default> Shards<S> {
         assert!(count > 0, "a coordinator's topic has at least one partition");
         let all = (0..count).map(|_| Shard::new(Standing::Elsewhere)).collect();
 
-        Shards { all, suspended: BTreeSet::new(), deadline: OnceCell::new() }
+        Shards { all, suspended: BTreeSet::new(), deadline: OnceCell::new(), first_to_wake: 0 }
     }
 
     fn shard_mut(&mut self, shard: i32) -> &mut Shard<S> {
@@ -75,6 +77,15 @@ impl<S: Replicated + Default> Shards<S> {
     /// Returns the earliest deadline of all shards. `of_shard` must be the same in every call.
     pub(crate) fn next_deadline(&self, of_shard: fn(&S) -> Option<Instant>) -> Option<Instant> {
         *self.deadline.get_or_init(|| self.states().filter_map(of_shard).min())
+    }
+
+    /// Returns all shards for one wake. The first one rotates, so that a busy shard does not starve
+    /// the others.
+    pub(crate) fn wake_order(&mut self) -> impl Iterator<Item = i32> + use<S> {
+        let first = self.first_to_wake;
+        self.first_to_wake = (first + 1) % self.count();
+
+        (first..self.count()).chain(0..first)
     }
 
     /// Returns the number of shards.

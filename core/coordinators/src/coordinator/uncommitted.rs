@@ -10,7 +10,7 @@ use quipu_protocol::ids::Offset;
 
 /// The keys with uncommitted changes, each with its value before the first of them. A key has one
 /// entry however often it changes.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Uncommitted<K, V> {
     /// The log end offset when the shard was loaded. Changes below it are not noted.
     loaded_end: Option<Offset>,
@@ -27,18 +27,6 @@ struct Change<V> {
     before: V,
     first_end: Offset,
     last_end: Offset,
-}
-
-impl<K, V> Default for Uncommitted<K, V> {
-    fn default() -> Self {
-        Uncommitted {
-            loaded_end: None,
-            end: Offset(0),
-            high_watermark: Offset(0),
-            changes: BTreeMap::new(),
-            by_end: BTreeSet::new(),
-        }
-    }
 }
 
 impl<K: Ord + Clone, V> Uncommitted<K, V> {

@@ -3,18 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use quipu_base::caller::ReplyTo;
+use quipu_base::caller::{Client, ReplyTo};
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Now;
 use quipu_protocol::wire::Response;
+use quipu_protocol::wire::version_flags::VersionFlags;
 
 use super::config::{BATCH_BYTES, GroupConfig};
 use super::member_ids::MemberIds;
 use super::offsets::Offsets;
 use super::records::Id;
 use super::timers::{Alarm, Alarms};
-use crate::coordinator::{Answer, CoordinatorRecord, Decision};
+use crate::coordinator::{Answer, CoordinatorRecord, Decision, GroupTopics};
 
 /// The context for handling one input in one shard.
 pub(crate) struct ShardContext<'a> {
@@ -77,6 +78,16 @@ impl ShardContext<'_> {
             self.answer(to, response);
         }
     }
+}
+
+/// The sender of a request, its version, the time, and the topics that the sender sees.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    pub now: Now,
+    pub to: ReplyTo,
+    pub from: &'a Client,
+    pub version_flags: VersionFlags,
+    pub topics: &'a dyn GroupTopics,
 }
 
 /// A parked JoinGroup or SyncGroup request.

@@ -196,39 +196,27 @@ pub(crate) fn on_alarm(
     alarm: Alarm,
     context: &mut ShardContext<'_>,
 ) {
-    match alarm {
+    let group = alarm.group().and_then(|id| groups.get_mut(id));
+
+    match (alarm, group) {
         // The decisions of this wake are not applied yet. A group that has just become empty would
         // still have the time at which it was empty before.
-        Alarm::Expiry if context.has_decided() => {
+        (Alarm::Expiry, _) if context.has_decided() => {
             context.alarms.set(Alarm::Expiry, a_moment_later(context))
         }
-        Alarm::Expiry => *cursor = look_for_expired(groups, cursor.take(), context),
-        Alarm::Join { group } => {
-            with(groups, &group, |g| g.classic.on_join_alarm(context, &mut g.history))
+        (Alarm::Expiry, _) => *cursor = look_for_expired(groups, cursor.take(), context),
+        (_, None) => {}
+        (Alarm::Join { .. }, Some(g)) => g.classic.on_join_alarm(context, &mut g.history),
+        (Alarm::Sync { .. }, Some(g)) => g.classic.on_sync_alarm(context, &mut g.history),
+        (Alarm::Session { member, .. }, Some(g)) if g.consumer.is_active() => {
+            g.consumer.session_ended(context, &mut g.history, &member)
         }
-        Alarm::Sync { group } => {
-            with(groups, &group, |g| g.classic.on_sync_alarm(context, &mut g.history))
+        (Alarm::Session { member, .. }, Some(g)) => {
+            g.classic.on_session_alarm(context, &mut g.history, &member)
         }
-        Alarm::Session { group, member } => with(groups, &group, |g| {
-            if g.consumer.is_active() {
-                g.consumer.session_ended(context, &mut g.history, &member)
-            } else {
-                g.classic.on_session_alarm(context, &mut g.history, &member)
-            }
-        }),
-        Alarm::Revocation { group, member } => with(groups, &group, |g| {
-            g.consumer.dismiss(
-                context,
-                &mut g.history,
-                &member,
-                "it kept partitions beyond its rebalance timeout",
-            )
-        }),
-    }
-}
-
-fn with(groups: &mut BTreeMap<Id, Group>, id: &Id, act: impl FnOnce(&mut Group)) {
-    if let Some(group) = groups.get_mut(id) {
-        act(group);
+        (Alarm::Revocation { member, .. }, Some(g)) => {
+            let reason = "it kept partitions beyond its rebalance timeout";
+            g.consumer.dismiss(context, &mut g.history, &member, reason)
+        }
     }
 }

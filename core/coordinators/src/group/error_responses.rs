@@ -9,25 +9,9 @@ use super::describe_list_delete::deletion_result;
 pub(crate) fn refusal(request: &Request, error: ErrorCode) -> Response {
     match request {
         Request::JoinGroup(r) => join_refused(&r.member_id, error).into(),
-        Request::SyncGroup(_) => sync_refused(error).into(),
-        Request::Heartbeat(_) => {
-            m::heartbeat::HeartbeatResponse { error_code: error, ..Default::default() }.into()
-        }
-        Request::LeaveGroup(_) => {
-            m::leave_group::LeaveGroupResponse { error_code: error, ..Default::default() }.into()
-        }
-        Request::OffsetDelete(_) => {
-            m::offset_delete::OffsetDeleteResponse { error_code: error, ..Default::default() }
-                .into()
-        }
-        Request::ConsumerGroupHeartbeat(_)
-        | Request::ShareGroupHeartbeat(_)
-        | Request::StreamsGroupHeartbeat(_)
-        | Request::StreamsGroupTopologyDescriptionUpdate(_) => {
-            heartbeat_refused(request.key(), error, error.message())
-        }
         Request::TxnOffsetCommit(r) => refused_offsets(r, error).into(),
-        other => panic!("{} does not speak of one group alone", other.key().name()),
+        // The other responses repeat nothing of their requests.
+        other => taken_back(Response::empty(other.key()), error).expect("a request about a group"),
     }
 }
 

@@ -35,9 +35,6 @@ pub struct Groups {
     pub(super) shards: Shards<Shard>,
     pub(super) parks: Parks,
     pub(super) ids: MemberIds,
-    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve
-    /// the others.
-    first: i32,
 }
 
 impl Groups {
@@ -45,7 +42,7 @@ impl Groups {
     /// one). It leads none of them yet.
     pub fn new(config: GroupConfig, shards: i32) -> Groups {
         let ids = MemberIds::new(config.id_seed);
-        Groups { config, shards: Shards::new(shards), parks: Parks::default(), ids, first: 0 }
+        Groups { config, shards: Shards::new(shards), parks: Parks::default(), ids }
     }
 
     /// Returns the partition of `__consumer_offsets` that stores a group
@@ -110,28 +107,20 @@ impl Groups {
     pub fn on_wake(&mut self, now: Now) -> Decision {
         let mut out = Decision::default();
         let mut budget = ALARMS_PER_WAKE;
-        let count = self.shards.count();
 
-        for at in 0..count {
-            self.wake_shard((self.first + at) % count, now, &mut budget, &mut out);
+        for shard in self.shards.wake_order() {
+            self.wake_shard(shard, now, &mut budget, &mut out);
         }
 
-        self.first = (self.first + 1) % count;
         self.shards.decided(out)
     }
 
     fn wake_shard(&mut self, shard: i32, now: Now, budget: &mut usize, out: &mut Decision) {
         while let Some(alarm) = self.shards.state_mut(shard).alarms.pop(now.mono, budget) {
-            let group = match &alarm {
-                Alarm::Expiry => {
-                    *budget = budget.saturating_sub(EXPIRY_COST);
-                    None
-                }
-                Alarm::Join { group }
-                | Alarm::Sync { group }
-                | Alarm::Session { group, .. }
-                | Alarm::Revocation { group, .. } => Some(group.clone()),
-            };
+            let group = alarm.group().cloned();
+            if alarm == Alarm::Expiry {
+                *budget = budget.saturating_sub(EXPIRY_COST);
+            }
 
             let before = out.records.len();
             let (groups, cursor, mut context) = self.split(shard, now, out);

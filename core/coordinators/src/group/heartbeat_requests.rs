@@ -9,10 +9,10 @@ use quipu_protocol::wire::{ErrorCode, Request, Response, messages as m};
 use super::consumer::heartbeat::Sender;
 use super::consumer::records::Kind;
 use super::consumer::state::ConsumerGroup;
+use super::context::Origin;
 use super::describe_list_delete::ALL_OPERATIONS;
 use super::error_responses::heartbeat_refused;
 use super::groups::Groups;
-use super::origin::Origin;
 use super::records::Id;
 use super::share_heartbeat;
 use super::state::Group;
@@ -21,25 +21,20 @@ use crate::coordinator::{Answer, Decision, GroupTopics};
 /// Describes each group of a request. The three responses have types of their own, with the same
 /// fields.
 macro_rules! each {
-    ($r:ident, $protocol:expr, $message:ident, $find:ident, $missing:ident, $describe:expr) => {
+    ($r:ident, $message:ident, $describe:expr) => {
         $r.group_ids.into_iter().map(|group_id| {
             let authorized_operations =
                 if $r.include_authorized_operations { ALL_OPERATIONS } else { i32::MIN };
-            match $find(&group_id, $protocol).and_then($describe) {
+            match $describe(&group_id) {
                 Ok(described) => {
                     m::$message::DescribedGroup { group_id, authorized_operations, ..described }
                 }
-                Err(error_code) => {
-                    let why = $missing(&group_id, $protocol);
-                    let error_message =
-                        (error_code == ErrorCode::GROUP_ID_NOT_FOUND).then_some(why);
-                    m::$message::DescribedGroup {
-                        group_id,
-                        error_code,
-                        error_message,
-                        ..Default::default()
-                    }
-                }
+                Err((error_code, error_message)) => m::$message::DescribedGroup {
+                    group_id,
+                    error_code,
+                    error_message,
+                    ..Default::default()
+                },
             }
         })
     };
@@ -133,41 +128,19 @@ impl Groups {
     ) -> Answer {
         let mut after = Vec::new();
         let mut response = Response::empty(request.key());
-        let mut find = |id: &str, protocol| {
-            let group = self.look_up(id, &mut after)?.groups.get(id).map(|group| &group.consumer);
-            group.filter(|group| group.protocol() == protocol).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)
-        };
-        let missing = |id: &str, protocol: Protocol| {
-            let shard = self.look_up(id, &mut Vec::new());
-
-            match shard.is_ok_and(|shard| shard.groups.contains_key(id)) {
-                true => format!("Group {} is not a {} group.", quoted(id), protocol.name()),
-                false => format!("Group {} not found.", quoted(id)),
-            }
-        };
         let plain = |group: &ConsumerGroup| group.describe(&self.config, topics);
 
         match (request, &mut response) {
             (Request::ConsumerGroupDescribe(r), Response::ConsumerGroupDescribe(out)) => {
-                out.groups.extend(each!(
-                    r,
-                    Protocol::Consumer,
-                    consumer_group_describe,
-                    find,
-                    missing,
-                    plain
-                ));
+                let mut describe =
+                    |id: &str| self.describe_one(id, Protocol::Consumer, &mut after, plain);
+                out.groups.extend(each!(r, consumer_group_describe, describe));
             }
             (Request::ShareGroupDescribe(r), Response::ShareGroupDescribe(out)) => {
-                let shared = |group| plain(group).map(share_heartbeat::described);
-                out.groups.extend(each!(
-                    r,
-                    Protocol::Share,
-                    share_group_describe,
-                    find,
-                    missing,
-                    shared
-                ));
+                let shared = |group: &ConsumerGroup| plain(group).map(share_heartbeat::described);
+                let mut describe =
+                    |id: &str| self.describe_one(id, Protocol::Share, &mut after, shared);
+                out.groups.extend(each!(r, share_group_describe, describe));
             }
             (Request::StreamsGroupDescribe(r), Response::StreamsGroupDescribe(out)) => {
                 let wants_description = r.include_topology_description;
@@ -179,19 +152,36 @@ impl Groups {
                         described
                     })
                 };
-                out.groups.extend(each!(
-                    r,
-                    Protocol::Streams,
-                    streams_group_describe,
-                    find,
-                    missing,
-                    streams
-                ));
+                let mut describe =
+                    |id: &str| self.describe_one(id, Protocol::Streams, &mut after, streams);
+                out.groups.extend(each!(r, streams_group_describe, describe));
             }
             (other, _) => panic!("{} describes no groups", other.key()),
         }
 
         Answer { to, response, after }
+    }
+
+    /// Describes a group that has this protocol. Only the error for a missing group has a message.
+    fn describe_one<T>(
+        &self,
+        id: &str,
+        protocol: Protocol,
+        after: &mut Vec<i32>,
+        describe: impl Fn(&ConsumerGroup) -> Result<T, ErrorCode>,
+    ) -> Result<T, (ErrorCode, Option<String>)> {
+        let shard = self.look_up(id, after).map_err(|code| (code, None))?;
+        let missing = |why| Err((ErrorCode::GROUP_ID_NOT_FOUND, Some(why)));
+        let Some(Group { consumer, .. }) = shard.groups.get(id) else {
+            return missing(format!("Group {} not found.", quoted(id)));
+        };
+
+        match (consumer.protocol() == protocol).then(|| describe(consumer)) {
+            None | Some(Err(ErrorCode::GROUP_ID_NOT_FOUND)) => {
+                missing(format!("Group {} is not a {} group.", quoted(id), protocol.name()))
+            }
+            Some(described) => described.map_err(|code| (code, None)),
+        }
     }
 }
 

@@ -27,7 +27,6 @@ mod metrics;
 mod offset_reads;
 mod offset_rules;
 mod offsets;
-mod origin;
 mod records;
 mod requests;
 mod share_heartbeat;

@@ -11,11 +11,11 @@ use quipu_protocol::wire::{ErrorCode, Request, Response, messages as m};
 use super::classic::answers::{join_refused, sync_refused};
 use super::classic::join::Join;
 use super::consumer::records::Kind;
+use super::context::Origin;
 use super::coordinator_shard::Shard;
 use super::error_responses::refusal;
 use super::groups::Groups;
 use super::heartbeat_requests::group_of;
-use super::origin::Origin;
 use super::records::Id;
 use super::state::Group;
 use super::{describe_list_delete, offset_reads, offsets};
@@ -55,8 +55,17 @@ impl Groups {
             }
             Request::ListGroups(r) => self.list(origin, &r, &mut out),
             Request::DeleteGroups(r) => self.delete(origin, r, &mut out),
-            Request::OffsetCommit(r) => self.commit(origin, r, &mut out),
-            Request::TxnOffsetCommit(r) => self.txn_commit(origin, r, &mut out),
+            Request::OffsetCommit(r) => {
+                let (answer, after) = self.decide_commit(origin, r, &mut out);
+                out.replies.push(Answer { to, response: answer.into(), after });
+            }
+            // The coordinator of the transaction has confirmed that the offsets belong to it.
+            Request::TxnOffsetCommit(r) => {
+                out.transaction = Some((ProducerId(r.producer_id), r.producer_epoch));
+                let (answer, after) = self.decide_commit(origin, offsets::as_commit(r), &mut out);
+                let response = offsets::as_txn_response(answer).into();
+                out.replies.push(Answer { to, response, after });
+            }
             Request::OffsetFetch(r) => self.fetch(origin, r, &mut out),
             of_one_group => match self.admit(&of_one_group) {
                 Ok(shard) => self.take(shard, origin, of_one_group, &mut out),
@@ -214,30 +223,6 @@ impl Groups {
         if out.records.is_empty() {
             self.shards.state_mut(shard).tidy(&request.group_id);
         }
-    }
-
-    fn commit(
-        &mut self,
-        origin: Origin<'_>,
-        request: m::offset_commit::OffsetCommitRequest,
-        out: &mut Decision,
-    ) {
-        let (answer, after) = self.decide_commit(origin, request, out);
-        out.replies.push(Answer { to: origin.to, response: answer.into(), after });
-    }
-
-    /// Handles TxnOffsetCommit. The coordinator of the transaction has confirmed that the offsets
-    /// belong to it.
-    fn txn_commit(
-        &mut self,
-        origin: Origin<'_>,
-        request: m::txn_offset_commit::TxnOffsetCommitRequest,
-        out: &mut Decision,
-    ) {
-        out.transaction = Some((ProducerId(request.producer_id), request.producer_epoch));
-        let (answer, after) = self.decide_commit(origin, offsets::as_commit(request), out);
-        let response = offsets::as_txn_response(answer).into();
-        out.replies.push(Answer { to: origin.to, response, after });
     }
 
     /// Decides an offset commit. Returns the response, and the shards that it waits for.

@@ -17,5 +17,18 @@ pub(crate) enum Alarm {
     Expiry,
 }
 
+impl Alarm {
+    /// Returns the group that the timer belongs to.
+    pub(crate) fn group(&self) -> Option<&Id> {
+        match self {
+            Alarm::Session { group, .. }
+            | Alarm::Join { group }
+            | Alarm::Sync { group }
+            | Alarm::Revocation { group, .. } => Some(group),
+            Alarm::Expiry => None,
+        }
+    }
+}
+
 /// All timers of a shard.
 pub(crate) type Alarms = crate::coordinator::timers::Alarms<Alarm>;

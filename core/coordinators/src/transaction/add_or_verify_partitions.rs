@@ -25,6 +25,38 @@ pub(crate) struct Addition<'a> {
 }
 
 impl ShardContext<'_> {
+    /// Adds the partitions of a request to its transaction, or checks that they are in it.
+    pub(crate) fn add_or_verify(
+        &mut self,
+        version_flags: VersionFlags,
+        asked: &AddPartitionsToTxnTransaction,
+    ) -> Vec<AddPartitionsToTxnTopicResult> {
+        let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
+        if asked.verify_only {
+            return match self.verify(&asked.transactional_id, sender) {
+                Ok(present) => results(&asked.topics, |topic, index| {
+                    match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
+                        true => ErrorCode::NONE,
+                        false => version_flags.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
+                    }
+                }),
+                Err(error) => same_for_all(&asked.topics, version_flags, error),
+            };
+        }
+
+        let addition = Addition {
+            transactional_id: &asked.transactional_id,
+            sender,
+            partitions: by_topic(&asked.topics),
+            // Brokers add partitions for producers that do not do it themselves, which is transaction
+            // version 2.
+            version: if version_flags.txn_from_broker { 2 } else { 0 },
+        };
+
+        let result = if addition.partitions.is_empty() { Ok(()) } else { self.add(&addition) };
+        same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
+    }
+
     /// Adds partitions to the transaction of an id of this shard, and begins it if necessary
     /// (`TransactionCoordinator.handleAddPartitionsToTransaction`).
     pub(crate) fn add(&mut self, addition: &Addition<'_>) -> Result<(), ErrorCode> {
@@ -69,7 +101,7 @@ impl ShardContext<'_> {
 
     /// Checks that a transaction is ongoing, and returns its partitions
     /// (`TransactionCoordinator.handleVerifyPartitionsInTransaction`).
-    pub(crate) fn verify(&self, id: &str, sender: Producer) -> Result<&Partitions, ErrorCode> {
+    fn verify(&self, id: &str, sender: Producer) -> Result<&Partitions, ErrorCode> {
         let known = self.transactions.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
         known.check_owner(sender)?;
         match known.status {
@@ -77,38 +109,6 @@ impl ShardContext<'_> {
             Status::Empty | Status::Ongoing | Status::Complete(_) => Ok(&known.partitions),
         }
     }
-}
-
-/// Adds the partitions of a request to its transaction, or checks that they are in it.
-pub(crate) fn add_or_verify(
-    context: &mut ShardContext<'_>,
-    version_flags: VersionFlags,
-    asked: &AddPartitionsToTxnTransaction,
-) -> Vec<AddPartitionsToTxnTopicResult> {
-    let sender = Producer { id: ProducerId(asked.producer_id), epoch: asked.producer_epoch };
-    if asked.verify_only {
-        return match context.verify(&asked.transactional_id, sender) {
-            Ok(present) => results(&asked.topics, |topic, index| {
-                match present.get(topic).is_some_and(|indexes| indexes.contains(&index)) {
-                    true => ErrorCode::NONE,
-                    false => version_flags.txn_error(ErrorCode::TRANSACTION_ABORTABLE),
-                }
-            }),
-            Err(error) => same_for_all(&asked.topics, version_flags, error),
-        };
-    }
-
-    let addition = Addition {
-        transactional_id: &asked.transactional_id,
-        sender,
-        partitions: by_topic(&asked.topics),
-        // Brokers add partitions for producers that do not do it themselves, which is transaction
-        // version 2.
-        version: if version_flags.txn_from_broker { 2 } else { 0 },
-    };
-
-    let result = if addition.partitions.is_empty() { Ok(()) } else { context.add(&addition) };
-    same_for_all(&asked.topics, version_flags, result.err().unwrap_or(ErrorCode::NONE))
 }
 
 /// Returns the partitions of a request by topic, without repetitions.

@@ -9,7 +9,7 @@ use quipu_protocol::wire::Response;
 
 use super::config::TransactionConfig;
 use super::records::{Id, stored};
-use super::shard::{Alarm, Ending, Markers, Shard};
+use super::shard::{Alarm, Ending, Markers};
 use super::state::{EndedBy, Transaction, Verdict};
 use crate::coordinator::timers::Alarms;
 use crate::coordinator::{Answer, Decision};
@@ -50,20 +50,7 @@ pub(crate) struct ShardContext<'a> {
     pub out: &'a mut Outcome,
 }
 
-impl<'a> ShardContext<'a> {
-    /// Creates the context for a shard.
-    pub(crate) fn new(
-        now: Now,
-        config: &'a TransactionConfig,
-        shard: i32,
-        state: &'a mut Shard,
-        ended: &'a mut u64,
-        out: &'a mut Outcome,
-    ) -> ShardContext<'a> {
-        let Shard { transactions, alarms, endings, .. } = state;
-        ShardContext { now, config, shard, transactions, alarms, endings, ended, out }
-    }
-
+impl ShardContext<'_> {
     /// Stores the next state of an id, sets its timer, and sends its markers if it has just ended.
     pub(crate) fn store(&mut self, id: &Id, next: &Transaction) {
         self.out.decision.records.push((self.shard, stored(id, next)));

@@ -33,22 +33,13 @@ pub struct Transactions {
     pub(super) waiting: VecDeque<WaitingRequest>,
     /// The number of the last transaction that ended here.
     pub(super) ended: u64,
-    /// The shard that the next wake starts with. It rotates, so that a busy shard does not starve
-    /// the others.
-    first: i32,
 }
 
 impl Transactions {
     /// Creates a coordinator with this many `shards` (`transaction.state.log.num.partitions`, at
     /// least one). It leads none of them yet.
     pub fn new(config: TransactionConfig, shards: i32) -> Transactions {
-        Transactions {
-            config,
-            shards: Shards::new(shards),
-            waiting: VecDeque::new(),
-            ended: 0,
-            first: 0,
-        }
+        Transactions { config, shards: Shards::new(shards), waiting: VecDeque::new(), ended: 0 }
     }
 
     /// Sets the number of shards, after the topic was created again. This broker leads none of them
@@ -56,7 +47,6 @@ impl Transactions {
     pub fn recount(&mut self, shards: i32) {
         assert!(self.waiting.is_empty(), "the old shards were resigned from");
         self.shards = Shards::new(shards);
-        self.first = 0;
     }
 
     /// Returns the partition of `__transaction_state` that stores a transactional id
@@ -97,11 +87,7 @@ impl Transactions {
     /// Gives a new producer id to the request that has waited longest. It is lost if the request
     /// does not need it any more.
     pub fn producer_id_given(&mut self, now: Now, id: ProducerId) -> Outcome {
-        let mut out = Outcome::default();
-        if let Some(next) = self.waiting.pop_front() {
-            self.decide(now, next, Some(id), &mut out);
-        }
-        self.decided(out)
+        self.waiting.pop_front().map(|next| self.decide(now, next, Some(id))).unwrap_or_default()
     }
 
     /// Refuses all requests that wait for a producer id, because none can be had now.
@@ -144,13 +130,11 @@ impl Transactions {
     pub fn on_wake(&mut self, now: Now) -> Outcome {
         let mut out = Outcome::default();
         let mut budget = ALARMS_PER_WAKE;
-        let count = self.shards.count();
 
-        for at in 0..count {
-            self.wake_shard((self.first + at) % count, now, &mut budget, &mut out);
+        for shard in self.shards.wake_order() {
+            self.wake_shard(shard, now, &mut budget, &mut out);
         }
 
-        self.first = (self.first + 1) % count;
         self.decided(out)
     }
 
@@ -192,7 +176,8 @@ impl Transactions {
         out: &'a mut Outcome,
     ) -> ShardContext<'a> {
         let Transactions { config, shards, ended, .. } = self;
-        ShardContext::new(now, config, shard, shards.state_mut(shard), ended, out)
+        let Shard { transactions, alarms, endings, .. } = shards.state_mut(shard);
+        ShardContext { now, config, shard, transactions, alarms, endings, ended, out }
     }
 
     /// Counts the records of an outcome. They must be applied before the next input.

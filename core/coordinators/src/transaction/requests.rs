@@ -38,16 +38,8 @@ impl Transactions {
         version_flags: VersionFlags,
         request: InitProducerIdRequest,
     ) -> Outcome {
-        let to = to.into();
-        let mut out = Outcome::default();
-        self.decide(
-            now,
-            WaitingRequest { to, version_flags, request: Request::Init(request) },
-            None,
-            &mut out,
-        );
-
-        self.decided(out)
+        let request = Request::Init(request);
+        self.decide(now, WaitingRequest { to: to.into(), version_flags, request }, None)
     }
 
     /// Handles EndTxn. The answer may wait for a producer id.
@@ -58,16 +50,8 @@ impl Transactions {
         version_flags: VersionFlags,
         request: EndTxnRequest,
     ) -> Outcome {
-        let to = to.into();
-        let mut out = Outcome::default();
-        self.decide(
-            now,
-            WaitingRequest { to, version_flags, request: Request::End(request) },
-            None,
-            &mut out,
-        );
-
-        self.decided(out)
+        let request = Request::End(request);
+        self.decide(now, WaitingRequest { to: to.into(), version_flags, request }, None)
     }
 
     /// Decides a request that may need the new producer id `given`. Without one, it waits.
@@ -76,13 +60,17 @@ impl Transactions {
         now: Now,
         asked: WaitingRequest,
         given: Option<ProducerId>,
-        out: &mut Outcome,
-    ) {
+    ) -> Outcome {
+        let mut out = Outcome::default();
         let shard = match self.admit(&asked) {
             Ok(shard) => shard,
-            Err(error) => return out.decision.replies.push(asked.refused(error)),
+            Err(error) => {
+                out.decision.replies.push(asked.refused(error));
+                return out;
+            }
         };
-        let mut context = self.context(shard, now, out);
+
+        let mut context = self.context(shard, now, &mut out);
         let response: Option<Response> = match &asked.request {
             Request::Init(request) => {
                 context.init(request, asked.version_flags, given).map(Response::from)
@@ -99,6 +87,8 @@ impl Transactions {
         } else {
             out.decision.replies.push(asked.refused(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         }
+
+        self.decided(out)
     }
 
     /// Validates a request, and returns its shard if this broker leads it.
@@ -143,11 +133,7 @@ impl Transactions {
                 (Some(errors), _) => errors,
                 (None, Ok(shard)) => {
                     after.insert(shard);
-                    add_or_verify_partitions::add_or_verify(
-                        &mut self.context(shard, now, &mut out),
-                        version_flags,
-                        &asked,
-                    )
+                    self.context(shard, now, &mut out).add_or_verify(version_flags, &asked)
                 }
                 (None, Err(error)) => {
                     add_or_verify_partitions::same_for_all(&asked.topics, version_flags, error)

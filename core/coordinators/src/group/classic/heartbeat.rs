@@ -1,10 +1,12 @@
-//! Heartbeat: it keeps the session of a member alive, and tells it of a rebalance.
+//! Heartbeat: it keeps the session of a member alive, and tells it of a rebalance. A member that
+//! has sent nothing for its session timeout is expelled.
 
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::heartbeat::HeartbeatRequest;
 
 use super::state::{ClassicGroup, State};
 use crate::group::context::ShardContext;
+use crate::group::history::History;
 use crate::group::records::Id;
 
 impl ClassicGroup {
@@ -29,6 +31,25 @@ impl ClassicGroup {
             State::Empty => ErrorCode::UNKNOWN_MEMBER_ID,
             State::PreparingRebalance => ErrorCode::REBALANCE_IN_PROGRESS,
             State::CompletingRebalance | State::Stable => ErrorCode::NONE,
+        }
+    }
+
+    /// Handles the session timeout of a member, or of an unused member id.
+    pub(crate) fn on_session_alarm(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        history: &mut History,
+        id: &Id,
+    ) {
+        if self.roster.pending.remove(id) {
+            history.note(context.now, format!("member id {id} was never used"));
+            self.complete_join_if_all_in(context, history);
+        } else if let Some(member) = self.roster.members.get(id)
+            && !member.waits()
+        {
+            let reason = format!("session timeout of {} ms", member.session_timeout_ms);
+            self.remove(context, history, id, &reason);
+            self.after_removal(context, history, "a member's session ended");
         }
     }
 }

@@ -9,7 +9,6 @@ pub(super) mod members;
 mod offset_rules;
 mod protocol_selection;
 mod rebalance;
-mod session_timeout;
 pub(super) mod state;
 mod static_members;
 pub(super) mod subscription;

@@ -1,6 +1,7 @@
 //! Rebalances: how long the group waits for its members, and how the next generation begins.
 
 use quipu_protocol::wire::ErrorCode;
+use quipu_protocol::wire::messages::sync_group::SyncGroupResponse;
 
 use super::answers::{join_refused, joined, sync_refused};
 use super::members::Member;
@@ -39,7 +40,7 @@ impl ClassicGroup {
         }
 
         if self.state == State::CompletingRebalance {
-            self.refuse_syncs(context, ErrorCode::REBALANCE_IN_PROGRESS);
+            self.answer_syncs(context, |_, _| sync_refused(ErrorCode::REBALANCE_IN_PROGRESS));
         }
 
         for member in self.roster.members.values_mut() {
@@ -239,15 +240,18 @@ impl ClassicGroup {
         }
     }
 
-    /// Answers all waiting SyncGroup requests with an error, and renews the sessions of their
-    /// members.
-    pub(crate) fn refuse_syncs(&mut self, context: &mut ShardContext<'_>, error: ErrorCode) {
+    /// Answers all waiting SyncGroup requests, and renews the sessions of their members.
+    pub(crate) fn answer_syncs(
+        &mut self,
+        context: &mut ShardContext<'_>,
+        response: impl Fn(&ClassicGroup, &Id) -> SyncGroupResponse,
+    ) {
         let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
         let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {
             let member = self.roster.members.get_mut(id).expect("its key was just listed");
             if let Some(parked) = member.syncing.take() {
-                context.release(parked, sync_refused(error));
+                context.release(parked, response(self, id));
                 self.heard_of(context, id);
             }
         }

@@ -37,36 +37,26 @@ impl ClassicGroup {
         self.heard_of(context, new);
         history.note(context.now, join.explain(format!("member {old} came back as {new}")));
 
-        match self.state {
-            State::Stable => match self.kept_assignment(context, old, new) {
-                Some(stored) => {
-                    context.record(group_stored(&self.id, &stored));
-                    context.answer(join.to, self.welcome_back(&join, new, old_leader));
-                }
-                None => {
-                    self.wait_for_join(context, &join, new);
-                    self.prepare_rebalance(
-                        context,
-                        history,
-                        "a static member came back with other metadata",
-                    );
-                }
-            },
+        if self.state == State::Stable
+            && let Some(stored) = self.kept_assignment(context, old, new)
+        {
+            context.record(group_stored(&self.id, &stored));
+            return context.answer(join.to, self.welcome_back(&join, new, old_leader));
+        }
+
+        self.wait_for_join(context, &join, new);
+        let reason = match self.state {
+            State::Stable => "a static member came back with other metadata",
             // The leader may know only the old member id. Its assignment would then not include the
             // new one (KAFKA-9801).
             State::CompletingRebalance => {
-                self.wait_for_join(context, &join, new);
-                self.prepare_rebalance(
-                    context,
-                    history,
-                    "a static member came back while its assignment was awaited",
-                );
+                "a static member came back while its assignment was awaited"
             }
             State::PreparingRebalance | State::Empty => {
-                self.wait_for_join(context, &join, new);
-                self.complete_join_if_all_in(context, history);
+                return self.complete_join_if_all_in(context, history);
             }
-        }
+        };
+        self.prepare_rebalance(context, history, reason);
     }
 
     /// Fences the old member id: its waiting requests fail. Otherwise two clients could continue as

@@ -116,7 +116,7 @@ impl ClassicGroup {
                 context.now,
                 format!("the assignment needs {} bytes, more than a record", record.bytes()),
             );
-            self.refuse_syncs(context, ErrorCode::UNKNOWN_SERVER_ERROR);
+            self.answer_syncs(context, |_, _| sync_refused(ErrorCode::UNKNOWN_SERVER_ERROR));
             return self.prepare_rebalance(
                 context,
                 history,
@@ -127,15 +127,6 @@ impl ClassicGroup {
         context.record(record);
         self.state = State::Stable;
         history.rebalance_ends(context, self.roster.members.len());
-
-        let waiting = self.roster.members.iter().filter(|(_, m)| m.syncing.is_some());
-        let waiting: Vec<Id> = waiting.map(|(id, _)| id.clone()).collect();
-        for id in &waiting {
-            let member = self.roster.members.get_mut(id).expect("its key was just listed");
-            if let Some(parked) = member.syncing.take() {
-                context.release(parked, synced(self, share(id)));
-                self.heard_of(context, id);
-            }
-        }
+        self.answer_syncs(context, |group, id| synced(group, share(id)));
     }
 }

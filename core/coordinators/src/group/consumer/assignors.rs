@@ -1,4 +1,4 @@
-//! The assignors `uniform` and `range`. Members are numbered from 0.
+//! The assignors `uniform` and `range`, and that of share groups. Members are numbered from 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +30,21 @@ pub(super) fn range(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
         for (at, member) in topic.members.iter().enumerate() {
             let share = rest.len().div_ceil(count - at);
             out[*member].extend(rest.by_ref().take(share).map(|index| (topic.id, index)));
+        }
+    }
+
+    out
+}
+
+/// Gives each partition a member, and each member of a share group a partition of each of its topics.
+/// Several members may get the same partition.
+pub(super) fn shared(topics: &[Subscribed], members: usize) -> Vec<Partitions> {
+    let mut out = vec![Partitions::new(); members];
+    let mut turn = 0;
+    for Subscribed { id, partitions, members } in topics {
+        for index in (0..*partitions).cycle().take(members.len().max(*partitions as usize)) {
+            out[members[turn % members.len()]].insert((*id, index));
+            turn += 1;
         }
     }
 

@@ -19,6 +19,5 @@ mod offset_rules;
 pub(super) mod reconcile;
 pub(super) mod records;
 mod regex;
-mod share_assignor;
 pub(super) mod state;
 mod target;

@@ -12,7 +12,6 @@ use super::regex::RegexScan;
 use super::state::{ConsumerGroup, ConsumerMember};
 use crate::coordinator::GroupTopics;
 use crate::group::config::GroupConfig;
-use crate::group::consumer::share_assignor;
 use crate::group::context::ShardContext;
 use crate::group::history::History;
 use crate::group::streams::assignor;
@@ -172,7 +171,7 @@ impl ConsumerGroup {
         };
 
         let assigned = match self.assignor(config) {
-            _ if self.kind == Kind::Share => share_assignor::shared(&subscribed, members.len()),
+            _ if self.kind == Kind::Share => assignors::shared(&subscribed, members.len()),
             _ if self.topology().is_some() => {
                 let processes: Vec<&str> =
                     members.iter().map(|(_, m)| m.metadata.process_id()).collect();
