@@ -1,6 +1,7 @@
 //! One replica of a partition: all that this broker knows about it. Closing the replica drops that.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use quipu_log::log::Log;
 use quipu_log::replica::Role;
@@ -63,6 +64,13 @@ pub struct Replica {
     pub(crate) losses: Losses,
     pub(crate) forgotten: ForgottenInLog,
     pub(crate) compaction: CompactionFailure,
+}
+
+/// The name of the partition in messages, such as `orders-3`.
+impl fmt::Display for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.log.id().partition)
+    }
 }
 
 impl Replica {

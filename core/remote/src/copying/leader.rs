@@ -74,8 +74,8 @@ pub(crate) fn visit(
 
         if to > replica.log.start() {
             step.info(replica.subject().line(format!(
-                "{}-{}: the local log now starts at offset {to}, and the partition at {}",
-                replica.topic, log.partition, source.remote.start
+                "{replica}: the local log now starts at offset {to}, and the partition at {}",
+                source.remote.start
             )));
             replicas.trim(step, log, to);
         }

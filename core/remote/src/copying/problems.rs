@@ -129,10 +129,10 @@ impl Problems {
     pub(crate) fn set_behind(&mut self, step: &mut StepContext, log: LogId, it: Option<&Replica>) {
         let text = it.map(|replica| {
             format!(
-                "{}-{} has lost records that its copy in the remote storage has, and is not copied \
-                 any more. Get them with `quipu restore`; then set remote.log.copy.disable=true \
-                 for the topic and remove it again, which begins a new copy",
-                replica.topic, log.partition
+                "{replica} has lost records that its copy in the remote storage has, and is not \
+                 copied any more. Get them with `quipu restore`; then set \
+                 remote.log.copy.disable=true for the topic and remove it again, which begins a \
+                 new copy"
             )
         });
 
@@ -147,7 +147,7 @@ impl Problems {
         why: Option<String>,
     ) {
         let log = replica.log.id();
-        let text = why.map(|why| format!("{}-{} {why}", replica.topic, log.partition));
+        let text = why.map(|why| format!("{replica} {why}"));
 
         if self.lacking.get(&log) != text.as_ref() {
             self.lacking.remove(&log);

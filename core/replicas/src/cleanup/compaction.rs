@@ -299,15 +299,14 @@ impl Replicas {
         partition.log.compacted(done.to);
         partition.compaction.why = None;
 
-        let name = format!("{}-{}", partition.topic, log.partition);
         step.info(partition.subject().line(format!(
-            "{name}: compacted to offset {}: {} bytes became {}",
+            "{partition}: compacted to offset {}: {} bytes became {}",
             done.to, done.bytes_before, done.bytes_after
         )));
         if done.keyless > 0 {
             step.warn(partition.subject().line(format!(
-                "{name}: compaction has removed {} records without a key, which were written \
-                 before cleanup.policy was compact",
+                "{partition}: compaction has removed {} records without a key, which were \
+                 written before cleanup.policy was compact",
                 done.keyless
             )));
         }

@@ -69,10 +69,11 @@ impl Replicas {
             return;
         };
 
-        step.info(partition.subject().line(format!(
-            "{}-{}: retention moves the start of the log to offset {to}",
-            partition.topic, log.partition
-        )));
+        step.info(
+            partition
+                .subject()
+                .line(format!("{partition}: retention moves the start of the log to offset {to}")),
+        );
         self.trim(step, log, to);
     }
 }

@@ -66,7 +66,7 @@ impl Replicas {
 
         // The partition is no longer offline if it is being copied from another replica already.
         if let Some(damage) = partition.condition.why_offline() {
-            let name = format!("{}-{}", partition.topic, log.partition);
+            let name = partition.to_string();
             let remedy = if is_shared {
                 "It is copied again as soon as another replica leads".to_string()
             } else {
@@ -104,9 +104,8 @@ impl Replicas {
         }
 
         step.warn(partition.subject().line(format!(
-            "{}-{} is damaged on this broker: {why}. As soon as another replica is in sync, this \
-             broker copies the log from there",
-            partition.topic, log.partition
+            "{partition} is damaged on this broker: {why}. As soon as another replica is in sync, \
+             this broker copies the log from there"
         )));
 
         self.report_damage_soon(log);
@@ -149,10 +148,8 @@ pub(crate) fn correct_epochs(
 fn note_unrepairable(step: &mut StepContext, replica: &mut Replica, why: &str) {
     if replica.condition.found_unrepairable(why, replica.log.end()) {
         step.warn(replica.subject().line(format!(
-            "{}-{} is damaged: {why}. The damaged records cannot be read, and no other \
-             replica has them. All other records are served",
-            replica.topic,
-            replica.log.id().partition
+            "{replica} is damaged: {why}. The damaged records cannot be read, and no other replica \
+             has them. All other records are served"
         )));
     }
 }

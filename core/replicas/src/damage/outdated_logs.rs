@@ -80,10 +80,8 @@ impl Replicas {
         if self.abandon_copy(step, log) {
             let partition = &self.partitions[&log];
             step.warn(partition.subject().line(format!(
-                "{}-{}: this broker was elected before it had copied the log anew. It leads with \
-                 its outdated log, which ends at offset {} and may have deleted keys",
-                partition.topic,
-                log.partition,
+                "{partition}: this broker was elected before it had copied the log anew. It leads \
+                 with its outdated log, which ends at offset {} and may have deleted keys",
                 partition.log.end()
             )));
         }
@@ -211,8 +209,7 @@ impl Replicas {
         }
 
         step.warn(partition.subject().line(format!(
-            "{}-{}: the log is copied anew from the leader, and kept until then: {why}",
-            partition.topic, log.partition
+            "{partition}: the log is copied anew from the leader, and kept until then: {why}"
         )));
         let mut outdated = self.exchange_log(log, Log::empty(log));
         // Nothing will tell whether the appends under way succeed.
@@ -254,9 +251,8 @@ pub(crate) fn copy_finished(
 
     partition.copy = None;
     step.info(partition.subject().line(format!(
-        "{}-{}: the log was copied anew, and the old one is deleted. Any .damaged or .diverged \
-         files of it are now in a directory whose name ends with .aside",
-        partition.topic, log.partition
+        "{partition}: the log was copied anew, and the old one is deleted. Any .damaged or \
+         .diverged files of it are now in a directory whose name ends with .aside"
     )));
     if let Role::Follows(following) = &partition.role {
         replicas.replication.followed_changed(following.leader(), log);

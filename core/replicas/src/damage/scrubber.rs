@@ -182,8 +182,7 @@ pub(crate) fn piece_read(
         }
         Err(error) => {
             step.warn(replica.subject().line(format!(
-                "{}-{} cannot be read at offset {from}: {error}. Check the disk of this broker",
-                replica.topic, log.partition
+                "{replica} cannot be read at offset {from}: {error}. Check the disk of this broker"
             )));
             (segment_end, 0)
         }

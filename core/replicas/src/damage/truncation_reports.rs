@@ -73,8 +73,7 @@ impl Replicas {
 
         let ahead = self.partitions.values().filter_map(|replica| {
             let Condition::AheadOfLeader { why, .. } = &replica.condition else { return None };
-            let report =
-                format!("{}-{} is offline: {why}", replica.topic, replica.log.id().partition);
+            let report = format!("{replica} is offline: {why}");
             Some(Problem::LeaderLacksRecords { partition: name(replica), report })
         });
         let diverged = all().filter_map(|(replica, losses)| {

@@ -106,11 +106,9 @@ fn truncate_unreadable_tail(
 
     let file = names::tail(&names::log_dir(log, &partition.topic), from, to, TailKind::Diverged);
     let description = format!(
-        "{}-{} is damaged at offset {from}, which no other replica has: {} truncated, and the \
-         bytes are kept in {file} if the disk has room. They may have been acknowledged with \
+        "{partition} is damaged at offset {from}, which no other replica has: {} truncated, and \
+         the bytes are kept in {file} if the disk has room. They may have been acknowledged with \
          acks=1, or while this was the only in-sync replica",
-        partition.topic,
-        log.partition,
         truncation_reports::offsets_were(from, to)
     );
     step.warn(partition.subject().line(description.clone()));

@@ -32,10 +32,11 @@ pub(crate) fn undo_failed_appends(
 
     let Some(partition) = replicas.partitions.get(&failure.log) else { return };
     let to = partition.log.flushed().max(partition.log.high_watermark());
-    step.warn(partition.subject().line(format!(
-        "{}-{}: the log is truncated to offset {to}: {}",
-        partition.topic, failure.log.partition, failure.message
-    )));
+    step.warn(
+        partition
+            .subject()
+            .line(format!("{partition}: the log is truncated to offset {to}: {}", failure.message)),
+    );
     undo_appends(metadata, replicas, step, failure, to);
 }
 
@@ -91,10 +92,7 @@ pub(crate) fn take_offline(
         return replicas.emit(MetadataEvent::DiskFailed(why));
     }
     if let Some(partition) = replicas.partitions.get(&failure.log).filter(|p| !p.is_offline()) {
-        step.warn(partition.subject().line(format!(
-            "{}-{} is offline: {}",
-            partition.topic, failure.log.partition, failure.message
-        )));
+        step.warn(partition.subject().line(format!("{partition} is offline: {}", failure.message)));
     }
     stop_serving(metadata, replicas, step, failure);
 }

@@ -247,12 +247,11 @@ pub(crate) fn begin_next(metadata: &Metadata, replicas: &mut Replicas, step: &mu
         known_at: metadata.position(),
     };
 
-    step.info(partition.subject().line(format!(
-        "{}-{} begins to move to {}",
-        partition.topic,
-        log.partition,
-        replicas.dirs.get(to).path
-    )));
+    step.info(
+        partition
+            .subject()
+            .line(format!("{partition} begins to move to {}", replicas.dirs.get(to).path)),
+    );
 
     replicas.moves.number += 1;
     replicas.moves.current = Some(Move {
@@ -334,10 +333,8 @@ fn warn_given_up(replicas: &Replicas, step: &mut StepContext, log: LogId, to: Lo
     let partition = &replicas.partitions[&log];
 
     step.warn(partition.subject().line(format!(
-        "{}-{} stays in {}, and does not move to {}: {why}. Request the move again once that is \
-         resolved",
-        partition.topic,
-        log.partition,
+        "{partition} stays in {}, and does not move to {}: {why}. Request the move again once that \
+         is resolved",
         replicas.dir_of(log).path,
         replicas.dirs.get(to).path
     )));
@@ -412,9 +409,7 @@ pub(crate) fn placements_stored(replicas: &mut Replicas, step: &mut StepContext)
 
     let partition = &replicas.partitions[&log];
     step.info(partition.subject().line(format!(
-        "{}-{} has moved from {} to {}",
-        partition.topic,
-        log.partition,
+        "{partition} has moved from {} to {}",
         replicas.dirs.get(from).path,
         replicas.dirs.get(to).path
     )));

@@ -32,9 +32,9 @@ pub(crate) fn continue_objects(
     }
 
     step.warn(replica.subject().line(format!(
-        "{}-{}: the remote storage has records that this log lacks. The partition goes on at their \
-         end, offset {}; later records may be lost",
-        replica.topic, log.partition, tier.end
+        "{replica}: the remote storage has records that this log lacks. The partition goes on at \
+         their end, offset {}; later records may be lost",
+        tier.end
     )));
 
     let high = replica.log.high_watermark();
