@@ -71,7 +71,6 @@ use crate::disks::disk_timing::DiskStall;
 use crate::disks::failing_logs::FailingLogs;
 use crate::disks::log_dirs::{LogDir, LogDirs};
 use crate::disks::moves::Moves;
-use crate::disks::truncate_retry::TruncateRetries;
 use crate::fetch::parked_fetch_table::Fetches;
 use crate::lanes::Lanes;
 use crate::leader_check::LostContact;
@@ -86,7 +85,7 @@ use crate::waiting::offset_lookups::OffsetLookups;
 
 /// The replicas on this broker, and their disks.
 pub struct Replicas {
-    partitions: ReplicaMap<Replica>,
+    partitions: ReplicaMap,
     /// This broker's copy of the metadata log, once the start has opened it.
     metadata_replica: Option<MetadataReplica>,
     found: FoundAtStart,
@@ -126,7 +125,8 @@ pub struct Replicas {
     scrubber: Scrubber,
     compactions: Compactions,
     moves: Moves,
-    truncate_retries: TruncateRetries,
+    /// The logs whose truncation is retried, and when.
+    truncate_retries: BTreeMap<LogId, Instant>,
 
     // Work that the step has yet to do.
     events: VecDeque<Event>,
@@ -186,7 +186,7 @@ impl Replicas {
         }
 
         Replicas {
-            partitions: ReplicaMap::new(),
+            partitions: ReplicaMap::default(),
             metadata_replica: None,
             found: FoundAtStart::new(found, intact_dirs),
             to_report: BTreeSet::new(),
@@ -211,7 +211,7 @@ impl Replicas {
             scrubber: Scrubber::new(found.state_files.get(&StateFile::ScrubPosition)),
             compactions: Compactions::default(),
             moves: Moves::default(),
-            truncate_retries: TruncateRetries::default(),
+            truncate_retries: BTreeMap::new(),
             events: VecDeque::new(),
             committed: BTreeSet::new(),
             touched: BTreeSet::new(),

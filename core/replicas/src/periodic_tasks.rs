@@ -55,11 +55,6 @@ pub(crate) enum PeriodicTask {
 }
 
 impl PeriodicTasks {
-    /// Notes that a high watermark has advanced.
-    pub(crate) fn mark_moved(&mut self) {
-        self.marks_moved = true;
-    }
-
     /// Returns when the next task is due.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)

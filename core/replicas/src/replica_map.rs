@@ -7,17 +7,16 @@ use std::ops::{Index, RangeBounds};
 
 use quipu_protocol::ids::LogId;
 
+use crate::replica::Replica;
+
 /// A map by log that counts each lookup, and each entry that an iterator passes.
-pub(crate) struct ReplicaMap<R> {
-    replicas: BTreeMap<LogId, R>,
+#[derive(Default)]
+pub(crate) struct ReplicaMap {
+    replicas: BTreeMap<LogId, Replica>,
     visits: Cell<u64>,
 }
 
-impl<R> ReplicaMap<R> {
-    pub(crate) fn new() -> ReplicaMap<R> {
-        ReplicaMap { replicas: BTreeMap::new(), visits: Cell::new(0) }
-    }
-
+impl ReplicaMap {
     pub(crate) fn visits(&self) -> u64 {
         self.visits.get()
     }
@@ -30,52 +29,48 @@ impl<R> ReplicaMap<R> {
         self.get(log).is_some()
     }
 
-    pub(crate) fn get(&self, log: &LogId) -> Option<&R> {
+    pub(crate) fn get(&self, log: &LogId) -> Option<&Replica> {
         count(&self.visits);
         self.replicas.get(log)
     }
 
-    pub(crate) fn get_mut(&mut self, log: &LogId) -> Option<&mut R> {
+    pub(crate) fn get_mut(&mut self, log: &LogId) -> Option<&mut Replica> {
         count(&self.visits);
         self.replicas.get_mut(log)
     }
 
-    pub(crate) fn insert(&mut self, log: LogId, replica: R) {
+    pub(crate) fn insert(&mut self, log: LogId, replica: Replica) {
         self.replicas.insert(log, replica);
     }
 
-    pub(crate) fn remove(&mut self, log: &LogId) -> Option<R> {
+    pub(crate) fn remove(&mut self, log: &LogId) -> Option<Replica> {
         self.replicas.remove(log)
     }
 
     pub(crate) fn range(
         &self,
         logs: impl RangeBounds<LogId>,
-    ) -> impl Iterator<Item = (&LogId, &R)> {
+    ) -> impl Iterator<Item = (&LogId, &Replica)> {
         self.replicas.range(logs).inspect(|_| count(&self.visits))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&LogId, &R)> {
-        self.replicas.iter().inspect(|_| count(&self.visits))
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&LogId, &Replica)> {
+        self.range(..)
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&LogId, &mut R)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&LogId, &mut Replica)> {
         self.replicas.iter_mut().inspect(|_| count(&self.visits))
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &LogId> {
-        self.iter().map(|(log, _)| log)
-    }
-
-    pub(crate) fn values(&self) -> impl Iterator<Item = &R> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Replica> {
         self.iter().map(|(_, replica)| replica)
     }
 }
 
-impl<R> Index<&LogId> for ReplicaMap<R> {
-    type Output = R;
+impl Index<&LogId> for ReplicaMap {
+    type Output = Replica;
 
-    fn index(&self, log: &LogId) -> &R {
+    fn index(&self, log: &LogId) -> &Replica {
         self.get(log).expect("a replica that is on this broker")
     }
 }

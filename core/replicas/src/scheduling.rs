@@ -19,12 +19,12 @@ impl Replicas {
     pub fn next_deadline(&self, metadata: &Metadata) -> Option<Instant> {
         earliest([
             disk_timing::disk_stalls_at(metadata, self),
-            self.truncate_retries.next(),
-            self.compactions.next(),
+            self.truncate_retries.values().copied().min(),
+            self.compactions.current.and_then(|current| current.resumes),
             self.dirs.next(),
-            self.moves.next(),
+            self.moves.resumes,
             self.lanes.placements.next(),
-            self.failing.next(),
+            self.failing.forget_at,
             self.scrubber.next(),
             self.answers.next_deadline(),
             self.fetches.next_deadline(),
@@ -68,7 +68,7 @@ impl Replicas {
         loop {
             let id = self.committed.pop_first()?;
             if let Some(high_watermark) = self.log(id).map(Log::high_watermark) {
-                self.tasks.mark_moved();
+                self.tasks.marks_moved = true;
                 return Some((id, high_watermark));
             }
         }
@@ -123,7 +123,7 @@ impl Replicas {
     #[inline]
     pub fn flush_changes(&mut self, metadata: &Metadata, step: &mut StepContext) {
         if self.dirs.are_several() {
-            if !self.moves.is_idle() || self.moves.next().is_some() {
+            if !self.moves.is_idle() || self.moves.resumes.is_some() {
                 move_copy::advance(metadata, self, step);
             }
             log_placement::store_placements(self, step);

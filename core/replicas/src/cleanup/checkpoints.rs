@@ -75,11 +75,6 @@ impl Checkpoints {
         self.step = Stage::None;
     }
 
-    /// Notes that a log that this broker follows was trimmed.
-    pub(crate) fn trimmed(&mut self) {
-        self.is_wanted = true;
-    }
-
     /// Asks for the recovery point to advance at the end of this step.
     pub(crate) fn ask_for_one(&mut self) {
         self.is_wanted = true;

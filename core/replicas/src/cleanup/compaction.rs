@@ -87,13 +87,6 @@ pub(crate) enum Stage {
     Ending(Option<Offset>),
 }
 
-impl Compactions {
-    /// Returns when the next step is due.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.current?.resumes
-    }
-}
-
 impl Replicas {
     /// Forgets the compaction of a log that is removed or restarted.
     pub(crate) fn forget_compaction(&mut self, log: LogId) {
@@ -148,8 +141,10 @@ impl Replicas {
     /// Begins to compact the dirtiest log, unless another one is being compacted.
     pub(crate) fn begin_compaction(&mut self, metadata: &Metadata, step: &mut StepContext) {
         let Some((log, part)) = self.compactions.best.take() else { return };
-        let allowed =
-            metadata.config().cleaner.enabled && supports_gaps(metadata) && step.is_clock_trusted;
+
+        // Every broker of the cluster must be able to read the gaps that compaction leaves.
+        let supports_gaps = metadata.has_feature(FeatureLevel::GAPS);
+        let allowed = metadata.config().cleaner.enabled && supports_gaps && step.is_clock_trusted;
         let is_idle = self.compactions.current.is_none() && !self.moves.is_copying(log);
         let Some(partition) = self.partitions.get(&log).filter(|_| allowed && is_idle) else {
             return;
@@ -385,10 +380,4 @@ impl Replicas {
             }
         }
     }
-}
-
-/// Returns whether every broker of the cluster can read logs with gaps, as compaction leaves
-/// them.
-fn supports_gaps(metadata: &Metadata) -> bool {
-    metadata.has_feature(FeatureLevel::GAPS)
 }

@@ -24,7 +24,7 @@ impl Replicas {
 
             match &partition.role {
                 Role::Leads(_) => self.changed_for_followers.push(log),
-                Role::Follows(_) => self.tasks.checkpoints.trimmed(),
+                Role::Follows(_) => self.tasks.checkpoints.ask_for_one(),
                 Role::Idle => {}
             }
 
@@ -44,7 +44,7 @@ impl Replicas {
 
         // If the log has yet to restart, the restart stores its start offset.
         if unkept && partition.log.flushed() >= start {
-            self.tasks.checkpoints.trimmed();
+            self.tasks.checkpoints.ask_for_one();
             self.lanes.trim(step, log, start);
         }
     }

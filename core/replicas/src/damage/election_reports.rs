@@ -31,7 +31,7 @@ impl Replicas {
         if !state.elr.contains(&me) && !state.last_known_elr.contains(&me) && !awaits_comparison {
             replica.after_crash = None;
             if replica.stored_high_watermark.take().is_some() {
-                self.tasks.mark_moved();
+                self.tasks.marks_moved = true;
             }
         }
 

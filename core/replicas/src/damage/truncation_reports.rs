@@ -54,11 +54,10 @@ impl Losses {
 impl Replicas {
     /// Returns the losses that no other replica has made up for, and the logs that are ahead of their leaders.
     pub(crate) fn loss_problems(&self, metadata: &Metadata) -> Vec<Problem> {
-        let is_only_copy = |log: &LogId| {
-            metadata.image().partition(*log).is_some_and(|state| state.replicas.len() == 1)
+        let is_only_copy = |it: &Replica| {
+            metadata.image().partition(it.log.id()).is_some_and(|state| state.replicas.len() == 1)
         };
-        let journal =
-            self.found.journal_report().filter(|_| self.partitions.keys().any(is_only_copy));
+        let journal = self.found.journal_report().filter(|_| self.iter().any(is_only_copy));
 
         let name = |it: &Replica| Some((it.topic.clone(), it.log.id().partition));
         let all = || {

@@ -79,11 +79,6 @@ impl FailingLogs {
         self.failures.get(&(LogId::METADATA, Access::Write)).is_some_and(|failure| failure.lasts)
     }
 
-    /// Returns when to call [`FailingLogs::forget_old`].
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.forget_at
-    }
-
     /// Forgets the failures that have not recurred.
     pub(crate) fn forget_old(&mut self, now: Instant) {
         if self.forget_at.take_if(|at| *at <= now).is_none() {

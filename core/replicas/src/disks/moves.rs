@@ -136,11 +136,6 @@ impl Moves {
     pub(crate) fn numbered(&mut self, number: u64) -> Option<&mut Move> {
         self.current.as_mut().filter(|_| number == self.number)
     }
-
-    /// Returns when the moves go on.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.resumes
-    }
 }
 
 /// Lets a log move to a directory. Its own directory cancels a move.

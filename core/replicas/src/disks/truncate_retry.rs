@@ -2,10 +2,7 @@
 //! has to write a new recovery point. Each is retried after a while and not at once, since the disk
 //! may stay full for long.
 
-use std::collections::BTreeMap;
-
 use quipu_protocol::ids::LogId;
-use quipu_protocol::time::Instant;
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
@@ -14,17 +11,6 @@ use crate::replica::Replica;
 
 /// The delay before a retry, in milliseconds. Each retry that finds no room logs a line.
 const AGAIN_MS: i64 = 1_000;
-
-/// The logs whose truncation is retried, and when.
-#[derive(Debug, Default)]
-pub(crate) struct TruncateRetries(pub(crate) BTreeMap<LogId, Instant>);
-
-impl TruncateRetries {
-    /// Returns the time of the next retry.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        self.0.values().copied().min()
-    }
-}
 
 /// Truncates a log on disk whose appends were undone in memory. Unless it `had_more` records, it was
 /// the truncation itself that found no room, and that is retried later.
@@ -39,13 +25,13 @@ pub(crate) fn truncate_refused(
     }
 
     // Operations that fail until then do not postpone the retry.
-    replicas.truncate_retries.0.entry(log).or_insert(step.now.mono.after_ms(AGAIN_MS));
+    replicas.truncate_retries.entry(log).or_insert(step.now.mono.after_ms(AGAIN_MS));
 }
 
 /// Truncates the logs whose retry is due.
 pub(crate) fn retry_truncations(replicas: &mut Replicas, step: &mut StepContext) {
     let now = step.now.mono;
-    let due = replicas.truncate_retries.0.extract_if(.., |_, at| *at <= now).map(|(log, _)| log);
+    let due = replicas.truncate_retries.extract_if(.., |_, at| *at <= now).map(|(log, _)| log);
     for log in due.collect::<Vec<_>>() {
         let is_offline = replicas.get(log).is_some_and(Replica::is_offline);
         let Some(open) = replicas.log(log).filter(|_| !is_offline) else {

@@ -83,7 +83,7 @@ fn trouble(
     asked_at: Instant,
 ) -> Option<TroubleReport> {
     let is_offline = |dir: &LogDir| matches!(dir.state, LogDirState::Offline(_));
-    let has_offline_dir = replicas.dirs.iter().any(|(_, dir)| is_offline(dir));
+    let has_offline_dir = replicas.has_offline_dir();
     let offline = slice.iter().copied().filter(|log| is_offline(replicas.dir_of(*log))).collect();
 
     let stalled = |log: &LogId| {
