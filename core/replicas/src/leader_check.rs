@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quipu_log::replica::Role;
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::wire::ErrorCode;
@@ -13,7 +14,6 @@ use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
 use crate::replica::Replica;
-use crate::waiting::completion;
 use crate::waiting::completion::WaitingRequests;
 
 /// Why a leader in doubt refuses a request.
@@ -45,7 +45,7 @@ impl LostContact {
 impl Replicas {
     /// Returns the partition for a request that reads or writes it, or why this broker cannot serve
     /// it.
-    pub fn usable(&self, metadata: &Metadata, log: LogId) -> Result<&Replica, (ErrorCode, String)> {
+    pub fn usable(&self, metadata: &Metadata, log: LogId) -> Result<&Replica, ApiError> {
         if let Some(why) = metadata.failure() {
             return Err((ErrorCode::KAFKA_STORAGE_ERROR, why.to_owned()));
         }
@@ -77,11 +77,7 @@ impl Replicas {
     }
 
     /// Returns the partition for a request that only its current leader may serve.
-    pub fn surely_led(
-        &self,
-        metadata: &Metadata,
-        log: LogId,
-    ) -> Result<&Replica, (ErrorCode, String)> {
+    pub fn surely_led(&self, metadata: &Metadata, log: LogId) -> Result<&Replica, ApiError> {
         let partition = self.usable(metadata, log)?;
 
         match self.is_in_doubt(partition) {
@@ -114,14 +110,7 @@ impl Replicas {
         for log in &in_doubt {
             let Some(replica) = self.partitions.get_mut(log) else { continue };
             let waiting = WaitingRequests::take(replica, step.now.mono, &mut self.gaps);
-            completion::refuse(
-                metadata,
-                self,
-                step,
-                waiting,
-                ErrorCode::NOT_LEADER_OR_FOLLOWER,
-                IN_DOUBT,
-            );
+            waiting.refuse(metadata, self, step, ErrorCode::NOT_LEADER_OR_FOLLOWER, IN_DOUBT);
         }
 
         Some(in_doubt)
@@ -160,11 +149,7 @@ impl Replicas {
 
     /// Returns the partition for a consumer, which may also read committed records from a follower
     /// (KIP-392).
-    pub(crate) fn readable(
-        &self,
-        metadata: &Metadata,
-        log: LogId,
-    ) -> Result<&Replica, (ErrorCode, String)> {
+    pub(crate) fn readable(&self, metadata: &Metadata, log: LogId) -> Result<&Replica, ApiError> {
         let followed = self.partitions.get(&log).filter(|p| matches!(p.role, Role::Follows(_)));
         match followed.filter(|partition| !partition.is_offline() && metadata.is_ready()) {
             Some(partition) => Ok(partition),
@@ -173,7 +158,7 @@ impl Replicas {
     }
 }
 
-fn elsewhere(state: &PartitionState) -> (ErrorCode, String) {
+fn elsewhere(state: &PartitionState) -> ApiError {
     let who = state.leader.map_or("nobody".to_string(), |leader| format!("broker {leader}"));
     (ErrorCode::NOT_LEADER_OR_FOLLOWER, format!("the partition is led by {who}"))
 }

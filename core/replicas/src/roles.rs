@@ -23,7 +23,6 @@ use crate::disks::log_placement;
 use crate::replica::Replica;
 use crate::replication::{leader_updates, throttled_replicas};
 use crate::tiered::lost_history;
-use crate::waiting::completion;
 use crate::waiting::completion::WaitingRequests;
 use crate::{Event, Replicas, startup};
 
@@ -302,7 +301,7 @@ fn give_up_role(
     };
 
     let why = "the partition has a new leader epoch; the record may or may not be in its log";
-    completion::refuse(metadata, replicas, step, waiting, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
+    waiting.refuse(metadata, replicas, step, ErrorCode::NOT_LEADER_OR_FOLLOWER, why);
     replicas.events.push_back(Event::Resigned { log, shard_of });
 }
 
@@ -387,14 +386,7 @@ fn close_log(
     replicas.changed_for_followers.push(log);
 
     let waiting = WaitingRequests::take(&mut replica, step.now.mono, &mut replicas.gaps);
-    completion::refuse(
-        metadata,
-        replicas,
-        step,
-        waiting,
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        why,
-    );
+    waiting.refuse(metadata, replicas, step, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why);
     replicas.events.push_back(Event::Resigned { log, shard_of: StateTopic::named(&replica.topic) });
 
     Some(replica.topic)

@@ -11,7 +11,7 @@ use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_step::step_context::StepContext;
 use quipu_storage::names;
-use quipu_storage::ops::{LogFailure, StoreOp, TailKind};
+use quipu_storage::ops::{StoreOp, TailKind};
 
 use crate::Replicas;
 use crate::condition::{Condition, UnreadableTail};
@@ -118,12 +118,6 @@ fn truncate_unreadable_tail(
     partition.condition.repaired();
     replicas.lanes.store(step, StoreOp::KeepTail { log, from, to });
 
-    let message = "the record was truncated, because the log is damaged before it".into();
-    disk_errors::undo_appends(
-        metadata,
-        replicas,
-        step,
-        &LogFailure { log, full: false, message },
-        from,
-    );
+    let why = "the record was truncated, because the log is damaged before it";
+    disk_errors::undo_appends(metadata, replicas, step, log, from, why);
 }

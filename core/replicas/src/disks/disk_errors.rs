@@ -13,7 +13,6 @@ use quipu_storage::ops::LogFailure;
 use crate::disks::failing_logs::Access;
 use crate::disks::truncate_retry;
 use crate::metadata_replica::MetadataEvent;
-use crate::waiting::completion;
 use crate::waiting::completion::WaitingRequests;
 use crate::{Event, Replicas};
 
@@ -37,7 +36,7 @@ pub(crate) fn undo_failed_appends(
             .subject()
             .line(format!("{partition}: the log is truncated to offset {to}: {}", failure.message)),
     );
-    undo_appends(metadata, replicas, step, failure, to);
+    undo_appends(metadata, replicas, step, failure.log, to, &failure.message);
 }
 
 /// Truncates uncommitted records, and refuses the requests that waited. A leader continues in a
@@ -46,10 +45,11 @@ pub(crate) fn undo_appends(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
-    failure: &LogFailure,
+    log: LogId,
     to: Offset,
+    why: &str,
 ) {
-    let Some(partition) = replicas.partitions.get_mut(&failure.log) else { return };
+    let Some(partition) = replicas.partitions.get_mut(&log) else { return };
 
     let had_more = to < partition.log.end();
     replicas.gaps.lost(step.now.mono, &partition.topic, &partition.log, to);
@@ -62,22 +62,15 @@ pub(crate) fn undo_appends(
         partition.role = Role::Idle;
     }
     if let Role::Follows(following) = &partition.role {
-        replicas.replication.found_no_room(step.now.mono, following.leader(), failure.log);
+        replicas.replication.found_no_room(step.now.mono, following.leader(), log);
     }
-    truncate_retry::truncate_refused(replicas, step, failure.log, had_more);
-    replicas.trim_again(step, failure.log);
+    truncate_retry::truncate_refused(replicas, step, log, had_more);
+    replicas.trim_again(step, log);
     if shared {
         replicas.events.push_back(Event::NeedsNewRun);
     }
-    completion::refuse(
-        metadata,
-        replicas,
-        step,
-        waiting,
-        ErrorCode::KAFKA_STORAGE_ERROR,
-        &failure.message,
-    );
-    replicas.events.push_back(Event::AppendsUndone(failure.log));
+    waiting.refuse(metadata, replicas, step, ErrorCode::KAFKA_STORAGE_ERROR, why);
+    replicas.events.push_back(Event::AppendsUndone(log));
 }
 
 /// Takes a damaged log offline, and refuses the requests that waited for it.
@@ -94,7 +87,7 @@ pub(crate) fn take_offline(
     if let Some(partition) = replicas.partitions.get(&failure.log).filter(|p| !p.is_offline()) {
         step.warn(partition.subject().line(format!("{partition} is offline: {}", failure.message)));
     }
-    stop_serving(metadata, replicas, step, failure);
+    stop_serving(metadata, replicas, step, failure.log, &failure.message);
 }
 
 /// Does the same without a line in the log.
@@ -102,25 +95,21 @@ pub(crate) fn stop_serving(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
-    failure: &LogFailure,
+    log: LogId,
+    why: &str,
 ) {
-    let log = failure.log;
     let Some(partition) = replicas.partitions.get_mut(&log).filter(|it| !it.is_offline()) else {
         return;
     };
-    partition.condition.go_offline(failure.message.clone(), partition.epoch);
+    partition.condition.go_offline(why.to_owned(), partition.epoch);
 
     if let Role::Follows(following) = &partition.role {
         replicas.replication.unfollow(following.leader(), log);
         partition.role = Role::Idle;
     }
 
-    replicas.gaps.lost(
-        step.now.mono,
-        &partition.topic,
-        &partition.log,
-        partition.log.high_watermark(),
-    );
+    let committed = partition.log.high_watermark();
+    replicas.gaps.lost(step.now.mono, &partition.topic, &partition.log, committed);
     let waiting = WaitingRequests {
         answers: partition.take_waiting(),
         ..WaitingRequests::fetches_at(partition)
@@ -128,14 +117,7 @@ pub(crate) fn stop_serving(
     let shard_of = StateTopic::named(&partition.topic);
 
     replicas.report_damage_soon(log);
-    completion::refuse(
-        metadata,
-        replicas,
-        step,
-        waiting,
-        ErrorCode::KAFKA_STORAGE_ERROR,
-        &failure.message,
-    );
+    waiting.refuse(metadata, replicas, step, ErrorCode::KAFKA_STORAGE_ERROR, why);
     replicas.events.push_back(Event::Resigned { log, shard_of });
 }
 
@@ -146,7 +128,7 @@ impl Replicas {
 
         let answers = self.partitions.iter_mut().flat_map(|(_, it)| it.take_waiting()).collect();
         let waiting = WaitingRequests { answers, fetches: Vec::new() };
-        completion::refuse(metadata, self, step, waiting, ErrorCode::KAFKA_STORAGE_ERROR, why);
+        waiting.refuse(metadata, self, step, ErrorCode::KAFKA_STORAGE_ERROR, why);
     }
 }
 

@@ -14,7 +14,7 @@ use quipu_protocol::time::Instant;
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
 use quipu_storage::lanes::METADATA_DIR;
-use quipu_storage::ops::{LogFailure, StoreOp};
+use quipu_storage::ops::StoreOp;
 use quipu_storage::placement::LogDirState;
 
 use crate::Replicas;
@@ -61,12 +61,7 @@ pub(crate) fn dir_failed(
 
     for log in placed {
         replicas.forget_compaction(log);
-        disk_errors::stop_serving(
-            metadata,
-            replicas,
-            step,
-            &LogFailure { log, full: false, message: message.clone() },
-        );
+        disk_errors::stop_serving(metadata, replicas, step, log, &message);
     }
     for (load, _) in reads {
         replicas.loaded(metadata, step, load, Err(ReadError::Gone(message.clone())));

@@ -69,7 +69,7 @@ pub(crate) fn part_is_done(
 /// DeleteRecords requests contain the error. Clients of a group are told to look up its
 /// coordinator. Other responses have no field for the error, so the connection is closed, and
 /// the client finds out by asking again.
-pub(crate) fn part_failed(
+fn part_failed(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
@@ -109,7 +109,6 @@ pub(crate) fn part_failed(
 }
 
 /// The requests that wait at a replica which cannot serve them any more.
-#[derive(Default)]
 pub(crate) struct WaitingRequests {
     pub(crate) answers: Vec<AnswerPart>,
     pub(crate) fetches: Vec<FetchId>,
@@ -130,22 +129,22 @@ impl WaitingRequests {
     pub(crate) fn fetches_at(replica: &Replica) -> WaitingRequests {
         WaitingRequests { answers: Vec::new(), fetches: replica.parked.iter().copied().collect() }
     }
-}
 
-/// Fails the answers with an error. The fetches get what a new fetch would get.
-pub(crate) fn refuse(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    waiting: WaitingRequests,
-    code: ErrorCode,
-    why: &str,
-) {
-    for part in waiting.answers {
-        part_failed(metadata, replicas, step, part, code, why);
-    }
-    for fetch in waiting.fetches {
-        delayed_fetches::answer_fetch_now(metadata, replicas, step, fetch);
+    /// Fails the answers with an error. The fetches get what a new fetch would get.
+    pub(crate) fn refuse(
+        self,
+        metadata: &Metadata,
+        replicas: &mut Replicas,
+        step: &mut StepContext,
+        code: ErrorCode,
+        why: &str,
+    ) {
+        for part in self.answers {
+            part_failed(metadata, replicas, step, part, code, why);
+        }
+        for fetch in self.fetches {
+            delayed_fetches::answer_fetch_now(metadata, replicas, step, fetch);
+        }
     }
 }
 
