@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quipu_base::caller::ReplyTo;
 use quipu_metadata::Metadata;
-use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
+use quipu_protocol::ids::{LeaderEpoch, Offset};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
@@ -13,7 +12,6 @@ use quipu_protocol::wire::messages::list_offsets::{
 use quipu_protocol::wire::version_flags::VersionFlags;
 use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::repeated_names;
-use quipu_step::reply::reply;
 use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 use quipu_storage::error::ReadError;
@@ -21,9 +19,9 @@ use quipu_storage::ops::{Found, Lookup};
 
 use crate::fetch::fetch_reads::READ_COMMITTED;
 use crate::replica::Replica;
-use crate::tiered::time_search;
-use crate::tiered::time_search::Wanted;
-use crate::waiting::delayed_answers::{AnswerId, AnswerPart};
+use crate::tiered::time_search::{self, Wanted};
+use crate::waiting::completion;
+use crate::waiting::delayed_answers::AnswerPart;
 use crate::waiting::offset_lookups::OffsetLookup;
 use crate::{Replicas, leader_check};
 
@@ -46,17 +44,16 @@ const BEHIND_THE_END: [i64; 4] = [EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLI
 /// of its log (Kafka: `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const DEBUGGING_REPLICA: i32 = -2;
 
-const NO_MATCH: Answer = Answer::Now { timestamp: -1, offset: -1, epoch: -1 };
+const NO_MATCH: Answer = Answer::Now { offset: -1, epoch: -1 };
 
 /// The answer for one partition: known now, or after a lookup in the time index.
 enum Answer {
     Now {
-        timestamp: i64,
         offset: i64,
         epoch: i32,
     },
     /// A lookup below the offset that was committed when it began, by the leader of this epoch.
-    Look(Lookup, Offset, LeaderEpoch),
+    Look(Wanted, LeaderEpoch),
 }
 
 /// Handles ListOffsets.
@@ -71,6 +68,7 @@ pub(crate) fn handle(
     let twice = asked_twice(&request);
     let mut response = ListOffsetsResponse::default();
     let isolation_level = request.isolation_level;
+    let flags = context.version_flags;
 
     for (t, topic) in request.topics.into_iter().enumerate() {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -84,27 +82,19 @@ pub(crate) fn handle(
             {
                 own_start_or_end(metadata, replicas, &topic.name, asked)
             } else {
-                list_one(
-                    metadata,
-                    replicas,
-                    &topic.name,
-                    asked,
-                    context.version_flags,
-                    isolation_level,
-                )
+                list_one(metadata, replicas, &topic.name, asked, flags, isolation_level)
             };
 
-            if let Ok((log, Answer::Look(what, below, epoch))) = result {
+            if let Ok(Answer::Look(wanted, epoch)) = result {
                 let part = AnswerPart { answer, topic: t, partition: p };
-                let lookup =
-                    replicas.lookups.begin(OffsetLookup { to: context.to, part, log, epoch });
-                let wanted = Wanted { log, what, below };
+                let waiting = OffsetLookup { to: context.to, part, log: wanted.log, epoch };
+                let lookup = replicas.lookups.begin(waiting);
 
                 time_search::begin(metadata, replicas, context.step, lookup, wanted);
                 looks += 1;
             }
 
-            partitions.push(listed(asked.partition_index, result.map(|(_, a)| a)));
+            partitions.push(listed(asked.partition_index, result));
         }
 
         response.topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
@@ -126,7 +116,7 @@ pub(crate) fn offset_found(
     asked: OffsetLookup,
     result: Result<Option<Found>, ReadError>,
 ) {
-    let OffsetLookup { to, part, log, .. } = asked;
+    let OffsetLookup { part, log, .. } = asked;
     if let Err(ReadError::Damaged(why)) = &result {
         replicas.log_damaged(step, log, why);
     }
@@ -152,19 +142,7 @@ pub(crate) fn offset_found(
         }
     }
 
-    answer_part(metadata, replicas, step, to, part.answer);
-}
-
-fn answer_part(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    to: ReplyTo,
-    answer: AnswerId,
-) {
-    if let Some(pending) = replicas.answers.part_is_done(answer) {
-        reply(metadata, step, to, pending.response);
-    }
+    completion::part_is_done(metadata, replicas, step, part);
 }
 
 /// Returns the start of a partition in either tier, or the end of this broker's log with the records
@@ -174,7 +152,7 @@ fn own_start_or_end(
     replicas: &Replicas,
     topic: &str,
     asked: &ListOffsetsPartition,
-) -> Result<(LogId, Answer), ErrorCode> {
+) -> Result<Answer, ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
     let partition = replicas.readable(metadata, log).map_err(|(code, _)| code)?;
     leader_check::check_epoch(partition, asked.current_leader_epoch)?;
@@ -183,7 +161,7 @@ fn own_start_or_end(
         LATEST => partition.log.end(),
         _ => metadata.image().remote().log_start(&partition.log),
     };
-    Ok((log, Answer::Now { timestamp: -1, offset: offset.0, epoch: partition.epoch.0 }))
+    Ok(Answer::Now { offset: offset.0, epoch: partition.epoch.0 })
 }
 
 fn list_one(
@@ -193,7 +171,7 @@ fn list_one(
     asked: &ListOffsetsPartition,
     version_flags: VersionFlags,
     isolation_level: i8,
-) -> Result<(LogId, Answer), ErrorCode> {
+) -> Result<Answer, ErrorCode> {
     let log = metadata.log_of(topic, asked.partition_index)?;
     let partition =
         leader_check::led_in_epoch(metadata, replicas, log, asked.current_leader_epoch)?;
@@ -216,8 +194,8 @@ fn list_one(
         });
     }
 
-    let epoch = |offset| epoch_at(partition, offset);
-    let at = |offset: Offset| Answer::Now { timestamp: -1, offset: offset.0, epoch: epoch(offset) };
+    let at = |offset: Offset| Answer::Now { offset: offset.0, epoch: epoch_at(partition, offset) };
+    let look = |what| Answer::Look(Wanted { log, what, below: end }, partition.epoch);
     let catalog = metadata.image().remote();
     let start = catalog.log_start(&partition.log);
 
@@ -227,22 +205,21 @@ fn list_one(
         special if special < 0 && special < version_flags.list_offsets_lowest => {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        MAX_TIMESTAMP => Answer::Look(Lookup::MaxTimestamp, end, partition.epoch),
+        MAX_TIMESTAMP => look(Lookup::MaxTimestamp),
         EARLIEST_LOCAL => at(partition.log.start().max(start)),
         LATEST_TIERED => {
             let tier = catalog.tier(log).filter(|tier| !tier.segments.is_empty());
             tier.map_or(NO_MATCH, |tier| Answer::Now {
-                timestamp: -1,
                 offset: tier.end.0 - 1,
                 epoch: tier.last_epoch.map_or(-1, |epoch| epoch.0),
             })
         }
         EARLIEST_PENDING_UPLOAD => catalog.tier(log).map_or(NO_MATCH, |tier| at(tier.end)),
         unknown if unknown < 0 => return Err(ErrorCode::UNSUPPORTED_VERSION),
-        timestamp => Answer::Look(Lookup::AtOrAfter(Timestamp(timestamp)), end, partition.epoch),
+        timestamp => look(Lookup::AtOrAfter(Timestamp(timestamp))),
     };
 
-    Ok((log, answer))
+    Ok(answer)
 }
 
 /// Checks that this broker still leads the partition in the epoch of the lookup. Otherwise
@@ -267,14 +244,14 @@ fn asked_twice(request: &ListOffsetsRequest) -> BTreeSet<(String, i32)> {
 }
 
 fn listed(partition_index: i32, result: Result<Answer, ErrorCode>) -> ListOffsetsPartitionResponse {
-    let (error_code, (timestamp, offset, leader_epoch)) = match result {
-        Ok(Answer::Now { timestamp, offset, epoch }) => {
-            (ErrorCode::NONE, (timestamp, offset, epoch))
-        }
-        Ok(Answer::Look(..)) => (ErrorCode::NONE, (-1, -1, -1)),
-        Err(code) => (code, (-1, -1, -1)),
+    let (error_code, offset, leader_epoch) = match result {
+        Ok(Answer::Now { offset, epoch }) => (ErrorCode::NONE, offset, epoch),
+        Ok(Answer::Look(..)) => (ErrorCode::NONE, -1, -1),
+        Err(code) => (code, -1, -1),
     };
 
+    // Only a lookup finds a timestamp.
+    let timestamp = -1;
     ListOffsetsPartitionResponse { partition_index, error_code, timestamp, offset, leader_epoch }
 }
 

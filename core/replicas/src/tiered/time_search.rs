@@ -13,10 +13,8 @@ use quipu_storage::remote::read::RemoteLookup;
 use quipu_storage::remote::segment::RemoteSegment;
 
 use crate::Replicas;
+use crate::read_completions::Looked;
 use crate::tiered::reads::{NOT_FOUND_YET, is_searching};
-use crate::waiting::offset_lookups::TimeSearch;
-
-type Outcome = Result<Option<Found>, ReadError>;
 
 /// A lookup by timestamp, for records below an offset.
 #[derive(Clone, Copy)]
@@ -27,6 +25,18 @@ pub struct Wanted {
     pub what: Lookup,
     /// The exclusive upper bound of the offsets to return.
     pub below: Offset,
+}
+
+/// A lookup that goes through the objects of a partition, and then through its local log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TimeSearch {
+    log: LogId,
+    what: Lookup,
+    below: Offset,
+    /// The end of the object that is being searched, or the start of the local log.
+    from: Offset,
+    is_local: bool,
+    best: Option<Found>,
 }
 
 /// Begins a lookup in a partition that is here, whether it is tiered or not.
@@ -53,8 +63,8 @@ pub(crate) fn advance(
     replicas: &mut Replicas,
     step: &mut StepContext,
     lookup: LookupId,
-    result: Outcome,
-) -> Option<Outcome> {
+    result: Looked,
+) -> Option<Looked> {
     let Some(mut search) = replicas.lookups.searches.remove(&lookup) else { return Some(result) };
     let Ok(found) = result else { return Some(result) };
 
