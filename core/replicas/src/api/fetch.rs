@@ -2,8 +2,8 @@
 //! partitions advance.
 
 use quipu_metadata::Metadata;
-use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{FetchRequest, FetchResponse};
+use quipu_protocol::wire::{ErrorCode, Response};
 use quipu_step::authorization::fetch_topics::FetchTopics;
 use quipu_step::reply::reply;
 use quipu_step::request_context::RequestContext;
@@ -27,54 +27,42 @@ pub(crate) fn handle(
         // follows after it.
         delayed_fetches::answer_fetch_now(metadata, replicas, context.step, parked);
     }
+
+    // A client that claims to be a follower could advance the high watermark (CVE-2018-1288);
+    // brokers have their own port.
+    if request.replica_id.max(request.replica_state.replica_id) >= 0 {
+        return context.reply(metadata, refusal(ErrorCode::CLUSTER_AUTHORIZATION_FAILED));
+    }
+
     let room = Room {
         slots: metadata.config().fetch_session_slots,
         partitions: metadata.bounds().session_partitions,
     };
     let naming =
         if context.version_flags.fetch_topic_ids { TopicNaming::ById } else { TopicNaming::ByName };
-    let session = refuse(&request).map_or(Ok(()), Err).and_then(|()| {
-        replicas.fetches.sessions.take_up(context.step.now, from, &mut request, naming, room)
-    });
+    let session =
+        replicas.fetches.sessions.take_up(context.step.now, from, &mut request, naming, room);
     refuse_evicted_fetch(metadata, replicas, context.step);
 
     let session = match session {
         Ok(session) => session,
-        Err(error_code) => {
-            return context
-                .reply(metadata, FetchResponse { error_code, ..Default::default() }.into());
-        }
+        Err(error_code) => return context.reply(metadata, refusal(error_code)),
     };
-    let plan = fetch_reads::plan(
-        metadata,
-        replicas,
-        &FetchTopics::of(metadata, context.step, context.client, context.version_flags),
-        &request,
-        session,
-    );
+    let topics = FetchTopics::of(metadata, context.step, context.client, context.version_flags);
+    let plan = fetch_reads::plan(metadata, replicas, &topics, &request, session);
     delayed_fetches::reply_or_park(context, metadata, replicas, request, session, plan);
 }
 
 /// Answers a parked fetch that has lost its session, so that its client names all partitions
 /// again. No record would wake it.
 fn refuse_evicted_fetch(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
-    let Some(to) = replicas
-        .fetches
-        .sessions
-        .take_evicted()
-        .and_then(|id| delayed_fetches::unpark(replicas, id))
-    else {
-        return;
-    };
-
-    let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-    reply(metadata, step, to, FetchResponse { error_code, ..Default::default() }.into());
+    if let Some(id) = replicas.fetches.sessions.take_evicted()
+        && let Some(parked) = delayed_fetches::unpark(replicas, id)
+    {
+        reply(metadata, step, parked.to, refusal(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+    }
 }
 
-/// Returns an error if the request is refused as a whole.
-fn refuse(request: &FetchRequest) -> Option<ErrorCode> {
-    let replica = request.replica_id.max(request.replica_state.replica_id);
-    // A client that claims to be a follower could advance the high watermark (CVE-2018-1288);
-    // brokers have their own port.
-    (replica >= 0).then_some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+fn refusal(error_code: ErrorCode) -> Response {
+    FetchResponse { error_code, ..Default::default() }.into()
 }

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use quipu_base::caller::ReplyTo;
 use quipu_metadata::Metadata;
 use quipu_protocol::ids::LogId;
+use quipu_protocol::wire::Response;
 use quipu_protocol::wire::messages::fetch::FetchRequest;
 use quipu_step::authorization::fetch_topics::FetchTopics;
 use quipu_step::reply::reply;
@@ -16,10 +16,9 @@ use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
-use crate::fetch::fetch_id::FetchId;
 use crate::fetch::fetch_reads::{self, Plan, Reader};
 use crate::fetch::fetch_sessions::SessionId;
-use crate::fetch::parked_fetch_table::{Available, Parked};
+use crate::fetch::parked_fetch_table::{Available, FetchId, Parked};
 
 /// The longest that a fetch may wait, whatever its `max_wait_ms`.
 const MAX_WAIT_MS: i64 = 300_000;
@@ -35,7 +34,7 @@ pub(crate) fn reply_or_park(
 ) {
     let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
     if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
-        return reply_fetch(metadata, replicas, context.step, context.to, session, plan);
+        return reply(metadata, context.step, context.to, respond(replicas, session, plan));
     }
     let id = replicas.fetches.park(Parked {
         to: context.to,
@@ -47,9 +46,6 @@ pub(crate) fn reply_or_park(
         available: None,
         deadline: context.step.now.mono.after_ms(wait_ms),
     });
-    if let Some(session) = session {
-        replicas.fetches.sessions.parks(session, Some(id));
-    }
     for log in plan.logs {
         let partition =
             replicas.partitions.get_mut(&log).expect("a fetch parks at partitions that are here");
@@ -84,19 +80,13 @@ pub(crate) fn wake_fetches(
     }
 }
 
+/// Returns the response of a plan, and notes it in the session.
 #[inline]
-pub(crate) fn reply_fetch(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    to: ReplyTo,
-    session: Option<SessionId>,
-    plan: Plan,
-) {
+fn respond(replicas: &mut Replicas, session: Option<SessionId>, plan: Plan) -> Response {
     let mut response = plan.response;
     response.session_id =
         session.map_or(0, |session| replicas.fetches.sessions.response_sent(session, &response));
-    reply(metadata, step, to, response.into());
+    response.into()
 }
 
 /// Answers a fetch with the records that are available, because it has timed out or its
@@ -113,20 +103,17 @@ pub(crate) fn answer_fetch_now(
     answer_fetch(metadata, replicas, step, id, plan);
 }
 
-/// Removes a parked fetch from its partitions.
-pub(crate) fn unpark(replicas: &mut Replicas, id: FetchId) -> Option<ReplyTo> {
-    let Parked { to, logs: parked_at, session, .. } = replicas.fetches.take(id)?;
-    if let Some(session) = session {
-        replicas.fetches.sessions.parks(session, None);
-    }
+/// Removes a parked fetch from its partitions, and returns it.
+pub(crate) fn unpark(replicas: &mut Replicas, id: FetchId) -> Option<Parked> {
+    let parked = replicas.fetches.take(id)?;
 
-    for log in parked_at {
-        if let Some(partition) = replicas.partitions.get_mut(&log) {
+    for log in &parked.logs {
+        if let Some(partition) = replicas.partitions.get_mut(log) {
             partition.parked.remove(&id);
         }
     }
 
-    Some(to)
+    Some(parked)
 }
 
 /// Counts the bytes of one partition of a parked fetch again. Returns false if the fetch must
@@ -160,11 +147,8 @@ fn count_available(metadata: &Metadata, replicas: &mut Replicas, id: FetchId) {
     for (log, asked) in
         parked.logs.iter().zip(fetch_reads::asked(replicas, &parked.request, parked.session))
     {
-        available.add(
-            *log,
-            asked.partition,
-            fetch_reads::available_bytes(metadata, replicas, asked.partition, *log, reader),
-        );
+        let bytes = fetch_reads::available_bytes(metadata, replicas, asked.partition, *log, reader);
+        available.add(*log, asked.partition, bytes);
     }
 
     if let Some(parked) = replicas.fetches.get_mut(id) {
@@ -179,8 +163,7 @@ fn answer_fetch(
     id: FetchId,
     plan: Plan,
 ) {
-    let session = replicas.fetches.get(id).and_then(|parked| parked.session);
-    if let Some(to) = unpark(replicas, id) {
-        reply_fetch(metadata, replicas, step, to, session, plan);
+    if let Some(parked) = unpark(replicas, id) {
+        reply(metadata, step, parked.to, respond(replicas, parked.session, plan));
     }
 }

@@ -13,7 +13,7 @@ use quipu_protocol::mix::mix;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchPartition, FetchRequest, FetchResponse,
-    FetchableTopicResponse, LeaderIdAndEpoch, PartitionData,
+    FetchableTopicResponse, PartitionData,
 };
 use quipu_protocol::wire::records::Records;
 use quipu_protocol::wire::version_flags::VersionFlags;
@@ -320,7 +320,11 @@ fn read(
     reader: Reader<'_>,
     room: Room,
 ) -> Result<Read, ErrorCode> {
-    let partition = found(metadata, replicas, log, reader)?;
+    let found = match reader.rack {
+        Some(_) => replicas.readable(metadata, log),
+        None => replicas.usable(metadata, log),
+    };
+    let partition = found.map_err(|(code, _)| code)?;
     check_epoch(partition, asked.current_leader_epoch)?;
     let from = Offset(asked.fetch_offset);
     let start = metadata.image().remote().log_start(&partition.log);
@@ -363,8 +367,12 @@ fn read(
         records(&partition.log, range, reader, metadata.bounds().fetch_from_disk_bytes)
     };
 
-    let aborted =
-        if reader.committed { aborted(partition, &slice, from, below) } else { Vec::new() };
+    let aborted = match slice {
+        Slice::Held(_) if reader.committed => {
+            partition.log.aborted(from, below).into_iter().map(Into::into).collect()
+        }
+        _ => Vec::new(),
+    };
     Ok(Read { aborted, size, ..Read::of(partition, start, slice, None) })
 }
 
@@ -393,35 +401,6 @@ fn records(log: &Log, range: LogRange, reader: Reader<'_>, share: usize) -> (Sli
     (slice, Size { taken: held, lacking: 0, available })
 }
 
-/// Returns the partition, if this broker may serve it to this reader.
-fn found<'a>(
-    metadata: &Metadata,
-    replicas: &'a Replicas,
-    log: LogId,
-    reader: Reader<'_>,
-) -> Result<&'a Replica, ErrorCode> {
-    let found = if reader.rack.is_some() {
-        replicas.readable(metadata, log)
-    } else {
-        replicas.usable(metadata, log)
-    };
-
-    found.map_err(|(code, _)| code)
-}
-
-/// Returns the aborted transactions among records that are held in memory.
-fn aborted(
-    partition: &Replica,
-    slice: &Slice,
-    from: Offset,
-    below: Offset,
-) -> Vec<AbortedTransaction> {
-    match slice {
-        Slice::Held(_) => partition.log.aborted(from, below).into_iter().map(Into::into).collect(),
-        Slice::Empty | Slice::OnDisk(_) => Vec::new(),
-    }
-}
-
 fn failed(partition_index: i32, error_code: ErrorCode) -> PartitionData {
     PartitionData {
         partition_index,
@@ -431,7 +410,6 @@ fn failed(partition_index: i32, error_code: ErrorCode) -> PartitionData {
         log_start_offset: -1,
         aborted_transactions: Some(Vec::new()),
         records: Some(Records::default()),
-        current_leader: LeaderIdAndEpoch::default(),
         ..Default::default()
     }
 }

@@ -17,7 +17,7 @@ use quipu_protocol::wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, PartitionData,
 };
 
-use crate::fetch::fetch_id::FetchId;
+use crate::fetch::parked_fetch_table::FetchId;
 
 /// How long a session is protected from eviction by later ones, in milliseconds (Kafka:
 /// `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
@@ -355,8 +355,8 @@ impl FetchSessions {
     }
 
     /// Sets or clears the parked fetch of a session.
-    pub(crate) fn parks(&mut self, id: SessionId, fetch: Option<FetchId>) {
-        if let Some(session) = self.sessions.get_mut(&id) {
+    pub(crate) fn parks(&mut self, id: Option<SessionId>, fetch: Option<FetchId>) {
+        if let Some(session) = id.and_then(|id| self.sessions.get_mut(&id)) {
             session.parked = fetch;
         }
     }

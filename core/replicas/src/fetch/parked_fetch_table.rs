@@ -9,8 +9,21 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest};
 use quipu_protocol::wire::version_flags::VersionFlags;
 
-use crate::fetch::fetch_id::FetchId;
 use crate::fetch::fetch_sessions::{FetchSessions, SessionId};
+
+/// The id of a parked fetch. Ids are ordered by age.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FetchId {
+    pub(crate) number: u64,
+    pub(crate) conn: ConnId,
+}
+
+impl FetchId {
+    /// Returns a key by which the fetches of a connection are neighbours.
+    fn key(self) -> (ConnId, u64) {
+        (self.conn, self.number)
+    }
+}
 
 /// A fetch that found too few bytes.
 #[derive(Debug)]
@@ -75,6 +88,7 @@ impl Fetches {
         self.next += 1;
         let id = FetchId { number: self.next, conn: parked.to.connection() };
 
+        self.sessions.parks(parked.session, Some(id));
         self.deadlines.insert((parked.deadline, id));
         self.parked.insert(id.key(), parked);
         id
@@ -93,6 +107,7 @@ impl Fetches {
     /// Removes and returns a parked fetch. The caller must remove it from its partitions too.
     pub(crate) fn take(&mut self, id: FetchId) -> Option<Parked> {
         let parked = self.parked.remove(&id.key())?;
+        self.sessions.parks(parked.session, None);
         self.deadlines.remove(&(parked.deadline, id));
         Some(parked)
     }
