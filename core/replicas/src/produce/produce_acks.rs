@@ -35,10 +35,11 @@ pub(crate) fn acknowledge(
     metadata: &Metadata,
     replicas: &mut Replicas,
     response: ProduceResponse,
-    mut waits: Waits,
+    waits: Waits,
 ) {
     let RequestContext { step, to, .. } = context;
-    if waits.acks == 0 {
+    let Waits { answer, mut acks, timeout_ms, batches } = waits;
+    if acks == 0 {
         return close_on_error(step, to, &response);
     }
 
@@ -47,24 +48,10 @@ pub(crate) fn acknowledge(
     let is_overloaded = |(log, ..): &(LogId, _, _)| {
         leader_updates::is_overloaded(metadata, replicas, step.now.mono, *log)
     };
-    if waits.acks == 1 && waits.batches.iter().any(is_overloaded) {
-        waits.acks = ALL;
+    if acks == 1 && batches.iter().any(is_overloaded) {
+        acks = ALL;
     }
 
-    answer_when_durable(metadata, replicas, step, to, response, waits);
-}
-
-/// Answers once the batches are durable: with acks=1 on this broker's disk, with acks=all on
-/// every in-sync replica's.
-fn answer_when_durable(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    step: &mut StepContext,
-    to: ReplyTo,
-    response: ProduceResponse,
-    waits: Waits,
-) {
-    let Waits { answer, acks, timeout_ms, batches } = waits;
     let far = |log: &Log| if acks == ALL { log.high_watermark() } else { log.flushed() };
     let missing: Vec<_> = batches
         .into_iter()
@@ -95,14 +82,12 @@ fn answer_when_durable(
 /// Closes the connection if a partition failed: a produce request with acks=0 has no response that
 /// could contain the error.
 fn close_on_error(step: &mut StepContext, to: ReplyTo, response: &ProduceResponse) {
-    let results = response
+    let mut results = response
         .responses
         .iter()
         .flat_map(|t| t.partition_responses.iter().map(move |p| (&t.name, p)));
 
-    if let Some((topic, failed)) =
-        results.into_iter().find(|(_, p)| p.error_code != ErrorCode::NONE)
-    {
+    if let Some((topic, failed)) = results.find(|(_, p)| p.error_code != ErrorCode::NONE) {
         let why = failed.error_message.as_deref().unwrap_or(failed.error_code.message());
         step.close(
             to,

@@ -33,40 +33,22 @@ use crate::waiting::delayed_answers::AnswerPart;
 /// The client id of Kafka's admin client, which may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-/// An error code for the response, and its message.
-type Refusal = (ErrorCode, String);
-
 /// The partitions of a request whose batches are refused, each with the error.
-pub type Refusals = BTreeMap<(String, i32), Refusal>;
+pub type Refusals = BTreeMap<(String, i32), ApiError>;
 
-type Verdict = Result<(LogId, Placed), Refusal>;
+type Verdict = Result<(LogId, Placed), ApiError>;
 
-/// The parts of a request that apply to all of its batches.
-#[derive(Clone, Copy)]
-struct AppendRules<'a> {
-    acks: i16,
-    /// True if the request names a transaction.
-    in_transaction: bool,
-    /// Why the request is refused, if it is.
-    refusal: Option<&'a Refusal>,
-}
-
-impl<'a> AppendRules<'a> {
-    /// Returns the same for one partition, which may be refused by itself.
-    fn of(self, refused: &'a Refusals, topic: &str, index: i32) -> AppendRules<'a> {
-        if refused.is_empty() || self.refusal.is_some() {
-            return self;
-        }
-        AppendRules { refusal: refused.get(&(topic.to_owned(), index)), ..self }
-    }
-}
-
-/// The partition that a batch is for, and its producer.
+/// The partition that a batch is for, and what its request says about it.
 #[derive(Clone, Copy)]
 struct Target<'a> {
     from: &'a Client,
     topic: &'a str,
     index: i32,
+    acks: i16,
+    /// True if the request names a transaction.
+    in_transaction: bool,
+    /// Why the request or this partition is refused, if it is.
+    refusal: Option<&'a ApiError>,
 }
 
 /// The position of a batch in the log.
@@ -90,7 +72,6 @@ impl Replicas {
         let timeout_ms = i64::from(request.timeout_ms);
         let in_transaction = request.transactional_id.is_some();
         let refusal = refuse_request(metadata, self, acks, in_transaction);
-        let rules = AppendRules { acks, in_transaction, refusal: refusal.as_ref() };
         let answer = self.answers.reserve();
         let mut response = ProduceResponse::default();
         response.responses.reserve_exact(request.topics.len());
@@ -100,9 +81,15 @@ impl Replicas {
         for (t, topic) in request.topics.into_iter().enumerate() {
             let mut results = Vec::with_capacity(topic.partitions.len());
             for (p, (index, batch)) in topic.partitions.into_iter().enumerate() {
-                let target = Target { from: context.client, topic: &topic.name, index };
-                let rules = rules.of(refused, &topic.name, index);
-                let verdict = append_checked(metadata, self, context.step, target, rules, batch);
+                let target = Target {
+                    from: context.client,
+                    topic: &topic.name,
+                    index,
+                    acks,
+                    in_transaction,
+                    refusal: refusal.as_ref().or_else(|| refusal_of(refused, &topic.name, index)),
+                };
+                let verdict = append_checked(metadata, self, context.step, target, batch);
 
                 if let Ok(Ok((log, placed))) = &verdict {
                     waits.push((*log, placed.end, AnswerPart { answer, topic: t, partition: p }));
@@ -115,11 +102,9 @@ impl Replicas {
                 });
             }
 
-            let name = topic.name;
-            let topic_id = topic.id.unwrap_or_default();
             response.responses.push(TopicProduceResponse {
-                name,
-                topic_id,
+                name: topic.name,
+                topic_id: topic.id.unwrap_or_default(),
                 partition_responses: results,
             });
         }
@@ -130,6 +115,10 @@ impl Replicas {
     }
 }
 
+fn refusal_of<'a>(refused: &'a Refusals, topic: &str, index: i32) -> Option<&'a ApiError> {
+    if refused.is_empty() { None } else { refused.get(&(topic.to_owned(), index)) }
+}
+
 /// Returns the position of a batch that an idempotent producer has sent before, or an error if
 /// the batch does not follow the producer's last one.
 fn known_already(
@@ -138,7 +127,7 @@ fn known_already(
     now: Instant,
     log: LogId,
     batch: &BatchHeader,
-) -> Result<Option<Placed>, Refusal> {
+) -> Result<Option<Placed>, ApiError> {
     let partition = &replicas.partitions[&log];
     let Some(sequence) = Sequence::of(&partition.topic, log.partition, batch) else {
         return Ok(None);
@@ -177,13 +166,7 @@ fn known_already(
         }
         Admission::OutOfOrder { expected } => Err((
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-            format!(
-                "{} sent sequence {} to {}-{}; {expected} is next",
-                who(),
-                first,
-                partition.topic,
-                log.partition
-            ),
+            format!("{} sent sequence {first} to {partition}; {expected} is next", who()),
         )),
         Admission::Fenced { current } => Err((
             ErrorCode::INVALID_PRODUCER_EPOCH,
@@ -223,11 +206,10 @@ fn append_checked(
     replicas: &mut Replicas,
     step: &mut StepContext,
     target: Target<'_>,
-    rules: AppendRules<'_>,
     batch: Result<Batch, Refused>,
 ) -> Result<Verdict, Refused> {
-    let validated = match (batch, rules.refusal) {
-        (Ok(batch), _) => Ok(append_in_sequence(metadata, replicas, step, target, rules, batch)),
+    let validated = match (batch, target.refusal) {
+        (Ok(batch), _) => Ok(append_in_sequence(metadata, replicas, step, target, batch)),
         (Err(refused), _)
             if matches!(refused.kind, RefusedKind::Denied | RefusedKind::Transactional) =>
         {
@@ -254,15 +236,14 @@ fn append_in_sequence(
     replicas: &mut Replicas,
     step: &mut StepContext,
     target: Target<'_>,
-    rules: AppendRules<'_>,
     batch: Batch,
 ) -> Verdict {
     let first = batch.header().base_sequence;
     let last = last_sequence(batch.header());
     let sequence = Sequence::of(target.topic, target.index, batch.header());
-    let verdict = match rules.refusal {
+    let verdict = match target.refusal {
         Some(refusal) => Err(refusal.clone()),
-        None => validate_and_append(metadata, replicas, step, target, rules, batch),
+        None => validate_and_append(metadata, replicas, step, target, batch),
     };
 
     match (sequence, &verdict) {
@@ -281,7 +262,7 @@ fn refuse_request(
     replicas: &Replicas,
     acks: i16,
     transactional: bool,
-) -> Option<Refusal> {
+) -> Option<ApiError> {
     if !matches!(acks, -1..=1) {
         return Some((
             ErrorCode::INVALID_REQUIRED_ACKS,
@@ -300,7 +281,7 @@ fn refuse_request(
     replicas.disk_is_low(metadata).then(|| nearly_full(replicas.dirs.fullest()))
 }
 
-fn nearly_full(dir: &LogDir) -> Refusal {
+fn nearly_full(dir: &LogDir) -> ApiError {
     let why = format!(
         "the disk is nearly full: {} bytes are free; free some space on the broker",
         dir.free
@@ -313,11 +294,10 @@ fn validate_and_append(
     replicas: &mut Replicas,
     step: &mut StepContext,
     target: Target<'_>,
-    rules: AppendRules<'_>,
     batch: Batch,
 ) -> Verdict {
-    let log = writable(metadata, replicas, target, rules.acks)?;
-    if batch.header().is_transactional() && !rules.in_transaction {
+    let log = writable(metadata, replicas, target)?;
+    if batch.header().is_transactional() && !target.in_transaction {
         let why = "the batch belongs to a transaction that the request does not name";
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, why.into()));
     }
@@ -359,9 +339,8 @@ fn writable(
     metadata: &Metadata,
     replicas: &Replicas,
     target: Target<'_>,
-    acks: i16,
-) -> Result<LogId, Refusal> {
-    let Target { from, topic, index } = target;
+) -> Result<LogId, ApiError> {
+    let Target { from, topic, index, acks, .. } = target;
     let unknown = || {
         let why = format!("there is no partition {}-{index}", quoted(topic));
         (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
@@ -402,7 +381,7 @@ fn appended_at(batch: &BatchHeader, stored: Timestamp) -> i64 {
 
 /// Returns the error for a batch behind a gap that this broker has caused. The producer must send
 /// both batches again, and must not get an out-of-order error.
-fn behind_refused(who: &str, first: i32, missing: i32) -> Refusal {
+fn behind_refused(who: &str, first: i32, missing: i32) -> ApiError {
     let why = format!(
         "{who} sent sequence {first} after sequence {missing}, which this broker has just \
          refused; send both again, in order"
@@ -429,7 +408,7 @@ fn refused_batch(index: i32, refused: Refused) -> PartitionProduceResponse {
 
 /// Returns the error for a batch whose topic was named by id: if no topic has that id, the error is
 /// about the id.
-pub(crate) fn error_by_id(id: Option<TopicId>, name: &str, refusal: ApiError) -> ApiError {
+fn error_by_id(id: Option<TopicId>, name: &str, refusal: ApiError) -> ApiError {
     let (code, why) = refusal;
 
     match id {
