@@ -8,7 +8,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cache::delta::MetadataDelta;
 use quipu_metadata::cache::state_topic::StateTopic;
 use quipu_metadata::cluster::partition::PartitionState;
-use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
+use quipu_protocol::ids::{LeaderEpoch, LogId};
 use quipu_protocol::wire::ErrorCode;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -88,16 +88,22 @@ impl Replicas {
 
 /// Brings a partition in line with the metadata: creates or removes it, and takes this broker's
 /// role in it.
-pub(crate) fn settle_partition(
+fn settle_partition(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
     log: LogId,
 ) {
     let Some(state) = metadata.image().partition(log) else { return };
-    let here = replicas.partitions.contains_key(&log);
-    if !state.replicas.contains(&metadata.me()) {
-        if let Some(replica) = replicas.partitions.get(&log) {
+    let is_assigned = state.replicas.contains(&metadata.me());
+
+    match replicas.partitions.get(&log) {
+        Some(_) if is_assigned => {
+            count_changes(metadata, replicas, log, state);
+            take_role(metadata, replicas, step, log, state);
+        }
+        Some(replica) => {
+            let why = "the partition is not assigned to this broker any more";
             let proof = Contents::of(replica).prove_reassigned(metadata.image(), log);
             if proof.is_ok() {
                 step.info(Subject::log(log).line(format!(
@@ -108,39 +114,25 @@ pub(crate) fn settle_partition(
             // The other replicas have what was appended here, or may have it, so no client is
             // told that it is missing.
             give_up_role(metadata, replicas, step, log, Waiting::Fails);
-            remove_log(
-                metadata,
-                replicas,
-                step,
-                log,
-                proof,
-                "the partition is not assigned to this broker any more",
-            );
+            remove_log(metadata, replicas, step, log, proof, why);
         }
+        None if is_assigned => {
+            let topic = metadata.image().topic_by_id(log.topic);
+            let name = topic.map(|it| it.name.clone()).unwrap_or_default();
 
-        return;
-    }
-
-    let state = state.clone();
-    if !here {
-        let name =
-            metadata.image().topic_by_id(log.topic).map(|t| t.name.clone()).unwrap_or_default();
-
-        return match replicas.found.is_opening {
-            true => {
-                startup::open_partition(metadata, replicas, step, log, name, state.leader_epoch)
+            if replicas.found.is_opening {
+                startup::open_partition(metadata, replicas, step, log, name, state.leader_epoch);
+            } else {
+                make_log(metadata, replicas, step, Replica::new(Log::empty(log), name));
             }
-            false => make_log(metadata, replicas, step, Replica::new(Log::empty(log), name)),
-        };
+        }
+        None => {}
     }
-
-    count_changes(metadata, replicas, log, &state);
-    take_role(metadata, replicas, step, log, &state);
 }
 
 /// Removes a partition, with its files if there is a proof. Refuses the requests that wait for it
 /// with the reason `why`.
-pub(crate) fn remove_log(
+fn remove_log(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
@@ -213,7 +205,7 @@ fn count_changes(metadata: &Metadata, replicas: &mut Replicas, log: LogId, state
 }
 
 /// Takes the role that the metadata gives this broker in a partition that it has.
-pub(crate) fn take_role(
+fn take_role(
     metadata: &Metadata,
     replicas: &mut Replicas,
     step: &mut StepContext,
@@ -270,7 +262,11 @@ pub(crate) fn take_role(
         }
         Some(leader) => {
             replicas.prepare_to_follow(metadata, step, log, state);
-            follow_partition(metadata, replicas, log, leader, state.leader_epoch);
+
+            let Some(partition) = replicas.partitions.get_mut(&log) else { return };
+            partition.role = Role::Follows(Following::new(leader, state.leader_epoch));
+            partition.condition.followed_in(state.leader_epoch);
+            replicas.replication.follow(leader, metadata.run(), log);
         }
     }
 }
@@ -346,19 +342,6 @@ fn lead_partition(
     // With a single replica, there is nothing to wait for.
     leader_updates::advance(metadata, replicas, step, log);
     replicas.events.push_back(Event::Leads(log));
-}
-
-fn follow_partition(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    log: LogId,
-    leader: BrokerId,
-    epoch: LeaderEpoch,
-) {
-    let Some(partition) = replicas.partitions.get_mut(&log) else { return };
-    partition.role = Role::Follows(Following::new(leader, epoch));
-    replicas.replication.follow(leader, metadata.run(), log);
-    partition.condition.followed_in(epoch);
 }
 
 /// Drops a replica, and refuses the requests that wait at it with the reason `why`. Its files stay.

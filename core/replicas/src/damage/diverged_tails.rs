@@ -54,12 +54,8 @@ impl Replicas {
         let Some(partition) = self.partitions.get(&log) else { return };
         let from = from.max(partition.log.start());
 
-        self.keep_tail(
-            step,
-            log,
-            from,
-            "An unclean election has given them up, although they were committed",
-        );
+        let meaning = "An unclean election has given them up, although they were committed";
+        self.keep_tail(step, log, from, meaning);
     }
 
     /// Keeps a log that is about to begin again, if its leader may lack committed records of it.
