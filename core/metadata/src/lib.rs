@@ -353,6 +353,11 @@ impl Metadata {
         }
     }
 
+    /// Returns whether the committed metadata names this broker as the leader of a partition.
+    pub fn is_leader_of(&self, log: LogId) -> bool {
+        self.image().partition(log).is_some_and(|state| state.leader == Some(self.me))
+    }
+
     /// Returns the log of a shard, if its topic exists.
     pub fn shard_log(&self, topic: StateTopic, shard: i32) -> Option<LogId> {
         let topic = self.image().topic(topic.name())?;

@@ -30,10 +30,7 @@ impl Replicas {
         if fullest.is_low(config) {
             let reserve_bytes = config.disk_reserve_bytes;
             let directory = (!self.disk_is_low(metadata)).then(|| fullest.path.to_string());
-            let is_led = |log: &LogId| {
-                let state = metadata.image().partition(*log);
-                directory.is_some() && state.is_some_and(|it| it.leader == Some(metadata.me()))
-            };
+            let is_led = |log: &LogId| directory.is_some() && metadata.is_leader_of(*log);
             let led = self.logs_without_space(metadata).into_iter().filter(is_led);
             let led = self.named(led).unwrap_or_default();
             problems.push(Problem::DiskFull {

@@ -8,7 +8,6 @@ use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
-use quipu_protocol::ids::LogId;
 use quipu_protocol::time::{Instant, Now};
 use quipu_replicas::{Replicas, purpose};
 use quipu_step::peer::message::ToController;
@@ -220,10 +219,7 @@ fn scan(metadata: &Metadata, replicas: &Replicas, remote: &mut Remote, now: Now)
 
 /// Forgets the partitions that have left this broker, and the problems that are over.
 fn review_problems(metadata: &Metadata, replicas: &Replicas, remote: &mut Remote, now: Instant) {
-    let has_left = |log: &LogId| {
-        metadata.image().partition(*log).is_none_or(|state| state.leader != Some(metadata.me()))
-    };
-    for (log, _) in remote.led.extract_if(.., |log, _| has_left(log)) {
+    for (log, _) in remote.led.extract_if(.., |log, _| !metadata.is_leader_of(*log)) {
         remote.progress.forget(log);
         remote.uploads.unknown.remove(&log);
     }

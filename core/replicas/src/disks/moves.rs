@@ -111,6 +111,12 @@ pub(crate) struct PausedState {
     pub(crate) producers: ProducerTable,
 }
 
+impl Move {
+    fn is_switching(&self) -> bool {
+        matches!(self.stage, Stage::Switching)
+    }
+}
+
 impl Moves {
     pub(crate) fn push(&mut self, log: LogId) {
         self.queue.push_back((log, 0));
@@ -121,14 +127,19 @@ impl Moves {
         self.current.is_none() && self.queue.is_empty()
     }
 
+    /// Returns the move under way, if it is that of a log.
+    fn of(&self, log: LogId) -> Option<&Move> {
+        self.current.as_ref().filter(|current| current.log == log)
+    }
+
     /// Returns whether a log is being copied.
     pub(crate) fn is_copying(&self, log: LogId) -> bool {
-        self.current.as_ref().is_some_and(|current| current.log == log)
+        self.of(log).is_some()
     }
 
     /// Returns the end offset and the bytes of the copy of a log, once it has begun.
     pub(crate) fn progress(&self, log: LogId) -> Option<(Offset, u64)> {
-        let current = self.current.as_ref().filter(|current| current.log == log)?;
+        let current = self.of(log)?;
         Some((current.next, current.copied.map_or(0, |copied| copied.bytes)))
     }
 
@@ -146,7 +157,7 @@ pub(crate) fn request(replicas: &mut Replicas, step: &mut StepContext, log: LogI
     }
 
     // A move that is switching has its new directory already, and ends by itself.
-    if !is_switching(replicas, log) {
+    if !replicas.moves.of(log).is_some_and(Move::is_switching) {
         cancel(replicas, step, log);
     }
 
@@ -158,11 +169,6 @@ pub(crate) fn request(replicas: &mut Replicas, step: &mut StepContext, log: LogI
     if target.is_some() {
         replicas.moves.push(log);
     }
-}
-
-fn is_switching(replicas: &Replicas, log: LogId) -> bool {
-    let current = replicas.moves.current.as_ref();
-    current.is_some_and(|current| current.log == log && matches!(current.stage, Stage::Switching))
 }
 
 /// Ends the move of a log, and removes its copy. A move that is switching may be cancelled only if
@@ -343,7 +349,7 @@ pub(crate) fn write_failed(
     dir: LogDirId,
     why: &str,
 ) {
-    let Some(current) = replicas.moves.current.as_ref().filter(|current| current.log == log) else {
+    let Some(current) = replicas.moves.of(log) else {
         return;
     };
 
@@ -359,19 +365,14 @@ pub(crate) fn write_failed(
 pub(crate) fn dir_failed(replicas: &mut Replicas, step: &mut StepContext, dir: LogDirId) {
     let Some(current) = &replicas.moves.current else { return };
 
-    if [current.from, current.to].contains(&dir) && !matches!(current.stage, Stage::Switching) {
+    if [current.from, current.to].contains(&dir) && !current.is_switching() {
         give_up(replicas, step, &replicas.dirs.get(dir).outage().unwrap_or_default());
     }
 }
 
 /// Removes an incomplete copy before an orderly stop. The next start begins it again.
 pub(crate) fn stop(replicas: &mut Replicas, step: &mut StepContext) {
-    if replicas
-        .moves
-        .current
-        .as_ref()
-        .is_some_and(|current| !matches!(current.stage, Stage::Switching))
-    {
+    if replicas.moves.current.as_ref().is_some_and(|current| !current.is_switching()) {
         postpone(replicas, step);
     }
     replicas.moves.resumes = None;
@@ -389,8 +390,7 @@ pub(crate) fn switch(replicas: &mut Replicas) {
 /// Completes the move under way if its new placement is stored.
 pub(crate) fn placements_stored(replicas: &mut Replicas, step: &mut StepContext) {
     let is_switched = |current: &mut Move| {
-        matches!(current.stage, Stage::Switching)
-            && replicas.lanes.placements.is_stored(current.log)
+        current.is_switching() && replicas.lanes.placements.is_stored(current.log)
     };
     let Some(Move { log, from, to, .. }) = replicas.moves.current.take_if(is_switched) else {
         return;
@@ -412,8 +412,7 @@ pub(crate) fn placements_stored(replicas: &mut Replicas, step: &mut StepContext)
 
 /// Takes back a switch whose placement has found no room. Returns the log.
 pub(crate) fn placements_failed(replicas: &mut Replicas, step: &mut StepContext) -> Option<LogId> {
-    let log = replicas.moves.current.as_ref().map(|current| current.log);
-    let log = log.filter(|log| is_switching(replicas, *log))?;
+    let log = replicas.moves.current.as_ref().filter(|current| current.is_switching())?.log;
 
     replicas.moves.queue.retain(|(queued, _)| *queued != log);
     give_up(replicas, step, "the first log directory is full");

@@ -72,16 +72,11 @@ pub(crate) fn dir_failed(
 /// Returns a problem for each offline directory, with the partitions in it that this broker still leads.
 /// The metadata of other brokers does not show that they are unavailable.
 pub(crate) fn problems(metadata: &Metadata, replicas: &Replicas) -> Vec<Problem> {
-    let is_led = |log: LogId| {
-        metadata.image().partition(log).is_some_and(|state| state.leader == Some(metadata.me()))
-    };
-
     let report = |(id, dir): (LogDirId, &LogDir)| {
         let report = dir.offline_report()?;
-        let led = replicas.lanes.placements.iter().filter(|(log, at)| at.dir == id && is_led(*log));
-        let name = |(log, _): (LogId, _)| {
-            Some((replicas.partitions.get(&log)?.topic.to_string(), log.partition))
-        };
+        let placed = replicas.lanes.placements.iter().filter(|(_, at)| at.dir == id);
+        let led = placed.map(|(log, _)| log).filter(|log| metadata.is_leader_of(*log));
+        let name = |log| Some((replicas.get(log)?.topic.clone(), log.partition));
         let led: Vec<NamedPartition> = led.filter_map(name).collect();
         let shown =
             led.iter().take(NAMED_PARTITIONS).map(|(topic, index)| format!("{topic}-{index}"));
