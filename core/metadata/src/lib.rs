@@ -41,55 +41,55 @@ const DEFAULT_PORT: u16 = 9092;
 /// The metadata of the cluster as this broker has it, the configs that follow from it, and this
 /// broker's place in it (Kafka: `KRaftMetadataCache`).
 pub struct Metadata {
-    pub(crate) me: BrokerId,
+    me: BrokerId,
     /// The incarnation of this broker's current run.
     run: Incarnation,
     phase: Phase,
-    pub(crate) config: BrokerConfig,
+    config: BrokerConfig,
     bounds: Bounds,
     /// The most memory that the process may use, if that is known.
     memory_bytes: Option<u64>,
     /// The newest feature level that this broker supports.
-    pub(crate) supports: FeatureLevel,
+    supports: FeatureLevel,
     /// Where clients reach this broker.
-    pub(crate) endpoints: Vec<Endpoint>,
+    endpoints: Vec<Endpoint>,
 
     /// The committed image, and the draft with the records that are not committed yet.
-    pub(crate) images: Images,
+    images: Images,
     /// The end of the metadata log, and so of the draft.
     log_end: Offset,
     /// The image that a snapshot has replaced, until everything that depends on it is updated.
     replaced_image: Option<MetadataImage>,
     /// The effective configs of each topic that overrides any.
-    pub(crate) topic_configs: BTreeMap<TopicId, Arc<TopicConfig>>,
-    pub(crate) default_topic_config: Arc<TopicConfig>,
-    pub(crate) topic_changes: TopicChanges,
+    topic_configs: BTreeMap<TopicId, Arc<TopicConfig>>,
+    default_topic_config: Arc<TopicConfig>,
+    topic_changes: TopicChanges,
     /// The active brokers by the committed metadata, each with its incarnation.
-    pub(crate) alive: BTreeMap<BrokerId, Incarnation>,
+    alive: BTreeMap<BrokerId, Incarnation>,
     /// The broker has all ACLs that were committed before this time. A standalone broker needs no
     /// lease.
-    pub(crate) acl_lease: Option<Instant>,
+    acl_lease: Option<Instant>,
     /// The warnings about altered configs without effect that were logged last.
-    pub(crate) left_out: BTreeSet<String>,
+    left_out: BTreeSet<String>,
     /// Whether a broker has not reported its defaults for topics, as during an upgrade.
-    pub(crate) lacks_defaults: bool,
+    lacks_defaults: bool,
 
     /// The addresses of the other brokers, as they were last passed to the peer links.
-    pub(crate) peer_addresses: BTreeMap<BrokerId, String>,
+    peer_addresses: BTreeMap<BrokerId, String>,
 
     /// The same for the voters.
-    pub(crate) voter_addresses: BTreeMap<BrokerId, String>,
+    voter_addresses: BTreeMap<BrokerId, String>,
     /// The leader of the quorum with its address, while this broker has not read its registration.
-    pub(crate) leader_address: Option<(BrokerId, String)>,
+    leader_address: Option<(BrokerId, String)>,
     /// The end of the metadata log at the start, if this broker was registered at another address. Its
     /// whole cluster may have moved then, and older registrations may lead to the original.
-    pub(crate) moved_at: Option<Offset>,
+    moved_at: Option<Offset>,
     /// The address in the newest hello of each broker.
-    pub(crate) hello_addresses: BTreeMap<BrokerId, String>,
+    hello_addresses: BTreeMap<BrokerId, String>,
     /// True if the rules for connections must be published again at the end of the step.
-    pub(crate) rules_stale: bool,
+    rules_stale: bool,
     /// True if the addresses of the other brokers may have changed since they were last published.
-    pub(crate) addresses_stale: bool,
+    addresses_stale: bool,
     /// True if the log has named other voters since the quorum last got them.
     voters_stale: bool,
 }

@@ -37,140 +37,140 @@ use crate::copying::problems::Problems;
 #[derive(Debug, Default)]
 pub struct Remote {
     /// The partitions that are led here, and have or need a remote log.
-    pub(crate) led: BTreeMap<LogId, LedLog>,
+    led: BTreeMap<LogId, LedLog>,
     /// Whether anything is to be done before the step ends.
-    pub(crate) has_work: bool,
+    has_work: bool,
     /// The partitions to look at then.
-    pub(crate) touched: BTreeSet<LogId>,
+    touched: BTreeSet<LogId>,
     /// When the timers were started.
-    pub(crate) began: Instant,
+    began: Instant,
     /// The end of the metadata log at the start, if this run has begun on the directory with which
     /// the broker was registered, and not on a copy.
-    pub(crate) original_until: Option<Offset>,
-    pub(crate) scan: Scan,
-    pub(crate) proposals: Proposals,
-    pub(crate) uploads: Uploads,
+    original_until: Option<Offset>,
+    scan: Scan,
+    proposals: Proposals,
+    uploads: Uploads,
     /// The checks that wait for their turn, each of one partition.
-    pub(crate) checks: VecDeque<Vec<Check>>,
-    pub(crate) progress: CopyProgress,
-    pub(crate) manifests: Manifests,
-    pub(crate) sweeps: Sweeps,
+    checks: VecDeque<Vec<Check>>,
+    progress: CopyProgress,
+    manifests: Manifests,
+    sweeps: Sweeps,
     /// When the next manifest or sweep is due.
-    pub(crate) upkeep_at: Option<Instant>,
+    upkeep_at: Option<Instant>,
     /// The orders under way.
-    pub(crate) jobs: BTreeMap<LoadId, Job>,
+    jobs: BTreeMap<LoadId, Job>,
     next_job: u64,
-    pub(crate) problems: Problems,
-    pub(crate) counts: RemoteCounts,
+    problems: Problems,
+    counts: RemoteCounts,
     /// The messages that the active controller must get.
-    pub(crate) to_controller: VecDeque<ToController>,
+    to_controller: VecDeque<ToController>,
 }
 
 /// A partition that is led here.
 #[derive(Debug, Default)]
-pub(crate) struct LedLog {
+struct LedLog {
     /// The leader epoch in which it was last looked at.
-    pub(crate) epoch: Option<LeaderEpoch>,
+    epoch: Option<LeaderEpoch>,
     /// The offset up to which the upload interval wants it copied.
-    pub(crate) copy_to: Offset,
+    copy_to: Offset,
     /// The start offset that DeleteRecords has asked for.
-    pub(crate) delete_to: Offset,
-    pub(crate) is_queued: bool,
-    pub(crate) is_uploading: bool,
+    delete_to: Offset,
+    is_queued: bool,
+    is_uploading: bool,
     /// The offset at which the last upload could not read the local log.
-    pub(crate) unreadable_at: Option<Offset>,
+    unreadable_at: Option<Offset>,
     /// Whether compaction may have removed tombstones that its copy lacks.
-    pub(crate) is_compacted_ahead: bool,
+    is_compacted_ahead: bool,
     /// How far it was compacted when the last rewrite of its copy began.
-    pub(crate) rewritten_for: Offset,
-    pub(crate) checked: Checked,
+    rewritten_for: Offset,
+    checked: Checked,
     /// The scrub interval in which it was last looked at, and where the reading of its copy goes on.
-    pub(crate) scrub_turn: Option<i64>,
-    pub(crate) scrub_from: Option<Offset>,
+    scrub_turn: Option<i64>,
+    scrub_from: Option<Offset>,
 }
 
 /// The check of a partition's objects, before its disk gives up their records.
 #[derive(Debug, Default)]
-pub(crate) struct Checked {
-    pub(crate) is_under_way: bool,
+struct Checked {
+    is_under_way: bool,
     /// The offset below which the objects were intact, and when the last result came.
-    pub(crate) to: Offset,
-    pub(crate) at: Instant,
+    to: Offset,
+    at: Instant,
     /// The segment at that offset, if it is missing or damaged.
-    pub(crate) failed: Option<Lack>,
+    failed: Option<Lack>,
 }
 
 /// The periodic look at all partitions.
 #[derive(Debug, Default)]
-pub(crate) struct Scan {
+struct Scan {
     /// When it goes on. `None` while the broker has nothing to do with a remote storage.
-    pub(crate) next: Option<Instant>,
+    next: Option<Instant>,
     /// The last partition of the scan under way.
-    pub(crate) cursor: Option<LogId>,
+    cursor: Option<LogId>,
     /// Whether that scan copies all new records.
-    pub(crate) copies_all: bool,
+    copies_all: bool,
     /// When the next such scan begins.
-    pub(crate) copy_at: Instant,
+    copy_at: Instant,
 }
 
 /// The proposals that are neither committed nor outdated.
 #[derive(Debug, Default)]
-pub(crate) struct Proposals {
+struct Proposals {
     /// New start offsets. They do not depend on other changes.
-    pub(crate) starts: BTreeMap<LogId, RemoteProposal>,
+    starts: BTreeMap<LogId, RemoteProposal>,
     /// All other changes of leaders, one at a time for each partition.
-    pub(crate) others: BTreeMap<LogId, RemoteProposal>,
+    others: BTreeMap<LogId, RemoteProposal>,
     /// The changes of a sweep that were sent, and those that wait for them.
-    pub(crate) replacing: Vec<RemoteProposal>,
-    pub(crate) replacements: VecDeque<RemoteProposal>,
+    replacing: Vec<RemoteProposal>,
+    replacements: VecDeque<RemoteProposal>,
     /// The changes of the store's state, one of each kind.
-    pub(crate) of_store: Vec<StoreChange>,
-    pub(crate) unsent: Vec<RemoteProposal>,
-    pub(crate) unsent_of_store: Vec<StoreChange>,
+    of_store: Vec<StoreChange>,
+    unsent: Vec<RemoteProposal>,
+    unsent_of_store: Vec<StoreChange>,
     /// When they are sent again.
-    pub(crate) retry_at: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 /// The uploads of all partitions.
 #[derive(Debug, Default)]
-pub(crate) struct Uploads {
+struct Uploads {
     /// The partitions that wait for their turn.
-    pub(crate) queue: VecDeque<LogId>,
+    queue: VecDeque<LogId>,
     /// Whether the first of them has found no room.
-    pub(crate) has_backlog: bool,
+    has_backlog: bool,
     /// Those that wait for the next shared object.
-    pub(crate) small: VecDeque<LogId>,
+    small: VecDeque<LogId>,
     /// Those that wait for the next manifest.
-    pub(crate) unknown: BTreeSet<LogId>,
+    unknown: BTreeSet<LogId>,
     /// The number of the last attempt, once the first has been drawn.
-    pub(crate) attempt: Option<u32>,
+    attempt: Option<u32>,
     /// The number of failures since the last success.
-    pub(crate) failures: u32,
+    failures: u32,
     /// Until when none begins, after a failure or because of the quota.
-    pub(crate) paused_until: Option<Instant>,
+    paused_until: Option<Instant>,
 }
 
 /// The manifests, as far as this broker has to do with them.
 #[derive(Debug, Default)]
-pub(crate) struct Manifests {
-    pub(crate) stage: Stage,
+struct Manifests {
+    stage: Stage,
     /// When its last attempt began, and when that ended.
-    pub(crate) attempt: Option<std::ops::Range<Instant>>,
-    pub(crate) has_failed: bool,
+    attempt: Option<std::ops::Range<Instant>>,
+    has_failed: bool,
     /// Whether this run has begun on a copy of its data directory.
-    pub(crate) began_on_copy: bool,
+    began_on_copy: bool,
     /// The generation in which this run has last looked at the store, and its newest manifest then.
-    pub(crate) looked: Option<(u32, Option<ManifestId>)>,
+    looked: Option<(u32, Option<ManifestId>)>,
     /// The end of the last record that a manifest should have, and of the last that it needs soon.
-    pub(crate) changed_to: Offset,
-    pub(crate) urgent_to: Offset,
+    changed_to: Offset,
+    urgent_to: Offset,
     /// Since when a manifest has been due, and none was stored.
-    pub(crate) due_since: Option<Instant>,
+    due_since: Option<Instant>,
 }
 
 /// How far a manifest or a take-over has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Stage {
+enum Stage {
     #[default]
     Idle,
     /// An order is under way.
@@ -187,21 +187,21 @@ pub(crate) enum Stage {
 
 /// The sweeps, on the keeper.
 #[derive(Debug, Default)]
-pub(crate) struct Sweeps {
-    pub(crate) is_running: bool,
+struct Sweeps {
+    is_running: bool,
     /// Whether the newest manifest has the results of all earlier sweeps, and fences the rest.
-    pub(crate) is_fenced: bool,
+    is_fenced: bool,
     /// When the next one lists the store, repacks, and erases deleted records.
-    pub(crate) list_at: Instant,
-    pub(crate) repack_at: Instant,
-    pub(crate) erase_at: Instant,
+    list_at: Instant,
+    repack_at: Instant,
+    erase_at: Instant,
     /// [`quipu_step::sweep_order::Findings::examined`] of the last one.
-    pub(crate) examined: BTreeMap<SharedId, bool>,
+    examined: BTreeMap<SharedId, bool>,
 }
 
 /// An order under way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Job {
+enum Job {
     Upload(UploadJob),
     /// The search for the end of the damage at which this upload has failed.
     FindIntact(Upload),
@@ -221,12 +221,12 @@ pub(crate) enum Job {
 
 /// The upload of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UploadJob {
-    pub(crate) uploads: Vec<Upload>,
-    pub(crate) is_shared: bool,
+struct UploadJob {
+    uploads: Vec<Upload>,
+    is_shared: bool,
     /// The memory that it may take.
-    pub(crate) max_bytes: usize,
-    pub(crate) began: Instant,
+    max_bytes: usize,
+    began: Instant,
 }
 
 /// What a broker has done in the remote storage since it started.
@@ -276,13 +276,7 @@ impl Remote {
         self.scan.next.is_some()
     }
 
-    pub(crate) fn order(
-        &mut self,
-        step: &mut StepContext,
-        claim: Claim,
-        job: Job,
-        work: RemoteWork,
-    ) {
+    fn order(&mut self, step: &mut StepContext, claim: Claim, job: Job, work: RemoteWork) {
         self.next_job += 1;
 
         let id = LoadId(self.next_job);

@@ -90,9 +90,7 @@ impl Epochs {
             Some(i) => Some((self.starts[i - 1].epoch, self.starts[i].start)),
         }
     }
-}
 
-impl Epochs {
     /// Returns the offset to which this follower's log must be truncated. The log ends at `end`,
     /// and its leader is in epoch `current`. `agreed` comes from the leader: the largest epoch
     /// there that is not newer than the last one here, and its end offset there.

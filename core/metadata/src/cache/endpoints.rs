@@ -189,13 +189,9 @@ impl Metadata {
     /// Returns the endpoint with the name of the listener that this client uses (Kafka:
     /// `listener.name`), or the first one if there is none of that name.
     fn endpoint_for<'a>(&self, from: &Client, endpoints: &'a [Endpoint]) -> Option<&'a Endpoint> {
-        let mine = self.endpoints.iter();
-        let name = mine
-            .filter(|e| {
-                (e.host.as_str(), e.port) == (from.advertised.0.as_str(), from.advertised.1)
-            })
-            .map(|e| e.listener.as_str())
-            .next();
+        let (host, port) = &from.advertised;
+        let own = self.endpoints.iter().find(|e| e.host == *host && e.port == *port);
+        let name = own.map(|e| e.listener.as_str());
 
         endpoints.iter().find(|e| Some(e.listener.as_str()) == name).or(endpoints.first())
     }

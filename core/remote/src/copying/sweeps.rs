@@ -7,7 +7,7 @@ use quipu_protocol::ids::LeaderEpoch;
 use quipu_protocol::time::Instant;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
-use quipu_step::sweep_order::{Findings, SweepOrder, Swept, WINDOW_PERIODS};
+use quipu_step::sweep_order::{SweepOrder, Swept, WINDOW_PERIODS};
 use quipu_storage::remote::owner::Claim;
 
 use crate::copying::problems::Work;
@@ -27,7 +27,6 @@ impl Remote {
         metadata: &Metadata,
         step: &mut StepContext,
         claim: Claim,
-        trusts_clock: bool,
     ) -> Option<Instant> {
         let store = &metadata.image().remote().store;
         let sweeps = &mut self.sweeps;
@@ -55,7 +54,7 @@ impl Remote {
             config,
             delay_ms,
             now: step.now.wall,
-            trusts_clock,
+            trusts_clock: step.is_clock_trusted,
             page_keys: metadata.bounds().reports_at_once,
             seen: metadata.position().0,
             attempt: step.draw() as u32,
@@ -103,14 +102,11 @@ impl Remote {
             self.sweeps.erase_at = now;
         }
         if let Some(findings) = swept.findings {
-            self.found(metadata, step, findings);
-        }
-    }
+            self.problems.set_findings(step, metadata, &findings);
+            self.sweeps.examined = findings.examined;
 
-    fn found(&mut self, metadata: &Metadata, step: &mut StepContext, findings: Findings) {
-        self.problems.set_findings(step, metadata, &findings);
-        self.sweeps.examined = findings.examined;
-        self.proposals
-            .add_for_store(metadata, StoreChange::Swept(findings.position, findings.lacks));
+            let change = StoreChange::Swept(findings.position, findings.lacks);
+            self.proposals.add_for_store(metadata, change);
+        }
     }
 }

@@ -19,7 +19,7 @@ use crate::{Job, Remote};
 
 impl Remote {
     /// Starts the timers if the cluster has a store or has used one, and looks at everything anew.
-    pub(crate) fn begin(&mut self, metadata: &Metadata, now: Instant) {
+    fn begin(&mut self, metadata: &Metadata, now: Instant) {
         if !metadata.config().remote.cluster_has_store && metadata.image().remote().owner.is_none()
         {
             return;
@@ -64,7 +64,7 @@ impl Remote {
     }
 
     /// Handles a committed record.
-    pub(crate) fn applied(&mut self, metadata: &Metadata, now: Instant, record: &MetadataRecord) {
+    fn applied(&mut self, metadata: &Metadata, now: Instant, record: &MetadataRecord) {
         if !self.is_in_use() || matches!(record, MetadataRecord::SettingsReported(..)) {
             self.begin(metadata, now);
         }
@@ -139,8 +139,7 @@ impl Remote {
         }
 
         if let Some(claim) = claim::of(metadata) {
-            let trusts_clock = step.is_clock_trusted;
-            let sweep_at = self.begin_sweep(metadata, step, claim, trusts_clock);
+            let sweep_at = self.begin_sweep(metadata, step, claim);
             let manifest_at = self.begin_manifest(metadata, step, claim);
             self.upkeep_at = sweep_at.into_iter().chain(manifest_at).min();
 

@@ -237,8 +237,12 @@ impl<'a> Restore<'a> {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Offset, RestoreError> {
         let config = TopicConfig::resolve(&self.source.config, &topic.configs);
-        let mut restored = RestoredPartition::empty(&topic.name, log.partition);
-        restored.is_uncopied = config.tiering.is_copy_disabled || self.report.interval_ms == 0;
+        let mut restored = RestoredPartition {
+            topic: topic.name.clone(),
+            partition: log.partition,
+            is_uncopied: config.tiering.is_copy_disabled || self.report.interval_ms == 0,
+            ..RestoredPartition::default()
+        };
 
         let Some((remote, cut)) = self.source.log(log).cloned().zip(self.cuts.get(&log).copied())
         else {

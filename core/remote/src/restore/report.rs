@@ -52,7 +52,7 @@ pub struct RestoreReport {
 }
 
 /// The result for one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredPartition {
     /// Its topic.
     pub topic: String,
@@ -94,21 +94,5 @@ impl RestoreReport {
             && self.unnamed_topics.is_empty()
             && self.unreadable_later.is_empty()
             && self.partitions.iter().all(|it| !it.is_uncopied)
-    }
-}
-
-impl RestoredPartition {
-    pub(super) fn empty(topic: &str, partition: i32) -> RestoredPartition {
-        let topic = topic.to_owned();
-        RestoredPartition {
-            topic,
-            partition,
-            offsets: None,
-            left_out: 0,
-            is_compacted_later: false,
-            lost: Vec::new(),
-            is_uncopied: false,
-            is_expired: false,
-        }
     }
 }
