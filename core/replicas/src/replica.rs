@@ -9,7 +9,7 @@ use quipu_log::replica::log_copy::LogCopy;
 use quipu_log::replica::offset_queue::Waiters;
 use quipu_metadata::cluster::log_comparison;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, Offset};
-use quipu_step::log_line::Subject;
+use quipu_step::log_line::{LogLine, Subject};
 
 use crate::cleanup::compaction::CompactionFailure;
 use crate::condition::Condition;
@@ -105,6 +105,11 @@ impl Replica {
             epoch: Some(self.epoch),
             ..Subject::partition(&self.topic, self.log.id().partition)
         }
+    }
+
+    /// Returns a line of the log that is about this replica.
+    pub fn line(&self, text: String) -> LogLine {
+        self.subject().line(text)
     }
 
     /// Returns whether the replica serves nothing.

@@ -326,7 +326,7 @@ fn lead_partition(
             state.leader_epoch
         );
 
-        step.warn(partition.subject().line(format!("{partition} is offline: {why}")));
+        step.warn(partition.line(format!("{partition} is offline: {why}")));
         partition.condition.go_offline(why, state.leader_epoch);
         return replicas.report_damage_soon(log);
     }

@@ -73,7 +73,7 @@ pub(crate) fn visit(
         let to = local_start(metadata, remote, &source, keep, step.now);
 
         if to > replica.log.start() {
-            step.info(replica.subject().line(format!(
+            step.info(replica.line(format!(
                 "{replica}: the local log now starts at offset {to}, and the partition at {}",
                 source.remote.start
             )));

@@ -294,12 +294,12 @@ impl Replicas {
         partition.log.compacted(done.to);
         partition.compaction.why = None;
 
-        step.info(partition.subject().line(format!(
+        step.info(partition.line(format!(
             "{partition}: compacted to offset {}: {} bytes became {}",
             done.to, done.bytes_before, done.bytes_after
         )));
         if done.keyless > 0 {
-            step.warn(partition.subject().line(format!(
+            step.warn(partition.line(format!(
                 "{partition}: compaction has removed {} records without a key, which were \
                  written before cleanup.policy was compact",
                 done.keyless

@@ -71,7 +71,6 @@ impl Replicas {
 
         step.info(
             partition
-                .subject()
                 .line(format!("{partition}: retention moves the start of the log to offset {to}")),
         );
         self.trim(step, log, to);

@@ -66,21 +66,18 @@ impl Replicas {
 
         // The partition is no longer offline if it is being copied from another replica already.
         if let Some(damage) = partition.condition.why_offline() {
-            let name = partition.to_string();
             let remedy = if is_shared {
                 "It is copied again as soon as another replica leads".to_string()
             } else {
                 format!(
-                    "Restore the file from a copy, or start once with --salvage {name} to keep \
-                     what precedes the damage"
+                    "Restore the file from a copy, or start once with --salvage {partition} to \
+                     keep what precedes the damage"
                 )
             };
 
-            step.warn(
-                partition.subject().line(format!(
-                    "{name} is offline: {damage}. The log was not truncated. {remedy}"
-                )),
-            );
+            step.warn(partition.line(format!(
+                "{partition} is offline: {damage}. The log was not truncated. {remedy}"
+            )));
         } else if let Some(why) = met_before.filter(|_| !is_shared) {
             note_unrepairable(step, partition, &why);
         }
@@ -103,7 +100,7 @@ impl Replicas {
             return;
         }
 
-        step.warn(partition.subject().line(format!(
+        step.warn(partition.line(format!(
             "{partition} is damaged on this broker: {why}. As soon as another replica is in sync, \
              this broker copies the log from there"
         )));
@@ -147,7 +144,7 @@ pub(crate) fn correct_epochs(
 /// Notes damage in the only replica of a partition, and logs it unless an earlier read has met the same.
 fn note_unrepairable(step: &mut StepContext, replica: &mut Replica, why: &str) {
     if replica.condition.found_unrepairable(why, replica.log.end()) {
-        step.warn(replica.subject().line(format!(
+        step.warn(replica.line(format!(
             "{replica} is damaged: {why}. The damaged records cannot be read, and no other replica \
              has them. All other records are served"
         )));

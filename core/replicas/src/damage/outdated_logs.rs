@@ -79,7 +79,7 @@ impl Replicas {
     pub(crate) fn prepare_to_lead(&mut self, step: &mut StepContext, log: LogId) {
         if self.abandon_copy(step, log) {
             let partition = &self.partitions[&log];
-            step.warn(partition.subject().line(format!(
+            step.warn(partition.line(format!(
                 "{partition}: this broker was elected before it had copied the log anew. It leads \
                  with its outdated log, which ends at offset {} and may have deleted keys",
                 partition.log.end()
@@ -208,7 +208,7 @@ impl Replicas {
             return apply_truncation::restart_follower(self, step, log, start, why);
         }
 
-        step.warn(partition.subject().line(format!(
+        step.warn(partition.line(format!(
             "{partition}: the log is copied anew from the leader, and kept until then: {why}"
         )));
         let mut outdated = self.exchange_log(log, Log::empty(log));
@@ -250,7 +250,7 @@ pub(crate) fn copy_finished(
     }
 
     partition.copy = None;
-    step.info(partition.subject().line(format!(
+    step.info(partition.line(format!(
         "{partition}: the log was copied anew, and the old one is deleted. Any .damaged or \
          .diverged files of it are now in a directory whose name ends with .aside"
     )));

@@ -181,7 +181,7 @@ pub(crate) fn piece_read(
             return replicas.scrubber.failures += 1;
         }
         Err(error) => {
-            step.warn(replica.subject().line(format!(
+            step.warn(replica.line(format!(
                 "{replica} cannot be read at offset {from}: {error}. Check the disk of this broker"
             )));
             (segment_end, 0)

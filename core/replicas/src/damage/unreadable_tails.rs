@@ -111,7 +111,7 @@ fn truncate_unreadable_tail(
          acks=1, or while this was the only in-sync replica",
         truncation_reports::offsets_were(from, to)
     );
-    step.warn(partition.subject().line(description.clone()));
+    step.warn(partition.line(description.clone()));
     partition.losses.lost = Some(description);
 
     // The damage goes with the tail, so the log need not be copied anew.

@@ -33,7 +33,6 @@ pub(crate) fn undo_failed_appends(
     let to = partition.log.flushed().max(partition.log.high_watermark());
     step.warn(
         partition
-            .subject()
             .line(format!("{partition}: the log is truncated to offset {to}: {}", failure.message)),
     );
     undo_appends(metadata, replicas, step, failure.log, to, &failure.message);
@@ -85,7 +84,7 @@ pub(crate) fn take_offline(
         return replicas.emit(MetadataEvent::DiskFailed(why));
     }
     if let Some(partition) = replicas.partitions.get(&failure.log).filter(|p| !p.is_offline()) {
-        step.warn(partition.subject().line(format!("{partition} is offline: {}", failure.message)));
+        step.warn(partition.line(format!("{partition} is offline: {}", failure.message)));
     }
     stop_serving(metadata, replicas, step, failure.log, &failure.message);
 }

@@ -249,9 +249,7 @@ pub(crate) fn begin_next(metadata: &Metadata, replicas: &mut Replicas, step: &mu
     };
 
     step.info(
-        partition
-            .subject()
-            .line(format!("{partition} begins to move to {}", replicas.dirs.get(to).path)),
+        partition.line(format!("{partition} begins to move to {}", replicas.dirs.get(to).path)),
     );
 
     replicas.moves.number += 1;
@@ -333,7 +331,7 @@ pub(crate) fn give_up(replicas: &mut Replicas, step: &mut StepContext, why: &str
 fn warn_given_up(replicas: &Replicas, step: &mut StepContext, log: LogId, to: LogDirId, why: &str) {
     let partition = &replicas.partitions[&log];
 
-    step.warn(partition.subject().line(format!(
+    step.warn(partition.line(format!(
         "{partition} stays in {}, and does not move to {}: {why}. Request the move again once that \
          is resolved",
         replicas.dir_of(log).path,
@@ -349,9 +347,7 @@ pub(crate) fn write_failed(
     dir: LogDirId,
     why: &str,
 ) {
-    let Some(current) = replicas.moves.of(log) else {
-        return;
-    };
+    let Some(current) = replicas.moves.of(log) else { return };
 
     match current.stage {
         Stage::Switching => {}
@@ -403,7 +399,7 @@ pub(crate) fn placements_stored(replicas: &mut Replicas, step: &mut StepContext)
     replicas.trim_again(step, log);
 
     let partition = &replicas.partitions[&log];
-    step.info(partition.subject().line(format!(
+    step.info(partition.line(format!(
         "{partition} has moved from {} to {}",
         replicas.dirs.get(from).path,
         replicas.dirs.get(to).path

@@ -34,7 +34,7 @@ pub(crate) fn reply_or_park(
 ) {
     let wait_ms = i64::from(request.max_wait_ms).min(MAX_WAIT_MS);
     if plan.is_enough(&request) || wait_ms <= 0 || plan.logs.is_empty() {
-        return reply(metadata, context.step, context.to, respond(replicas, session, plan));
+        return context.reply(metadata, respond(replicas, session, plan));
     }
     let id = replicas.fetches.park(Parked {
         to: context.to,

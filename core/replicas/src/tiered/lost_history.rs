@@ -31,7 +31,7 @@ pub(crate) fn continue_objects(
         return;
     }
 
-    step.warn(replica.subject().line(format!(
+    step.warn(replica.line(format!(
         "{replica}: the remote storage has records that this log lacks. The partition goes on at \
          their end, offset {}; later records may be lost",
         tier.end
