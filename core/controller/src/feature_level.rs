@@ -1,10 +1,12 @@
 //! Raising the feature level once all brokers support the next one.
 
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::balancer::state::BalancerRecord;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
+use quipu_protocol::wire::ErrorCode;
 use quipu_step::step_context::StepContext;
 
 use crate::decide::decide;
@@ -70,4 +72,14 @@ pub(crate) fn set_first_feature_level(
     if metadata.config().voters.keys().all(is_current) && !has_older_peer {
         raise_feature_level(metadata, controller, step);
     }
+}
+
+/// Checks that all brokers can read the records of a feature level.
+pub(crate) fn require(metadata: &Metadata, level: FeatureLevel) -> Result<(), ApiError> {
+    if metadata.draft_has_feature(level) {
+        return Ok(());
+    }
+
+    let why = "Not all brokers support this yet; finish the upgrade first.";
+    Err((ErrorCode::UNSUPPORTED_VERSION, why.into()))
 }

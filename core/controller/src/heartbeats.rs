@@ -111,7 +111,8 @@ pub(crate) fn reported(
             feature_level::raise_feature_level(metadata, controller, step);
             activation::note_copy(metadata, controller, step);
 
-            security_changes::create_initial_users(metadata, controller, step);
+            let users = security_changes::initial_user_records(metadata, step);
+            decide::decide_some(metadata, controller, step, users);
         }
 
         if metadata.draft().is_new_mark(from, mark) {

@@ -12,6 +12,7 @@ use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_storage::remote::owner::TakeOver;
 
+use crate::feature_level;
 use crate::remote_logs::record_for_store;
 
 /// Returns the records for a command. `token` is a random number.
@@ -27,10 +28,7 @@ pub(crate) fn decide(
         let why = "This needs an ACL for Alter on the cluster.";
         return Err((ErrorCode::CLUSTER_AUTHORIZATION_FAILED, why.into()));
     }
-    if !metadata.draft_has_feature(FeatureLevel::SAFEGUARDS) {
-        let why = "Not all brokers support this yet; finish the upgrade first.";
-        return Err((ErrorCode::UNSUPPORTED_VERSION, why.into()));
-    }
+    feature_level::require(metadata, FeatureLevel::SAFEGUARDS)?;
     if metadata.draft().remote().owner.is_none() || !metadata.config().remote.cluster_has_store {
         return Err(invalid("This cluster has no remote storage: set quipu.remote.storage.url."));
     }

@@ -4,17 +4,12 @@ use std::collections::BTreeMap;
 
 use quipu_base::security::quotas::{Entity, QuotaError, Quotas};
 use quipu_base::security::state::{SecurityRecord, check_size};
-use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaChange, QuotaOp, QuotaResult,
 };
-use quipu_step::authorization::refusals::refusal;
 use quipu_step::repeated_names;
-use quipu_step::request_context::RequestContext;
-
-use crate::{ActiveController, security_changes};
 
 /// Why the changes of one entity are refused.
 #[derive(Debug, thiserror::Error)]
@@ -27,32 +22,8 @@ enum InvalidEntry {
     Quota(#[from] QuotaError),
 }
 
-/// Handles AlterClientQuotas.
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    request: AlterClientQuotasRequest,
-) {
-    let mut records = Vec::new();
-    let decided = security_changes::check_security_level(metadata).and_then(|()| {
-        let state = metadata.draft().security();
-        alter(&state.quotas, &request, &mut records)
-    });
-
-    match decided {
-        Ok(response) => security_changes::commit_security(
-            context,
-            metadata,
-            controller,
-            records,
-            response.into(),
-        ),
-        Err((code, why)) => context.reply(metadata, refusal(&request.into(), code, &why)),
-    }
-}
-
-fn alter(
+/// Decides AlterClientQuotas.
+pub(crate) fn decide(
     quotas: &Quotas,
     request: &AlterClientQuotasRequest,
     records: &mut Vec<SecurityRecord>,

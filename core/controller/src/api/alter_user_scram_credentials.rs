@@ -4,46 +4,17 @@ use std::collections::BTreeMap;
 
 use quipu_base::security::scram::{self, CredentialError, ITERATIONS, Scram};
 use quipu_base::security::state::{SecurityRecord, SecurityState, check_size};
-use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest as Alter, AlterUserScramCredentialsResponse as Altered,
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use quipu_step::authorization::refusals::refusal;
-use quipu_step::request_context::RequestContext;
-
-use crate::{ActiveController, security_changes};
 
 const TWICE: &str = "A request may name each user only once.";
 
-/// Handles AlterUserScramCredentials.
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    request: Alter,
-) {
-    let mut records = Vec::new();
-    let decided = security_changes::check_security_level(metadata).and_then(|()| {
-        let state = metadata.draft().security();
-        alter(state, &request, &mut records)
-    });
-
-    match decided {
-        Ok(response) => security_changes::commit_security(
-            context,
-            metadata,
-            controller,
-            records,
-            response.into(),
-        ),
-        Err((code, why)) => context.reply(metadata, refusal(&request.into(), code, &why)),
-    }
-}
-
-fn alter(
+/// Decides AlterUserScramCredentials.
+pub(crate) fn decide(
     state: &SecurityState,
     request: &Alter,
     records: &mut Vec<SecurityRecord>,

@@ -5,46 +5,17 @@ use std::collections::BTreeSet;
 use quipu_base::security::acl::{Acl, check_filter};
 use quipu_base::security::acl_index::Acls;
 use quipu_base::security::state::{SecurityRecord, check_size};
-use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::delete_acls::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
 };
-use quipu_step::authorization::refusals::refusal;
-use quipu_step::request_context::RequestContext;
-
-use crate::{ActiveController, security_changes};
 
 /// The most comparisons of a filter with an ACL for one request.
 const MAX_COMPARISONS: usize = 10_000_000;
 
-/// Handles DeleteAcls.
-pub(crate) fn handle(
-    context: RequestContext,
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    request: DeleteAclsRequest,
-) {
-    let mut records = Vec::new();
-    let decided = security_changes::check_acl_changes(metadata).and_then(|()| {
-        let state = metadata.draft().security();
-        delete(&state.acls, &request, &mut records)
-    });
-
-    match decided {
-        Ok(response) => security_changes::commit_security(
-            context,
-            metadata,
-            controller,
-            records,
-            response.into(),
-        ),
-        Err((code, why)) => context.reply(metadata, refusal(&request.into(), code, &why)),
-    }
-}
-
-fn delete(
+/// Decides DeleteAcls.
+pub(crate) fn decide(
     acls: &Acls,
     request: &DeleteAclsRequest,
     records: &mut Vec<SecurityRecord>,

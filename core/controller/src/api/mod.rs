@@ -6,16 +6,13 @@ pub(crate) mod alter_configs;
 pub(crate) mod alter_partition_reassignments;
 pub(crate) mod alter_user_scram_credentials;
 pub(crate) mod create_acls;
-pub(crate) mod create_delegation_token;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 pub(crate) mod delete_acls;
 pub(crate) mod delete_topics;
 pub(crate) mod elect_leaders;
-pub(crate) mod expire_delegation_token;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod remove_raft_voter;
-pub(crate) mod renew_delegation_token;
 pub(crate) mod unregister_broker;
 pub(crate) mod unregister_controller;
 pub(crate) mod update_features;
@@ -24,7 +21,7 @@ use quipu_metadata::Metadata;
 use quipu_protocol::wire::Request as Api;
 use quipu_step::request_context::RequestContext;
 
-use crate::{ActiveController, NodeView, balancer};
+use crate::{ActiveController, NodeView, balancer, security_changes};
 
 impl ActiveController {
     /// Handles a request for a change of the metadata.
@@ -66,22 +63,14 @@ impl ActiveController {
             Api::IncrementalAlterConfigs(request) => {
                 incremental_alter_configs::handle(context, metadata, self, request)
             }
-            Api::CreateAcls(request) => create_acls::handle(context, metadata, self, request),
-            Api::DeleteAcls(request) => delete_acls::handle(context, metadata, self, request),
-            Api::AlterClientQuotas(request) => {
-                alter_client_quotas::handle(context, metadata, self, request)
-            }
-            Api::AlterUserScramCredentials(request) => {
-                alter_user_scram_credentials::handle(context, metadata, self, request)
-            }
-            Api::CreateDelegationToken(request) => {
-                create_delegation_token::handle(context, metadata, self, request)
-            }
-            Api::RenewDelegationToken(request) => {
-                renew_delegation_token::handle(context, metadata, self, request)
-            }
-            Api::ExpireDelegationToken(request) => {
-                expire_delegation_token::handle(context, metadata, self, request)
+            Api::CreateAcls(_)
+            | Api::DeleteAcls(_)
+            | Api::AlterClientQuotas(_)
+            | Api::AlterUserScramCredentials(_)
+            | Api::CreateDelegationToken(_)
+            | Api::RenewDelegationToken(_)
+            | Api::ExpireDelegationToken(_) => {
+                security_changes::handle(context, metadata, self, &api)
             }
             Api::DescribeConfigs(_) => balancer::status::handle(context, metadata, self),
             _ => context.refuse_misrouted(),
