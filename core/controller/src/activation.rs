@@ -17,9 +17,10 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::remote::owner::TakeOver;
 
 use crate::balancer::state::Balancer;
+use crate::decide::decide;
 use crate::fence_requests::FenceRequests;
 use crate::log_comparisons::LogComparisons;
-use crate::{Active, ActiveController, NodeView, Relieved, decide, remote_logs, standalone};
+use crate::{Active, ActiveController, NodeView, Relieved, remote_logs, standalone};
 
 /// Applies a change of the dynamic configs of all brokers.
 pub(crate) fn reconfigure_active(metadata: &Metadata, controller: &mut ActiveController) {
@@ -57,7 +58,7 @@ impl ActiveController {
         }
 
         records.push(MetadataRecord::LeaderElected { leader: metadata.me(), epoch });
-        decide::decide(metadata, self, step, records);
+        decide(metadata, self, step, records);
 
         // Lost metadata may name objects, and absent nodes may go on writing with it.
         if is_recovery && !node.is_copy && metadata.draft().remote().store.read_only.is_none() {
@@ -110,7 +111,7 @@ fn become_active(
 
     // The previous controller may have had another `min.insync.replicas` in its file.
     let settled = settle_eligible(&controller.view(metadata));
-    decide::decide_some(metadata, controller, step, settled);
+    decide(metadata, controller, step, settled);
 }
 
 /// Keeps a cluster that may be a copy from writing to the store of its original, as soon as the feature

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quipu_log::replica::messages::Incarnation;
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::compaction_watermarks::{CompactedLog, Raise};
+use quipu_metadata::cluster::view::ControllerView;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
@@ -23,37 +24,23 @@ pub(crate) fn compactions_reported(
     reports: Vec<CompactedLog>,
 ) {
     let Some(active) = &mut controller.active else { return };
-    let mut known = std::mem::take(&mut active.compactions);
+    let view = ControllerView { image: metadata.draft(), config: &active.config };
 
     // Each partition only once: all decisions use the same state.
     let reports: BTreeMap<LogId, CompactedLog> =
         reports.into_iter().map(|one| (one.log, one)).collect();
     let mut records = Vec::new();
     for (log, report) in reports {
-        if let Some(raise) =
-            known.report(&controller.view(metadata), step.now.mono, from, run.0, report)
-        {
-            warn_of_left_behind(metadata, controller, step, log, &raise);
+        if let Some(raise) = active.compactions.report(&view, step.now.mono, from, run.0, report) {
+            warn_of_left_behind(&view, step, log, &raise);
             records.extend(raise.records);
         }
     }
 
-    if let Some(active) = &mut controller.active {
-        active.compactions = known;
-    }
-    if !records.is_empty() {
-        decide(metadata, controller, step, records);
-    }
+    decide(metadata, controller, step, records);
 }
 
-fn warn_of_left_behind(
-    metadata: &Metadata,
-    controller: &ActiveController,
-    step: &mut StepContext,
-    log: LogId,
-    raise: &Raise,
-) {
-    let view = controller.view(metadata);
+fn warn_of_left_behind(view: &ControllerView, step: &mut StepContext, log: LogId, raise: &Raise) {
     let Some(topic) = view.image.topic_by_id(log.topic) else { return };
 
     for broker in &raise.left_behind {

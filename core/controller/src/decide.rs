@@ -5,9 +5,8 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::liveness::Liveness;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::view::ControllerView;
-use quipu_protocol::ids::{BrokerId, Offset};
+use quipu_protocol::ids::BrokerId;
 use quipu_protocol::record::build::BatchBuilder;
-use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Response;
 use quipu_step::reply::reply;
 use quipu_step::request_context::RequestContext;
@@ -27,16 +26,13 @@ impl ActiveController {
         ControllerView { image: metadata.draft(), config }
     }
 
-    pub(crate) fn deciding<T>(
-        &mut self,
-        metadata: &Metadata,
-        now: Instant,
-        decision: impl FnOnce(&ControllerView<'_>, &mut Liveness, (Instant, Offset)) -> T,
-    ) -> Option<T> {
-        let end = metadata.log_end();
+    /// Returns that state with the sessions of the brokers, if this is the active controller.
+    pub(crate) fn view_with_liveness<'a>(
+        &'a mut self,
+        metadata: &'a Metadata,
+    ) -> Option<(ControllerView<'a>, &'a mut Liveness)> {
         let Active { liveness, config, .. } = self.active.as_mut()?;
-        let view = ControllerView { image: metadata.draft(), config };
-        Some(decision(&view, liveness, (now, end)))
+        Some((ControllerView { image: metadata.draft(), config }, liveness))
     }
 
     /// Decides records, and answers once they are committed.
@@ -66,21 +62,25 @@ impl ActiveController {
             return reply(metadata, step, to, response);
         }
 
-        decide_some(metadata, self, step, records);
+        decide(metadata, self, step, records);
 
         let end = metadata.log_end();
         self.events.push_back(Event::Answered { to, response: Box::new(response), end });
     }
 }
 
-/// Appends records to the metadata log, and returns its end. The next decision takes the
-/// records into account at once, all other brokers do once they are committed.
+/// Appends records to the metadata log, if there are any. The next decision takes the records into
+/// account at once, all other brokers do once they are committed.
 pub(crate) fn decide(
     metadata: &mut Metadata,
     controller: &mut ActiveController,
     step: &mut StepContext,
     records: Vec<MetadataRecord>,
-) -> Offset {
+) {
+    if records.is_empty() {
+        return;
+    }
+
     let values: Vec<Vec<u8>> = records.iter().map(MetadataRecord::encode).collect();
     let entries: Vec<_> = values.into_iter().map(|v| (None, Some(v.into()))).collect();
     let batch = BatchBuilder::plain(step.now.wall, &entries);
@@ -91,8 +91,6 @@ pub(crate) fn decide(
     let epoch = controller.epoch;
     metadata.append(records, end, epoch);
     controller.events.push_back(Event::Decided { batch, epoch });
-
-    end
 }
 
 /// Returns what the active controller of a cluster appends if it has nothing to decide: its own
@@ -111,19 +109,13 @@ pub(crate) fn confirm_office(
     leads.then_some(MetadataRecord::LeaderElected { leader: metadata.me(), epoch })
 }
 
-pub(crate) fn decide_some(
-    metadata: &mut Metadata,
-    controller: &mut ActiveController,
-    step: &mut StepContext,
-    records: Vec<MetadataRecord>,
-) {
-    if !records.is_empty() {
-        decide(metadata, controller, step, records);
-    }
-}
-
 /// Returns whether this run of a broker is registered and not fenced, by the latest decisions.
 pub(crate) fn is_unfenced_run(metadata: &Metadata, broker: BrokerId, incarnation: u64) -> bool {
     let registration = metadata.draft().brokers().get(&broker);
     registration.is_some_and(|known| known.incarnation == incarnation && !known.fenced)
+}
+
+/// Returns whether this run of a broker is registered, by the latest decisions.
+pub(crate) fn is_registered_run(metadata: &Metadata, broker: BrokerId, incarnation: u64) -> bool {
+    metadata.draft().brokers().get(&broker).is_some_and(|known| known.incarnation == incarnation)
 }

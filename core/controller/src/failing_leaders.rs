@@ -18,7 +18,7 @@ use quipu_step::peer::message::{HAND_OVER_REPEAT_MS, HandOver};
 use quipu_step::step_context::StepContext;
 
 use crate::ActiveController;
-use crate::decide::{self, decide};
+use crate::decide::{decide, is_unfenced_run};
 
 /// How long a broker that could not read a log is given no leadership, in milliseconds. It stops
 /// reading once another replica leads, so nothing shows when the failure is over.
@@ -33,7 +33,7 @@ pub(crate) fn hand_over(
     run: Incarnation,
     request: HandOver,
 ) {
-    if !decide::is_unfenced_run(metadata, from, run.0) {
+    if !is_unfenced_run(metadata, from, run.0) {
         return;
     }
 

@@ -17,7 +17,7 @@ use quipu_step::history::EventKind;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{self, decide};
+use crate::decide::{confirm_office, decide, is_unfenced_run};
 use crate::{ActiveController, Event, NodeView};
 
 /// The controller looks at the requests this often within `quipu.disk.timeout.ms`, and grants them
@@ -55,7 +55,7 @@ pub(crate) fn weigh_fence_request(
     step: &mut StepContext,
     beat: Heartbeat,
 ) -> Option<Heartbeat> {
-    if !decide::is_unfenced_run(metadata, beat.broker, beat.incarnation) {
+    if !is_unfenced_run(metadata, beat.broker, beat.incarnation) {
         let requests = &mut controller.active.as_mut()?.fence_requests;
         requests.asking.retain(|id, run| (*id, *run) != (beat.broker, beat.incarnation));
         return Some(beat);
@@ -71,7 +71,7 @@ pub(crate) fn weigh_fence_request(
     }
 
     Some(Heartbeat {
-        wants_fence: !decide::is_unfenced_run(metadata, beat.broker, beat.incarnation),
+        wants_fence: !is_unfenced_run(metadata, beat.broker, beat.incarnation),
         ..beat
     })
 }
@@ -134,10 +134,10 @@ fn note_fence_request(
     requests.working.clear();
     requests.was_possible = false;
 
-    let Some(nothing_new) = decide::confirm_office(metadata, controller) else { return };
-    let proof = decide(metadata, controller, step, vec![nothing_new]);
+    let Some(nothing_new) = confirm_office(metadata, controller) else { return };
+    decide(metadata, controller, step, vec![nothing_new]);
     if let Some(active) = &mut controller.active {
-        active.fence_requests.proof = proof;
+        active.fence_requests.proof = metadata.log_end();
     }
 }
 
@@ -146,7 +146,7 @@ fn asking_runs(metadata: &Metadata, controller: &ActiveController) -> Vec<(Broke
     let asking = controller.active.iter().flat_map(|active| &active.fence_requests.asking);
     asking
         .map(|(id, run)| (*id, *run))
-        .filter(|(id, run)| decide::is_unfenced_run(metadata, *id, *run))
+        .filter(|(id, run)| is_unfenced_run(metadata, *id, *run))
         .collect()
 }
 
@@ -218,11 +218,10 @@ fn grant_fence_requests(
         step.note_event(EventKind::Broker, None, text);
     }
 
-    let records = controller.deciding(metadata, step.now.mono, |view, liveness, (_, end)| {
-        asking.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
-        heartbeats::fence_together(view, &asking)
-    });
-    decide::decide_some(metadata, controller, step, records.unwrap_or_default());
+    let Some((view, liveness)) = controller.view_with_liveness(metadata) else { return };
+    asking.iter().for_each(|(broker, _)| liveness.fenced(*broker, metadata.log_end()));
+    let records = heartbeats::fence_together(&view, &asking);
+    decide(metadata, controller, step, records);
 
     if let Some(active) = &mut controller.active {
         active.fence_requests = FenceRequests::default();

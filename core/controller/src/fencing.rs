@@ -14,7 +14,7 @@ use quipu_step::log_line::Subject;
 use quipu_step::peer::message::FromController;
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{self, decide};
+use crate::decide::decide;
 use crate::{ActiveController, NodeView, feature_level, reported_settings};
 
 impl ActiveController {
@@ -58,7 +58,7 @@ pub(crate) fn let_return(
 
     if ended.len() > 1 {
         let records = heartbeats::fence_together(&controller.view(metadata), &ended);
-        decide::decide_some(metadata, controller, step, records);
+        decide(metadata, controller, step, records);
     }
 
     let returning = controller.active.as_mut().map(|active| std::mem::take(&mut active.returning));
@@ -95,26 +95,26 @@ pub(crate) fn decide_registration(
         }
     };
 
-    let now = step.now.mono;
-    match controller.deciding(metadata, now, |view, liveness, (now, at)| {
-        broker_registration::register(view, liveness, request, now, at)
-    }) {
-        Some(Ok(records)) if records.is_empty() => {}
-        Some(Ok(mut records)) => {
-            records.extend(settings);
-            step.cluster_changed(Subject::broker(from).line(format!("broker {from} registers")));
-            decide(metadata, controller, step, records);
-            if !request.lost_tail {
-                let of_peer = node.peers.get(from).map_or(&[][..], |peer| &peer.runs);
-                let runs = if from == metadata.me() { node.runs } else { of_peer };
-                let held = metadata.draft().returned(from, request.directory, runs);
-                decide::decide_some(metadata, controller, step, held);
+    let Some((view, liveness)) = controller.view_with_liveness(metadata) else { return };
+    let end = metadata.log_end();
+    let mut records =
+        match broker_registration::register(&view, liveness, request, step.now.mono, end) {
+            Ok(records) if records.is_empty() => return,
+            Ok(records) => records,
+            Err((_, why)) => {
+                return step.send_as_controller(from, FromController::NotRegistered(why));
             }
-        }
-        Some(Err((_, why))) => {
-            step.send_as_controller(from, FromController::NotRegistered(why));
-        }
-        None => {}
+        };
+
+    records.extend(settings);
+    step.cluster_changed(Subject::broker(from).line(format!("broker {from} registers")));
+    decide(metadata, controller, step, records);
+
+    if !request.lost_tail {
+        let of_peer = node.peers.get(from).map_or(&[][..], |peer| &peer.runs);
+        let runs = if from == metadata.me() { node.runs } else { of_peer };
+        let held = metadata.draft().returned(from, request.directory, runs);
+        decide(metadata, controller, step, held);
     }
 }
 
@@ -133,9 +133,8 @@ pub(crate) fn fence_expired_brokers(
         return;
     }
 
-    let expired =
-        controller.deciding(metadata, now, |view, liveness, _| liveness.expired(view.image, now));
-    let expired = expired.unwrap_or_default();
+    let Some(active) = &mut controller.active else { return };
+    let expired = active.liveness.expired(metadata.draft(), now);
     if expired.is_empty() {
         return;
     }
@@ -167,11 +166,11 @@ pub(crate) fn fence_expired_brokers(
             "broker {broker} is fenced: {why}; other replicas become leaders of its partitions"
         )));
     }
-    let records = controller.deciding(metadata, now, |view, liveness, (_, end)| {
-        expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, end));
-        heartbeats::fence_together(view, &ended)
-    });
-    decide::decide_some(metadata, controller, step, records.unwrap_or_default());
+
+    let Some((view, liveness)) = controller.view_with_liveness(metadata) else { return };
+    expired.iter().for_each(|(broker, _)| liveness.fenced(*broker, metadata.log_end()));
+    let records = heartbeats::fence_together(&view, &ended);
+    decide(metadata, controller, step, records);
     let_return(metadata, controller, node, step);
 }
 

@@ -9,7 +9,7 @@ use quipu_step::log_line::Subject;
 use quipu_step::peer::message::{FromController, Report};
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{self, decide};
+use crate::decide::{decide, is_registered_run};
 use crate::{
     ActiveController, NodeView, activation, balancer, clock_checks, feature_level, fence_requests,
     regrowth, replication_factor, security_changes, voter_upkeep,
@@ -31,9 +31,8 @@ pub(crate) fn heartbeat(
         return;
     };
 
-    let now = step.now.mono;
-    let decided = controller.deciding(metadata, now, |view, liveness, (now, end)| {
-        heartbeats::heartbeat(view, liveness, beat, now, end)
+    let decided = controller.view_with_liveness(metadata).map(|(view, liveness)| {
+        heartbeats::heartbeat(&view, liveness, beat, step.now.mono, metadata.log_end())
     });
 
     let standing = match decided {
@@ -47,7 +46,7 @@ pub(crate) fn heartbeat(
             let joins = records
                 .iter()
                 .any(|record| matches!(record, MetadataRecord::BrokerUnfenced { .. }));
-            decide::decide_some(metadata, controller, step, records);
+            decide(metadata, controller, step, records);
 
             if joins {
                 regrowth::allow_voters(metadata, controller, step);
@@ -94,13 +93,10 @@ pub(crate) fn reported(
     beat: heartbeats::Heartbeat,
     report: Report,
 ) {
-    let registered = metadata.draft().brokers().get(&from).map(|r| r.incarnation);
-    if let Some(active) =
-        controller.active.as_mut().filter(|_| registered == Some(beat.incarnation))
-    {
+    let is_registered = is_registered_run(metadata, from, beat.incarnation);
+    if let Some(active) = controller.active.as_mut().filter(|_| is_registered) {
         active.clocks.reported(from, report.clock, step.now.mono);
-        let mark = report.mark;
-        let clock = report.clock;
+        let Report { mark, clock, .. } = report;
         let said = |(run, report): &(u64, Report)| (*run, report.supports, report.voters.clone());
         let now = (beat.incarnation, report);
         let is_news = active.reports.get(&from).map(said) != Some(said(&now));
@@ -112,17 +108,13 @@ pub(crate) fn reported(
             activation::note_copy(metadata, controller, step);
 
             let users = security_changes::initial_user_records(metadata, step);
-            decide::decide_some(metadata, controller, step, users);
+            decide(metadata, controller, step, users);
         }
 
         if metadata.draft().is_new_mark(from, mark) {
             let incarnation = beat.incarnation;
-            decide(
-                metadata,
-                controller,
-                step,
-                vec![MetadataRecord::DirectoryMarked { broker: from, incarnation, mark }],
-            );
+            let marked = MetadataRecord::DirectoryMarked { broker: from, incarnation, mark };
+            decide(metadata, controller, step, vec![marked]);
         }
 
         if let Some(verdict) = clock_checks::check_clock(metadata, controller, step, from) {

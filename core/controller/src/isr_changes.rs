@@ -14,7 +14,7 @@ use quipu_step::log_line::Subject;
 use quipu_step::peer::message::FromController;
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{self, decide};
+use crate::decide::{decide, is_registered_run, is_unfenced_run};
 use crate::{ActiveController, replication_factor};
 
 /// Decides the ISR changes that leaders propose, all on the same state: a second proposal for a
@@ -38,19 +38,13 @@ pub(crate) fn decide_isr(
         }
 
         let asked = asked_isr(metadata, (from, run), log, &proposal);
-        let decided = controller
-            .deciding(metadata, step.now.mono, |view, _, _| alter_partition(view, &asked));
-
-        match decided {
-            Some(Ok((record, _))) => records.extend(record),
-            Some(Err((code, _))) => {
-                refused.push((log, proposal.partition_epoch, not_changed(code)))
-            }
-            None => {}
+        match alter_partition(&controller.view(metadata), &asked) {
+            Ok((record, _)) => records.extend(record),
+            Err((code, _)) => refused.push((log, proposal.partition_epoch, not_changed(code))),
         }
     }
 
-    decide::decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
     if controller.active.as_ref().is_some_and(|active| active.extends_later) {
         replication_factor::extend_internal_topics(metadata, controller, step);
     }
@@ -68,8 +62,7 @@ pub(crate) fn replace_damaged(
     run: Incarnation,
     damaged: Vec<(LogId, LeaderEpoch)>,
 ) {
-    let registered = metadata.draft().brokers().get(&from).map(|r| r.incarnation);
-    if registered != Some(run.0) {
+    if !is_registered_run(metadata, from, run.0) {
         return;
     }
 
@@ -77,7 +70,7 @@ pub(crate) fn replace_damaged(
     let damaged: BTreeMap<LogId, LeaderEpoch> = damaged.into_iter().collect();
     let replaced = |(log, epoch)| controller.view(metadata).replace(from, log, epoch);
     let records: Vec<MetadataRecord> = damaged.into_iter().filter_map(replaced).collect();
-    decide::decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 }
 
 /// Handles such a report, as the active controller.
@@ -89,7 +82,7 @@ pub(crate) fn remove_full_follower(
     run: Incarnation,
     full: Vec<LogId>,
 ) {
-    if !decide::is_unfenced_run(metadata, from, run.0) {
+    if !is_unfenced_run(metadata, from, run.0) {
         return;
     }
 

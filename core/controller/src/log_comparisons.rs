@@ -17,7 +17,7 @@ use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
 use crate::ActiveController;
-use crate::decide::{decide, is_unfenced_run};
+use crate::decide::{decide, is_registered_run, is_unfenced_run};
 
 /// The most partitions that one line of the log names.
 const NAMED_AT_ONCE: usize = 5;
@@ -116,9 +116,7 @@ pub(crate) fn compare_logs(
     for (absent, partitions) in uncompared {
         step.warn(why_uncompared(&partitions, &absent));
     }
-    if !records.is_empty() {
-        decide(metadata, controller, step, records);
-    }
+    decide(metadata, controller, step, records);
 }
 
 /// Returns the records of an unclean election of the replica with the most records, if replicas
@@ -164,7 +162,7 @@ fn collect_reports(
     reports: Vec<LogReport>,
 ) -> Vec<LogId> {
     let image = metadata.draft();
-    let is_registered = image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0);
+    let is_registered = is_registered_run(metadata, from, run.0);
     let Some(active) = controller.active.as_mut().filter(|_| is_registered) else {
         return Vec::new();
     };

@@ -10,7 +10,8 @@ use quipu_metadata::cluster::view::{ControllerView, Movement};
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_step::step_context::StepContext;
 
-use crate::{ActiveController, decide};
+use crate::ActiveController;
+use crate::decide::{decide, is_unfenced_run};
 
 /// Handles a broker's report of intact logs, each with the partition epoch that it knows.
 pub(crate) fn intact_reported(
@@ -21,7 +22,7 @@ pub(crate) fn intact_reported(
     run: Incarnation,
     reported: Vec<(LogId, i32)>,
 ) {
-    let is_member = decide::is_unfenced_run(metadata, from, run.0);
+    let is_member = is_unfenced_run(metadata, from, run.0);
     let Some(active) = controller.active.as_mut().filter(|_| is_member) else { return };
     let view = ControllerView { image: metadata.draft(), config: &active.config };
     let mut records = Vec::new();
@@ -53,5 +54,5 @@ pub(crate) fn intact_reported(
             active.intact.remove(&log);
         }
     }
-    decide::decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 }

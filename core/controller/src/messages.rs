@@ -9,7 +9,7 @@ use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{ToController, TopicShape};
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{self, decide};
+use crate::decide::decide;
 use crate::failing_leaders::hand_over;
 use crate::{
     ActiveController, NodeView, balancer, compaction_watermarks, heartbeats, isr_changes,
@@ -109,23 +109,14 @@ fn grant_producer_ids(
 ) {
     let lowest =
         node.quorum.map_or(0, |quorum| producer_ids::lowest_id(quorum.epoch(), step.now.wall));
-    if metadata.is_alone() {
+    let granted = if metadata.is_alone() {
         let next = metadata.draft().next_producer_id().max(lowest) + producer_ids::BLOCK;
-        return decide::decide_some(
-            metadata,
-            controller,
-            step,
-            vec![MetadataRecord::ProducerIdsAllocated { next }],
-        );
-    }
+        Some(MetadataRecord::ProducerIdsAllocated { next })
+    } else {
+        producer_ids::grant_from(&controller.view(metadata), from, run.0, lowest).ok()
+    };
 
-    let decided = controller.deciding(metadata, step.now.mono, |view, _, _| {
-        producer_ids::grant_from(view, from, run.0, lowest)
-    });
-
-    if let Some(Ok(record)) = decided {
-        decide(metadata, controller, step, vec![record]);
-    }
+    decide(metadata, controller, step, Vec::from_iter(granted));
 }
 
 /// Grants a lease, as the active controller.
@@ -137,10 +128,6 @@ fn grant_lease(
     run: Incarnation,
     since: Instant,
 ) {
-    decide(
-        metadata,
-        controller,
-        step,
-        vec![MetadataRecord::LeaseGranted { broker, incarnation: run.0, since }],
-    );
+    let lease = MetadataRecord::LeaseGranted { broker, incarnation: run.0, since };
+    decide(metadata, controller, step, vec![lease]);
 }

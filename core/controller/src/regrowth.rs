@@ -9,7 +9,7 @@ use quipu_protocol::ids::BrokerId;
 use quipu_step::step_context::StepContext;
 
 use crate::ActiveController;
-use crate::decide::decide_some;
+use crate::decide::decide;
 
 /// Lets the brokers that have joined vote. Their heartbeats then add them, one at a time.
 pub(crate) fn allow_voters(
@@ -40,7 +40,7 @@ pub(crate) fn allow_voters(
     let new = others.into_iter().take(count.saturating_sub(voting.len()));
     let mut records: Vec<_> = new.map(|broker| MetadataRecord::VoterAllowed { broker }).collect();
     records.extend((count == wanted).then_some(MetadataRecord::Regrown(None)));
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 }
 
 fn candidates(image: &MetadataImage) -> impl Iterator<Item = BrokerId> + '_ {

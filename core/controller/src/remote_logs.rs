@@ -13,7 +13,7 @@ use quipu_step::step_context::StepContext;
 use quipu_storage::remote::keys::Owner;
 
 use crate::ActiveController;
-use crate::decide::decide_some;
+use crate::decide::decide;
 
 /// Decides proposals as the active controller, or as a standalone broker.
 pub(crate) fn decide_changes(
@@ -41,7 +41,7 @@ pub(crate) fn decide_changes(
     let mut changed = BTreeSet::new();
     for proposal in proposals {
         if !changed.insert(proposal.log) {
-            decide_some(metadata, controller, step, std::mem::take(&mut records));
+            decide(metadata, controller, step, std::mem::take(&mut records));
             changed = BTreeSet::from([proposal.log]);
         }
 
@@ -52,7 +52,7 @@ pub(crate) fn decide_changes(
         }
     }
 
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 }
 
 /// Decides a change of the store's state, if the metadata allows it.
@@ -63,7 +63,7 @@ pub(crate) fn decide_for_store(
     change: StoreChange,
 ) {
     let records = Vec::from_iter(record_for_store(metadata, change));
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 }
 
 /// Returns the record for such a change, which must be decided next.
@@ -89,6 +89,6 @@ pub(crate) fn overtake_manifest(
     let is_older = !metadata.draft_has_feature(FeatureLevel::SAFEGUARDS);
     if is_older && catalog.owner.is_some() && number > catalog.manifests.at(at) {
         let record = MetadataRecord::Remote(RemoteRecord::ManifestOvertaken { at, number });
-        decide_some(metadata, controller, step, vec![record]);
+        decide(metadata, controller, step, vec![record]);
     }
 }

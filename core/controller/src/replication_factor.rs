@@ -18,7 +18,7 @@ use quipu_step::cordon_checks;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
-use crate::decide::{decide, decide_some};
+use crate::decide::decide;
 use crate::{ActiveController, NodeView};
 
 /// The configs for the replication factors of ordinary topics and of the internal ones.
@@ -162,7 +162,7 @@ fn extend_restored_topics(
         records.extend(is_reached.then_some(MetadataRecord::Regrown(Some(*id))));
     }
 
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
     waits
 }
 

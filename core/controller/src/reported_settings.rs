@@ -14,7 +14,8 @@ use quipu_protocol::ids::BrokerId;
 use quipu_step::peer::known_peers::MAX_REMEMBERED;
 use quipu_step::step_context::StepContext;
 
-use crate::{ActiveController, activation, decide};
+use crate::decide::{decide, is_registered_run};
+use crate::{ActiveController, activation};
 
 /// Why a broker is not registered.
 #[derive(Debug, thiserror::Error)]
@@ -40,11 +41,9 @@ pub(crate) fn reported(
     run: Incarnation,
     settings: BrokerSettings,
 ) {
-    let image = metadata.draft();
-
-    if image.brokers().get(&from).is_some_and(|known| known.incarnation == run.0) {
-        let records = Vec::from_iter(change(image, from, Some(settings)));
-        decide::decide_some(metadata, controller, step, records);
+    if is_registered_run(metadata, from, run.0) {
+        let records = Vec::from_iter(change(metadata.draft(), from, Some(settings)));
+        decide(metadata, controller, step, records);
     } else if let Some(active) = &mut controller.active {
         if active.offered_settings.len() >= MAX_REMEMBERED {
             active.offered_settings.clear();
@@ -121,10 +120,10 @@ pub(crate) fn defaults_changed(
 
     active.config = config;
     let settled = settle_eligible(&controller.view(metadata));
-    decide::decide_some(metadata, controller, step, settled);
+    decide(metadata, controller, step, settled);
 
     let elected = elect_leaderless(&controller.view(metadata), MAX_PARTITIONS);
-    decide::decide_some(metadata, controller, step, elected);
+    decide(metadata, controller, step, elected);
 }
 
 /// Describes where settings protect less than those of the most similar other broker.

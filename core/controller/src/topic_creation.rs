@@ -14,10 +14,11 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_step::peer::message::{TOPICS_AT_ONCE, TopicShape};
 use quipu_step::step_context::StepContext;
 
+use crate::decide::decide;
 use crate::replication_factor::{
     DEFAULT_FACTOR, OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR,
 };
-use crate::{ActiveController, Event, NodeView, decide, replication_factor};
+use crate::{ActiveController, Event, NodeView, replication_factor};
 
 /// Decides a new topic on top of all earlier decisions, including those of the same request.
 pub(crate) fn decide_new<'a>(
@@ -101,7 +102,7 @@ impl ActiveController {
             step.warn(format!("share groups get no records: {why}"));
         }
 
-        decide::decide_some(metadata, self, step, additions.into_records());
+        decide(metadata, self, step, additions.into_records());
     }
 }
 
@@ -153,7 +154,7 @@ pub(crate) fn make_dead_letter_topic(
     if let Err((_, why)) = decided {
         step.warn(format!("the dead-letter topic {name} cannot be created: {why}"));
     }
-    decide::decide_some(metadata, controller, step, additions.into_records());
+    decide(metadata, controller, step, additions.into_records());
 }
 
 /// Returns no additions yet, to which a request of a client may add what fits into the memory.
@@ -181,7 +182,7 @@ pub(crate) fn make_topics(
         step.warn(format!("a topic is not created on first use: {why}"));
     }
 
-    decide::decide_some(metadata, controller, step, additions.into_records());
+    decide(metadata, controller, step, additions.into_records());
 }
 
 /// Returns an unused topic id: 128 bits drawn from this run's seed, and none of Kafka's

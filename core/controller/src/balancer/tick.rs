@@ -15,7 +15,7 @@ use crate::balancer::moves::Mover;
 use crate::balancer::rounds;
 use crate::balancer::standings::Standings;
 use crate::balancer::state::{Balancer, CurrentPlan, report_period_ms};
-use crate::decide::decide_some;
+use crate::decide::decide;
 
 /// The time between two looks at the moves in progress, in milliseconds.
 const MOVES_MS: i64 = 100;
@@ -90,7 +90,7 @@ fn follow_moves(
     mover.call_off_stuck(&running);
 
     let records = mover.records;
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 
     let Some(active) = &mut controller.active else { return };
     if running.is_empty() {
@@ -130,7 +130,7 @@ fn plan_a_little(
         plan = planned.map(|planned| rounds::conclude(standings, &round, planned));
     } else {
         let elections = rounds::scan(metadata, standings, &mut round);
-        decide_some(metadata, controller, step, elections);
+        decide(metadata, controller, step, elections);
     }
 
     let Some(active) = &mut controller.active else { return };
@@ -141,7 +141,7 @@ fn plan_a_little(
     active.balancer.adopt(metadata.draft().balancer(), config, step, plan);
     active.balancer.schedule_round(config, round.planner.partitions(), now);
     if is_even && metadata.draft().balancer().is_applying() {
-        decide_some(metadata, controller, step, vec![BalancerRecord::Applying(false).into()]);
+        decide(metadata, controller, step, vec![BalancerRecord::Applying(false).into()]);
     }
 }
 
@@ -165,7 +165,7 @@ fn start_moves(metadata: &mut Metadata, controller: &mut ActiveController, step:
     let mut mover = Mover::new(metadata, standings);
     mover.start(&mut plan, &mut turns, metadata.bounds().elections_at_once);
     let records = mover.records;
-    decide_some(metadata, controller, step, records);
+    decide(metadata, controller, step, records);
 
     // A move that is complete before the next tick must not go unnoticed.
     let Some(standings) = Standings::new(metadata.draft(), controller, now) else { return };
