@@ -39,7 +39,6 @@ pub mod topic_creation;
 mod voter_upkeep;
 
 pub use activation::Opening;
-pub use api::alter_partition_reassignments::Named;
 pub use config_owners::not_known_here;
 pub use replication_factor::OFFSETS_FACTOR;
 pub use topic_creation::additions;

@@ -82,15 +82,6 @@ pub(crate) fn is_meant(asked: DirectoryId, now: DirectoryId) -> bool {
     asked == ANY_DIRECTORY || asked == now
 }
 
-pub(crate) fn split_result(
-    decided: Result<Vec<MetadataRecord>, ApiError>,
-) -> (Vec<MetadataRecord>, ErrorCode, Option<String>) {
-    match decided {
-        Ok(records) => (records, ErrorCode::NONE, None),
-        Err((code, why)) => (Vec::new(), code, Some(why)),
-    }
-}
-
 /// Warns if a broker is configured with other voters than this one: which of them count would
 /// depend on who leads.
 pub(crate) fn compare_voter_lists(

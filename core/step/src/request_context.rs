@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use quipu_base::caller::{Client, ReplyTo};
 use quipu_metadata::Metadata;
-use quipu_protocol::wire::Response;
+use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::version_flags::VersionFlags;
+use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::reply::reply;
 use crate::step_context::StepContext;
@@ -42,5 +43,14 @@ impl<'step> RequestContext<'_, 'step> {
     /// Closes the connection of a request that has no handler here.
     pub fn refuse_misrouted(self) {
         self.step.close(self.to, "this request is answered by the connection, not by the machine");
+    }
+}
+
+/// Splits a result into its value, which is empty after an error, and the two fields that a response
+/// has for the error.
+pub fn split_result<T: Default>(result: Result<T, ApiError>) -> (T, ErrorCode, Option<String>) {
+    match result {
+        Ok(value) => (value, ErrorCode::NONE, None),
+        Err((code, why)) => (T::default(), code, Some(why)),
     }
 }

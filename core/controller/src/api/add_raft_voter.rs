@@ -4,11 +4,10 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::registered_broker::DirectoryId;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::{ActiveController, NodeView, voter_upkeep};
 
@@ -20,11 +19,7 @@ pub(crate) fn handle(
     node: NodeView,
     request: &AddRaftVoterRequest,
 ) {
-    let broker = BrokerId(request.voter_id);
-    let checked = voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref());
-    let decided =
-        checked.and_then(|()| add_voter(metadata, node, broker, request.voter_directory_id));
-    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
+    let (records, error_code, error_message) = split_result(add_voter(metadata, node, request));
     let response = AddRaftVoterResponse { error_code, error_message, ..Default::default() };
 
     controller.decide_and_answer(context, metadata, records, response.into());
@@ -33,9 +28,12 @@ pub(crate) fn handle(
 fn add_voter(
     metadata: &Metadata,
     node: NodeView,
-    broker: BrokerId,
-    directory: DirectoryId,
+    request: &AddRaftVoterRequest,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
+    voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref())?;
+
+    let broker = BrokerId(request.voter_id);
+    let directory = request.voter_directory_id;
     let image = metadata.draft();
     let registered = image.brokers().get(&broker).filter(|r| r.is_active());
     let Some(now) =

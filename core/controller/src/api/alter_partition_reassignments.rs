@@ -3,32 +3,20 @@
 use std::collections::BTreeSet;
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::balancer::operator_moves;
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::reassign::{Reassignment, reassign};
-use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::LogId;
-use quipu_protocol::time::Instant;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
 };
 use quipu_step::repeated_names;
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::ActiveController;
-
-/// Partitions, each by its topic's name and its number.
-pub type Named<'a> = BTreeSet<(&'a str, i32)>;
-
-/// The partitions that a request names more than once, and those that are answered so far.
-struct Names<'a> {
-    twice: Named<'a>,
-    seen: Named<'a>,
-}
 
 /// Handles AlterPartitionReassignments (KIP-455; Kafka:
 /// `ReplicationControlManager.alterPartitionReassignments`). Each partition is decided
@@ -54,20 +42,36 @@ pub(crate) fn handle(
     let named = request.topics.iter();
     let named =
         named.flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p.partition_index)));
-    let mut names = Names { twice: repeated_names::repeated(named), seen: Named::new() };
+    let twice = repeated_names::repeated(named);
+    let silent = controller.late_brokers(context.step.now.mono);
+    let mut seen = BTreeSet::new();
     let mut records = Vec::new();
 
-    for topic in &request.topics {
-        let results = reassign_topic(
-            metadata,
-            controller,
-            context.step.now.mono,
-            topic,
-            factor_may_change,
-            &mut names,
-            &mut records,
-        );
+    for ReassignableTopic { name, partitions } in &request.topics {
+        let mut results = ReassignableTopicResponse { name: name.clone(), partitions: Vec::new() };
 
+        for asked in partitions.iter().filter(|it| seen.insert((name, it.partition_index))) {
+            let partition_index = asked.partition_index;
+            let reassignment = Reassignment {
+                topic: name.clone(),
+                partition: partition_index,
+                replicas: asked.replicas.clone(),
+            };
+
+            let decided = if twice.contains(&(name.as_str(), partition_index)) {
+                Err((ErrorCode::INVALID_REQUEST, "The partition is named more than once.".into()))
+            } else {
+                reassign(&controller.view(metadata), &reassignment, factor_may_change, &silent)
+            };
+
+            let (record, error_code, error_message) = split_result(decided);
+            records.extend(record);
+            results.partitions.push(ReassignablePartitionResponse {
+                partition_index,
+                error_code,
+                error_message,
+            });
+        }
         response.responses.push(results);
     }
 
@@ -79,10 +83,6 @@ pub(crate) fn handle(
     controller.decide_and_answer(context, metadata, records, response.into());
 }
 
-pub(crate) fn error_fields(decided: Result<(), ApiError>) -> (ErrorCode, Option<String>) {
-    decided.map_or_else(|(code, why)| (code, Some(why)), |()| (ErrorCode::NONE, None))
-}
-
 /// Returns the partitions whose reassignments were accepted.
 fn accepted(image: &MetadataImage, response: &AlterPartitionReassignmentsResponse) -> Vec<LogId> {
     let topics = response.responses.iter().filter_map(|it| Some((image.topic(&it.name)?.id, it)));
@@ -92,46 +92,4 @@ fn accepted(image: &MetadataImage, response: &AlterPartitionReassignmentsRespons
     });
 
     logs.collect()
-}
-
-fn reassign_topic<'a>(
-    metadata: &Metadata,
-    controller: &ActiveController,
-    now: Instant,
-    topic: &'a ReassignableTopic,
-    factor_may_change: bool,
-    names: &mut Names<'a>,
-    records: &mut Vec<MetadataRecord>,
-) -> ReassignableTopicResponse {
-    let mut results =
-        ReassignableTopicResponse { name: topic.name.clone(), partitions: Vec::new() };
-    let silent = controller.late_brokers(now);
-    for asked in &topic.partitions {
-        let named = (topic.name.as_str(), asked.partition_index);
-        if !names.seen.insert(named) {
-            continue;
-        }
-
-        let reassignment = Reassignment {
-            topic: topic.name.clone(),
-            partition: asked.partition_index,
-            replicas: asked.replicas.clone(),
-        };
-
-        let decided = if names.twice.contains(&named) {
-            Err((ErrorCode::INVALID_REQUEST, "The partition is named more than once.".into()))
-        } else {
-            reassign(&controller.view(metadata), &reassignment, factor_may_change, &silent)
-                .map(|record| records.extend(record))
-        };
-
-        let (error_code, error_message) = error_fields(decided);
-        results.partitions.push(ReassignablePartitionResponse {
-            partition_index: asked.partition_index,
-            error_code,
-            error_message,
-        });
-    }
-
-    results
 }

@@ -10,6 +10,7 @@ use quipu_protocol::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest as Alter, AlterUserScramCredentialsResponse as Altered,
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
+use quipu_step::request_context::split_result;
 
 const TWICE: &str = "A request may name each user only once.";
 
@@ -40,12 +41,8 @@ pub(crate) fn decide(
     }
 
     let results = by_user.into_iter().map(|(user, decided)| {
-        let (code, error_message) = decided.map(|record| records.push(record)).err().unzip();
-        AlterUserScramCredentialsResult {
-            user: user.clone(),
-            error_code: code.unwrap_or(ErrorCode::NONE),
-            error_message,
-        }
+        let ((), error_code, error_message) = split_result(decided.map(|it| records.push(it)));
+        AlterUserScramCredentialsResult { user: user.clone(), error_code, error_message }
     });
 
     Ok(Altered { results: results.collect(), ..Default::default() })

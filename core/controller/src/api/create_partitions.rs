@@ -10,7 +10,7 @@ use quipu_protocol::wire::messages::create_partitions::{
     CreatePartitionsTopicResult,
 };
 use quipu_step::repeated_names;
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::{ActiveController, NodeView, topic_creation};
 
@@ -34,10 +34,7 @@ pub(crate) fn handle(
             decide_growth(metadata, &asked, &mut additions)
         };
 
-        let (error_code, error_message) = match decided {
-            Ok(()) => (ErrorCode::NONE, None),
-            Err((code, why)) => (code, Some(why)),
-        };
+        let ((), error_code, error_message) = split_result(decided);
         response.results.push(CreatePartitionsTopicResult {
             name: asked.name,
             error_code,

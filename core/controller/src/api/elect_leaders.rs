@@ -14,7 +14,7 @@ use quipu_protocol::wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::{ActiveController, log_comparisons};
 
@@ -26,9 +26,11 @@ struct Elections {
 }
 
 impl Elections {
-    /// Adds the result of one partition to the topic that was begun last.
-    fn add_result(&mut self, partition_id: i32, result: (ErrorCode, Option<String>)) {
-        let (error_code, error_message) = result;
+    /// Adds the election in one partition to the topic that was begun last.
+    fn add(&mut self, partition_id: i32, decided: Result<Vec<MetadataRecord>, ApiError>) {
+        let (records, error_code, error_message) = split_result(decided);
+        self.records.extend(records);
+
         let topic = self.results.last_mut().expect("a topic was begun");
         topic.partition_result.push(PartitionResult { partition_id, error_code, error_message });
     }
@@ -101,15 +103,7 @@ fn elect_named(
     for TopicPartitions { topic, partitions } in topics {
         elections.begin(topic);
         for partition in partitions.iter().filter(|p| seen.insert((topic.as_str(), **p))) {
-            let results = match elect_one(metadata, controller, topic, *partition, election) {
-                Ok(records) => {
-                    elections.records.extend(records);
-                    (ErrorCode::NONE, None)
-                }
-                Err((code, why)) => (code, Some(why)),
-            };
-
-            elections.add_result(*partition, results);
+            elections.add(*partition, elect_one(metadata, controller, topic, *partition, election));
         }
     }
 
@@ -126,22 +120,18 @@ fn elect_everywhere(
     let view = controller.view(metadata);
     let mut elections = Elections::default();
     for (topic, partition, _) in view.image.partitions() {
-        let results = match elect_one(metadata, controller, &topic.name, partition, election) {
+        let decided = match elect_one(metadata, controller, &topic.name, partition, election) {
             Ok(_) if elections.records.len() >= MAX_PARTITIONS => {
-                (ErrorCode::POLICY_VIOLATION, Some("Too many elections at once; try again.".into()))
-            }
-            Ok(records) => {
-                elections.records.extend(records);
-                (ErrorCode::NONE, None)
+                Err((ErrorCode::POLICY_VIOLATION, "Too many elections at once; try again.".into()))
             }
             Err((ErrorCode::ELECTION_NOT_NEEDED, _)) => continue,
-            Err((code, why)) => (code, Some(why)),
+            other => other,
         };
 
         if elections.results.last().is_none_or(|last| last.topic != topic.name) {
             elections.begin(&topic.name);
         }
-        elections.add_result(partition, results);
+        elections.add(partition, decided);
     }
 
     elections

@@ -12,12 +12,10 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::incremental_alter_configs as incremental;
 use quipu_protocol::wire::resource_type::BROKER;
 use quipu_step::authorization::check::denial;
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::config_changes::{AlterScope, Resource};
-use crate::{
-    ActiveController, balancer, config_changes, replication_factor, store_commands, voter_upkeep,
-};
+use crate::{ActiveController, balancer, config_changes, replication_factor, store_commands};
 
 /// Handles IncrementalAlterConfigs (KIP-339).
 pub(crate) fn handle(
@@ -104,7 +102,7 @@ fn answer_command(
     controller: &mut ActiveController,
     decided: Result<Vec<MetadataRecord>, ApiError>,
 ) {
-    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
+    let (records, error_code, error_message) = split_result(decided);
     let result = incremental::AlterConfigsResourceResponse {
         error_code,
         error_message,

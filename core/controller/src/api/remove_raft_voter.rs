@@ -17,7 +17,7 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::remove_raft_voter::{
     RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
 use crate::{ActiveController, NodeView, feature_level, voter_upkeep};
 
@@ -29,19 +29,8 @@ pub(crate) fn handle(
     node: NodeView,
     request: &RemoveRaftVoterRequest,
 ) {
-    let broker = BrokerId(request.voter_id);
-    let checked = voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref());
-    let decided = checked.and_then(|()| {
-        remove_voter(
-            metadata,
-            controller,
-            node,
-            broker,
-            request.voter_directory_id,
-            context.step.now.mono,
-        )
-    });
-    let (records, error_code, error_message) = voter_upkeep::split_result(decided);
+    let decided = remove_voter(metadata, controller, node, request, context.step.now.mono);
+    let (records, error_code, error_message) = split_result(decided);
     let response = RemoveRaftVoterResponse { error_code, error_message, ..Default::default() };
 
     controller.decide_and_answer(context, metadata, records, response.into());
@@ -51,10 +40,13 @@ fn remove_voter(
     metadata: &Metadata,
     controller: &ActiveController,
     node: NodeView,
-    broker: BrokerId,
-    directory: DirectoryId,
+    request: &RemoveRaftVoterRequest,
     now: Instant,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
+    voter_upkeep::check_cluster(metadata, request.cluster_id.as_deref())?;
+
+    let broker = BrokerId(request.voter_id);
+    let directory = request.voter_directory_id;
     let image = metadata.draft();
     let mut voters = image.voters().clone();
     if voters.remove(&broker).filter(|now| voter_upkeep::is_meant(directory, *now)).is_none() {

@@ -9,9 +9,8 @@ use quipu_protocol::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use quipu_step::log_line::Subject;
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
-use crate::api::alter_partition_reassignments;
 use crate::{ActiveController, feature_level};
 
 /// Handles UnregisterBroker (KIP-631).
@@ -40,10 +39,8 @@ pub(crate) fn handle(
         context.step.warn(Subject::broker(broker).line(why.clone()));
     }
 
-    let (records, (error_code, error_message)) = match decided {
-        Ok(records) => (records, (ErrorCode::NONE, remaining_vote)),
-        Err(refusal) => (Vec::new(), alter_partition_reassignments::error_fields(Err(refusal))),
-    };
+    let (records, error_code, refusal) = split_result(decided);
+    let error_message = refusal.or(remaining_vote);
     let response = UnregisterBrokerResponse { error_code, error_message, ..Default::default() };
 
     controller.decide_and_answer(context.reborrow(), metadata, records, response.into());

@@ -9,9 +9,8 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::unregister_controller::{
     UnregisterControllerRequest, UnregisterControllerResponse,
 };
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 
-use crate::api::alter_partition_reassignments;
 use crate::{ActiveController, feature_level};
 
 /// Handles UnregisterController.
@@ -21,11 +20,8 @@ pub(crate) fn handle(
     controller: &mut ActiveController,
     request: &UnregisterControllerRequest,
 ) {
-    let (records, (error_code, error_message)) =
-        match unregister_controller(metadata, controller, BrokerId(request.controller_id)) {
-            Ok(records) => (records, (ErrorCode::NONE, None)),
-            Err(refusal) => (Vec::new(), alter_partition_reassignments::error_fields(Err(refusal))),
-        };
+    let decided = unregister_controller(metadata, controller, BrokerId(request.controller_id));
+    let (records, error_code, error_message) = split_result(decided);
     let response = UnregisterControllerResponse { error_code, error_message, ..Default::default() };
 
     controller.decide_and_answer(context.reborrow(), metadata, records, response.into());

@@ -10,7 +10,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::ConfigOwner;
-use quipu_step::request_context::RequestContext;
+use quipu_step::request_context::{RequestContext, split_result};
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::Router;
@@ -62,8 +62,7 @@ pub(crate) fn handle(context: RequestContext, router: &Router, request: Describe
         }
 
         let keys = asked.configuration_keys.as_ref().map_or(0, Vec::len);
-        let mut result = describe_resource(router, context.step, asked, details);
-        result.configs.shrink_to_fit();
+        let result = describe_resource(router, context.step, asked, details);
         let bytes: usize = result.configs.iter().map(memory_bytes).sum();
 
         room = room.saturating_sub(bytes + (1 + keys) * WORK_BYTES);
@@ -134,11 +133,8 @@ fn describe_resource(
         CLIENT_METRICS => describe_subscription(metadata, &asked.resource_name, show),
         _ => described(router, step, &asked, show),
     };
-    let (error_code, error_message, configs) = match found {
-        Ok(configs) => (ErrorCode::NONE, None, configs),
-        Err((code, why)) => (code, Some(why), Vec::new()),
-    };
-    let mut configs: Vec<_> = configs.into_iter().filter(|it| wants(&asked, &it.name)).collect();
+    let (mut configs, error_code, error_message) = split_result(found);
+    configs.retain(|it| wants(&asked, &it.name));
     configs.shrink_to_fit();
 
     DescribeConfigsResult {

@@ -1,6 +1,7 @@
 //! ListPartitionReassignments (KIP-455): the moves of replicas that are in progress.
 
-use quipu_controller::Named;
+use std::collections::BTreeSet;
+
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::reassign::under_way;
@@ -19,7 +20,7 @@ pub(crate) fn handle(
     metadata: &Metadata,
     request: &ListPartitionReassignmentsRequest,
 ) {
-    let named: Option<Named<'_>> = request.topics.as_ref().map(|topics| {
+    let named: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
         topics
             .iter()
             .flat_map(|t| t.partition_indexes.iter().map(|p| (t.name.as_str(), *p)))
