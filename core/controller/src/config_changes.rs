@@ -20,6 +20,7 @@ use quipu_protocol::quoted::quoted;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::resource_type::{CLIENT_METRICS, GROUP, TOPIC};
 use quipu_step::authorization::check::denial;
+use quipu_step::config_requests::{AlteredResource, Outcome};
 use quipu_step::repeated_names;
 use quipu_step::request_context::RequestContext;
 
@@ -29,18 +30,11 @@ use crate::{ActiveController, activation, config_limits, config_subscriptions};
 /// The config for how many replicas must be in sync.
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// The result of altering one resource.
-type Outcome = (Resource, ErrorCode, Option<String>);
-
 /// One alteration: the config name, the operation, and its value.
-type Alteration = (String, AlterOp, Option<String>);
+type Alteration<'a> = (&'a str, AlterOp, Option<&'a str>);
 
 /// The longest id of a group with configs, in bytes.
 const MAX_ID_BYTES: usize = 1_000;
-
-/// A resource that has configs: its type and its name.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Resource(pub(crate) i8, pub(crate) String);
 
 /// The configs of a resource that a request alters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,55 +78,52 @@ pub(crate) fn decide_resources(
     context: &mut RequestContext,
     metadata: &Metadata,
     controller: &ActiveController,
-    mut asked: Vec<(Resource, Result<Vec<Alteration>, ApiError>)>,
+    mut asked: Vec<AlteredResource>,
     scope: AlterScope,
 ) -> (Vec<Outcome>, Vec<MetadataRecord>) {
-    let twice = repeated_names::repeated(asked.iter().map(|(resource, _)| resource.clone()));
-    repeated_names::keep_first(&mut asked, |(resource, _)| resource.clone());
+    let twice = repeated_names::repeated(asked.iter().map(|it| (it.kind, it.name)));
+    repeated_names::keep_first(&mut asked, |it| (it.kind, it.name));
     let mut records = Vec::new();
     let mut added = Added::default();
-    let too_many = config_limits::check_request(asked.iter().map(|(resource, _)| resource.0)).err();
+    let too_many = config_limits::check_request(asked.iter().map(|it| it.kind)).err();
 
-    let decided = asked.into_iter().map(|(resource, alterations)| {
+    let outcomes = asked.iter().map(|resource| {
         let decided = if let Some(refusal) = &too_many {
             Err(refusal.clone())
-        } else if twice.contains(&resource) {
+        } else if twice.contains(&(resource.kind, resource.name)) {
             Err((ErrorCode::INVALID_REQUEST, "Each resource must appear at most once.".into()))
         } else {
-            check_dead_letter_access(
-                context,
-                metadata,
-                &resource,
-                alterations.as_deref().unwrap_or_default(),
-            )
-            .and_then(|()| decide_alterations(metadata, controller, &resource, alterations, scope))
-            .and_then(|more| added.count(metadata.draft(), &more).map(|()| more))
+            check_dead_letter_access(context, metadata, resource)
+                .and_then(|()| decide_alterations(metadata, controller, resource, scope))
+                .and_then(|more| added.count(metadata.draft(), &more).map(|()| more))
         };
 
-        match decided {
-            Ok(more) => {
-                records.extend(more);
-                (resource, ErrorCode::NONE, None)
-            }
-            Err((code, why)) => (resource, code, Some(why)),
-        }
+        (resource.kind, resource.name.to_owned(), decided.map(|more| records.extend(more)))
     });
 
-    (decided.collect(), records)
+    (outcomes.collect(), records)
+}
+
+/// Returns the alterations of a resource, unless one has an unknown operation.
+fn alterations_of<'a>(resource: &AlteredResource<'a>) -> Result<Vec<Alteration<'a>>, ApiError> {
+    let unknown =
+        |code| (ErrorCode::INVALID_REQUEST, format!("There is no config operation {code}."));
+
+    resource.configs.iter().map(|it| Ok((it.name, it.op.map_err(unknown)?, it.value))).collect()
 }
 
 /// Brokers write dead letters without an ACL, so whoever names their topic needs one.
 fn check_dead_letter_access(
     context: &mut RequestContext,
     metadata: &Metadata,
-    resource: &Resource,
-    alterations: &[Alteration],
+    resource: &AlteredResource,
 ) -> Result<(), ApiError> {
+    let alterations = alterations_of(resource).unwrap_or_default();
     let access = metadata.access(context.client);
     let named = alterations.iter().filter(|(name, op, _)| {
-        resource.0 == GROUP && name == DEAD_LETTER_TOPIC && *op == AlterOp::Set
+        resource.kind == GROUP && *name == DEAD_LETTER_TOPIC && *op == AlterOp::Set
     });
-    let mut topics = named.filter_map(|(.., value)| value.as_deref()).map(str::trim);
+    let mut topics = named.filter_map(|(.., value)| *value).map(str::trim);
 
     let is_denied = |topic: &&str| {
         !topic.is_empty() && !access.allows(Operation::Write, ResourceType::Topic, topic)
@@ -149,29 +140,31 @@ fn check_dead_letter_access(
 fn decide_alterations(
     metadata: &Metadata,
     controller: &ActiveController,
-    Resource(kind, name): &Resource,
-    alterations: Result<Vec<Alteration>, ApiError>,
+    resource: &AlteredResource,
     scope: AlterScope,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
-    if (*kind, name.as_str()) == (TOPIC, "") {
+    let &AlteredResource { kind, name, .. } = resource;
+    let alterations = alterations_of(resource);
+
+    if (kind, name) == (TOPIC, "") {
         return Err((
             ErrorCode::INVALID_REQUEST,
             "Default topic resources are not allowed.".into(),
         ));
     }
 
-    if *kind == GROUP {
+    if kind == GROUP {
         return alter_group_configs(metadata, name, alterations?, scope);
     }
 
-    if *kind == CLIENT_METRICS {
+    if kind == CLIENT_METRICS {
         let current = metadata.draft().client_metrics().get(name);
         let kept =
             current.filter(|_| scope == AlterScope::NamedConfigs).cloned().unwrap_or_default();
         return Ok(vec![config_subscriptions::alter(metadata, name, kept, &alterations?)?]);
     }
 
-    let owner = controller.config_owner(metadata, metadata.draft(), *kind, name)?;
+    let owner = controller.config_owner(metadata, metadata.draft(), kind, name)?;
     let alterations = alterations?;
     let invalid = |why: String| (ErrorCode::INVALID_CONFIG, why);
 
@@ -187,7 +180,7 @@ fn decide_alterations(
     let mut after = if scope == AlterScope::AllConfigs { Configs::new() } else { before.clone() };
     for alteration in &alterations {
         alter(metadata, owner, &mut after, alteration)?;
-        check_store_config(metadata, owner, &alteration.0, alteration.1)?;
+        check_store_config(metadata, owner, alteration.0, alteration.1)?;
     }
 
     match owner {
@@ -214,11 +207,10 @@ fn alter(
     configs: &mut Configs,
     alteration: &Alteration,
 ) -> Result<(), ApiError> {
-    let (name, op, value) = alteration;
-    let value = value.as_deref();
+    let &(name, op, value) = alteration;
     let altered = match owner {
-        ConfigOwner::Topic(_) => alter_topic(metadata.config(), configs, name, *op, value),
-        _ => alter_broker(metadata.config(), configs, name, *op, value),
+        ConfigOwner::Topic(_) => alter_topic(metadata.config(), configs, name, op, value),
+        _ => alter_broker(metadata.config(), configs, name, op, value),
     };
 
     altered.map_err(|refused| match refused {
@@ -259,7 +251,7 @@ fn difference(of: ConfigOwner, before: &Configs, after: &Configs) -> Vec<Metadat
 fn alter_group_configs(
     metadata: &Metadata,
     group: &str,
-    alterations: Vec<(String, AlterOp, Option<String>)>,
+    alterations: Vec<Alteration>,
     scope: AlterScope,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     metadata.check_consumer_groups()?;
@@ -273,18 +265,18 @@ fn alter_group_configs(
         all.get(group).filter(|_| scope == AlterScope::NamedConfigs).cloned().unwrap_or_default();
     for (name, op, value) in alterations {
         match (op, value) {
-            (AlterOp::Delete, _) => configs.remove(&name),
+            (AlterOp::Delete, _) => configs.remove(name),
             (AlterOp::Set, Some(value)) => {
                 let value = metadata
                     .config()
                     .groups
                     .consumer
-                    .check(&name, &value)
+                    .check(name, value)
                     .map_err(|why| (ErrorCode::INVALID_CONFIG, why.to_string()))?;
                 if name == DEAD_LETTER_TOPIC && !value.is_empty() {
                     metadata.check_dead_letter_topic(&value)?;
                 }
-                configs.insert(name, value)
+                configs.insert(name.into(), value)
             }
             _ => {
                 return Err((
@@ -309,7 +301,7 @@ fn alter_group_configs(
 }
 
 /// Refuses to set a config of a store that no broker would check and use.
-pub(crate) fn check_store_config(
+fn check_store_config(
     metadata: &Metadata,
     owner: ConfigOwner,
     name: &str,

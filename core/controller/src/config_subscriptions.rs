@@ -17,7 +17,7 @@ pub(crate) fn alter(
     metadata: &Metadata,
     name: &str,
     mut configs: Configs,
-    alterations: &[(String, AlterOp, Option<String>)],
+    alterations: &[(&str, AlterOp, Option<&str>)],
 ) -> Result<MetadataRecord, ApiError> {
     if !metadata.draft_has_feature(FeatureLevel::CLIENT_METRICS) {
         let why = "Not all brokers support client metrics yet; finish the upgrade first.";
@@ -25,7 +25,7 @@ pub(crate) fn alter(
     }
 
     for (config, op, value) in alterations {
-        alter_subscription(&mut configs, config, *op, value.as_deref()).map_err(refusal)?;
+        alter_subscription(&mut configs, config, *op, *value).map_err(refusal)?;
     }
     Subscription::parse(&configs).map_err(refusal)?;
 

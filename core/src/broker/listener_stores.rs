@@ -10,6 +10,7 @@
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::records::ConfigOwner;
 use quipu_step::authorization::refusals::refusal;
+use quipu_step::config_requests;
 
 use crate::caller::Client;
 use crate::config::AlterOp;
@@ -44,13 +45,6 @@ impl StoreChange {
     }
 }
 
-/// One altered config of a store. Without a value, it is deleted.
-struct Alteration<'a> {
-    broker: &'a str,
-    name: &'a str,
-    value: Option<&'a str>,
-}
-
 /// Returns what a client's request would do to the keystores and truststores.
 pub(crate) fn store_change(
     metadata: &Metadata,
@@ -59,15 +53,18 @@ pub(crate) fn store_change(
     api: &Api,
 ) -> StoreChange {
     let is_own = |broker: &str| broker.parse() == Ok(metadata.me().0);
-    let current = metadata.store_configs(metadata.image());
+    let replaces = matches!(api, Api::AlterConfigs(_));
 
-    let alterations = alterations(api);
-    let replaced = replaced_brokers(api);
-    let replaces_all = replaced.iter().any(|broker| is_own(broker));
+    let mut brokers = config_requests::resources(api);
+    brokers.retain(|resource| resource.kind == BROKER && !resource.name.is_empty());
+    for broker in &mut brokers {
+        broker.configs.retain(|config| split_store_config(config.name).is_some());
+    }
 
     // AlterConfigs also deletes the stores that it does not name.
-    let dropping = replaced.into_iter().filter(|broker| has_stores(metadata, broker));
-    let altered: Vec<&str> = alterations.iter().map(|it| it.broker).chain(dropping).collect();
+    let setting = brokers.iter().filter(|broker| !broker.configs.is_empty());
+    let dropping = brokers.iter().filter(|broker| replaces && has_stores(metadata, broker.name));
+    let altered: Vec<&str> = setting.chain(dropping).map(|broker| broker.name).collect();
     if altered.is_empty() {
         return StoreChange::None;
     }
@@ -92,11 +89,13 @@ pub(crate) fn store_change(
         ));
     }
 
-    let mut proposed = if replaces_all { StoreConfigs::new() } else { current };
-    for Alteration { name, value, .. } in alterations {
-        match value {
-            Some(value) => proposed.insert(name.into(), value.trim().into()),
-            None => proposed.remove(name),
+    let replaces_all = replaces && brokers.iter().any(|broker| is_own(broker.name));
+    let mut proposed =
+        if replaces_all { StoreConfigs::new() } else { metadata.store_configs(metadata.image()) };
+    for config in brokers.iter().flat_map(|broker| &broker.configs) {
+        match config.value.filter(|_| config.op != Ok(AlterOp::Delete)) {
+            Some(value) => proposed.insert(config.name.into(), value.trim().into()),
+            None => proposed.remove(config.name),
         };
     }
     StoreChange::Proposed(proposed)
@@ -108,50 +107,4 @@ fn has_stores(metadata: &Metadata, broker: &str) -> bool {
     let configs = metadata.dynamic_configs(ConfigOwner::Broker(BrokerId(id)));
 
     configs.keys().any(|name| split_store_config(name).is_some())
-}
-
-/// Returns the brokers of which a request replaces all configs.
-fn replaced_brokers(api: &Api) -> Vec<&str> {
-    let Api::AlterConfigs(request) = api else { return Vec::new() };
-    let brokers = request.resources.iter().filter(|resource| resource.resource_type == BROKER);
-
-    brokers.map(|resource| resource.resource_name.as_str()).collect()
-}
-
-/// Returns the alterations of stores that a request has for single brokers.
-fn alterations(api: &Api) -> Vec<Alteration<'_>> {
-    let mut all = Vec::new();
-
-    match api {
-        Api::AlterConfigs(request) => {
-            for resource in
-                request.resources.iter().filter(|resource| resource.resource_type == BROKER)
-            {
-                all.extend(resource.configs.iter().map(|config| Alteration {
-                    broker: &resource.resource_name,
-                    name: &config.name,
-                    value: config.value.as_deref(),
-                }));
-            }
-        }
-        Api::IncrementalAlterConfigs(request) => {
-            for resource in
-                request.resources.iter().filter(|resource| resource.resource_type == BROKER)
-            {
-                all.extend(resource.configs.iter().map(|config| {
-                    let is_deleted =
-                        AlterOp::from_code(config.config_operation) == Some(AlterOp::Delete);
-                    let value = config.value.as_deref().filter(|_| !is_deleted);
-
-                    Alteration { broker: &resource.resource_name, name: &config.name, value }
-                }));
-            }
-        }
-        _ => {}
-    }
-
-    all.retain(|alteration| {
-        !alteration.broker.is_empty() && split_store_config(alteration.name).is_some()
-    });
-    all
 }

@@ -3,18 +3,18 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
+use quipu_step::config_requests;
 use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 
 use crate::config::AlterOp;
 use crate::config::log_levels::{LogLevelError, LogLevels};
 use crate::quoted::quoted;
-use crate::wire::ErrorCode;
 use crate::wire::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
+    AlterConfigsResource, IncrementalAlterConfigsRequest,
 };
 use crate::wire::resource_type::BROKER_LOGGER;
+use crate::wire::{ApiKey, ErrorCode, Response};
 
 /// Takes the loggers out of a request, and alters them. Returns their results, if it has any.
 pub(crate) fn alter_loggers(
@@ -22,33 +22,25 @@ pub(crate) fn alter_loggers(
     log_levels: &mut LogLevels,
     step: &mut StepContext,
     request: &mut IncrementalAlterConfigsRequest,
-) -> Option<IncrementalAlterConfigsResponse> {
+) -> Option<Response> {
     let before = log_levels.clone();
-    let mut responses = Vec::new();
+    let mut outcomes = Vec::new();
 
     for resource in request.resources.extract_if(.., |asked| asked.resource_type == BROKER_LOGGER) {
-        let (error_code, error_message) = match altered(metadata, log_levels, &resource) {
-            Ok(_) if request.validate_only => (ErrorCode::NONE, None),
-            Ok(levels) => {
+        let result = altered(metadata, log_levels, &resource).map(|levels| {
+            if !request.validate_only {
                 *log_levels = levels;
-                (ErrorCode::NONE, None)
             }
-            Err((code, why)) => (code, Some(why)),
-        };
-
-        responses.push(AlterConfigsResourceResponse {
-            error_code,
-            error_message,
-            resource_type: BROKER_LOGGER,
-            resource_name: resource.resource_name,
         });
+
+        outcomes.push((BROKER_LOGGER, resource.resource_name, result));
     }
 
     if *log_levels != before {
         step.emit(Effect::LogLevels(log_levels.clone()));
     }
-    (!responses.is_empty())
-        .then(|| IncrementalAlterConfigsResponse { responses, ..Default::default() })
+    (!outcomes.is_empty())
+        .then(|| config_requests::response(ApiKey::IncrementalAlterConfigs, outcomes))
 }
 
 /// Checks that a request about loggers names this broker.

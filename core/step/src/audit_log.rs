@@ -19,6 +19,7 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use quipu_protocol::wire::{ApiKey, ErrorCode, Request as Api, Response};
 
+use crate::config_requests::{self, AlteredResource};
 use crate::interface::{Effect, Note};
 
 /// The most requests that are tracked until they are answered. Further ones are logged without
@@ -252,31 +253,8 @@ fn intended(api: &Api) -> Option<BTreeMap<Thing, String>> {
         Api::AlterShareGroupOffsets(r) => of_group(&r.group_id, "set"),
         Api::OffsetDelete(r) => of_group(&r.group_id, "deleted"),
         Api::DeleteShareGroupOffsets(r) => of_group(&r.group_id, "deleted"),
-        Api::AlterConfigs(r) if !r.validate_only => {
-            let resources = r.resources.iter().map(|r| {
-                let set = r
-                    .configs
-                    .iter()
-                    .map(|c| altered(r.resource_type, &c.name, c.value.as_deref(), AlterOp::Set));
-                ((r.resource_type, r.resource_name.clone()), format!("replaced ({})", listed(set)))
-            });
-
-            resources.collect()
-        }
-        Api::IncrementalAlterConfigs(r) if !r.validate_only => {
-            let resources = r.resources.iter().map(|r| {
-                let changed = r.configs.iter().filter_map(|c| {
-                    let op = AlterOp::from_code(c.config_operation)?;
-                    Some(altered(r.resource_type, &c.name, c.value.as_deref(), op))
-                });
-                (
-                    (r.resource_type, r.resource_name.clone()),
-                    format!("changed ({})", listed(changed)),
-                )
-            });
-
-            resources.collect()
-        }
+        Api::AlterConfigs(r) if !r.validate_only => altered_resources(api, "replaced"),
+        Api::IncrementalAlterConfigs(r) if !r.validate_only => altered_resources(api, "changed"),
         other => named(other)?.into_iter().map(|name| ((TOPIC, name), String::new())).collect(),
     };
 
@@ -302,6 +280,15 @@ fn named(api: &Api) -> Option<Vec<String>> {
         Api::ElectLeaders(_) | Api::WriteTxnMarkers(_) => Vec::new(),
         _ => return None,
     })
+}
+
+fn altered_resources(api: &Api, how: &str) -> BTreeMap<Thing, String> {
+    let describe = |AlteredResource { kind, name, configs }| {
+        let valid = configs.iter().filter_map(|c| Some(altered(kind, c.name, c.value, c.op.ok()?)));
+        ((kind, name.to_owned()), format!("{how} ({})", listed(valid)))
+    };
+
+    config_requests::resources(api).into_iter().map(describe).collect()
 }
 
 /// Formats one altered config for a log line, and hides values that may be secrets.

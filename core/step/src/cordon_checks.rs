@@ -7,12 +7,11 @@ use quipu_base::config::cordon::{CORDONED_LOG_DIRS, cordons};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::cordon::{LOG_DIR_COUNT, STATIC_CORDON};
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_protocol::wire::messages::{
-    alter_configs as replacing, incremental_alter_configs as incremental,
-};
 use quipu_protocol::wire::resource_type::BROKER;
 use quipu_protocol::wire::{ErrorCode, Request as Api};
 
+use crate::authorization::request_parts;
+use crate::config_requests::{self, AlteredConfig, AlteredResource};
 use crate::step_context::StepContext;
 
 /// Returns the configs that this broker reports about itself.
@@ -43,36 +42,36 @@ pub fn refuse_wrong_cordons(
     to: ReplyTo,
     api: &mut Api,
 ) {
-    let refused = match api {
-        Api::IncrementalAlterConfigs(request) => {
-            let responses = take_wrong_incremental(metadata, request);
-            (!responses.is_empty()).then(|| {
-                incremental::IncrementalAlterConfigsResponse { responses, ..Default::default() }
-                    .into()
-            })
-        }
-        Api::AlterConfigs(request) => {
-            let responses = take_wrong_replacing(metadata, request);
-            (!responses.is_empty())
-                .then(|| replacing::AlterConfigsResponse { responses, ..Default::default() }.into())
-        }
-        _ => None,
-    };
+    if !matches!(api, Api::AlterConfigs(_) | Api::IncrementalAlterConfigs(_)) {
+        return;
+    }
 
-    if let Some(refused) = refused {
-        step.replies().amendments.entry(to).or_default().add_answered(refused);
+    let mut refused = Vec::new();
+    let mut is_refused = Vec::new();
+    for AlteredResource { kind, name, configs } in config_requests::resources(api) {
+        let mut of_broker = configs.iter().filter(|_| kind == BROKER);
+        let why = of_broker.find_map(|config| wrong_cordon(metadata, name, config));
+
+        is_refused.push(why.is_some());
+        refused.extend(why.map(|why| (kind, name.into(), Err((ErrorCode::INVALID_REQUEST, why)))));
+    }
+
+    if !refused.is_empty() {
+        let mut is_refused = is_refused.into_iter();
+        request_parts::take(api, &mut |_| is_refused.next() == Some(true));
+
+        let response = config_requests::response(api.key(), refused);
+        step.replies().amendments.entry(to).or_default().add_answered(response);
     }
 }
 
 /// Returns why a client may not give a config of a resource this value, as far as cordons are
 /// concerned.
-fn wrong_cordon(
-    metadata: &Metadata,
-    resource: &str,
-    name: &str,
-    value: Option<&str>,
-) -> Option<String> {
-    match (name, value) {
+fn wrong_cordon(metadata: &Metadata, resource: &str, config: &AlteredConfig) -> Option<String> {
+    let name = config.name;
+    let added = config.value.filter(|_| matches!(config.op, Ok(AlterOp::Set | AlterOp::Append)));
+
+    match (name, added) {
         (STATIC_CORDON | LOG_DIR_COUNT, _) => {
             Some(format!("{name} cannot be altered; alter {CORDONED_LOG_DIRS}"))
         }
@@ -85,70 +84,4 @@ fn wrong_cordon(
         }
         _ => None,
     }
-}
-
-/// Takes the resources with a wrong cordon out of a request, and returns their results.
-fn take_wrong_incremental(
-    metadata: &Metadata,
-    request: &mut incremental::IncrementalAlterConfigsRequest,
-) -> Vec<incremental::AlterConfigsResourceResponse> {
-    let mut refused = Vec::new();
-    request.resources.retain(|resource| {
-        let why = resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
-            |config| {
-                let adds = matches!(
-                    AlterOp::from_code(config.config_operation),
-                    Some(AlterOp::Set | AlterOp::Append)
-                );
-                wrong_cordon(
-                    metadata,
-                    &resource.resource_name,
-                    &config.name,
-                    config.value.as_deref().filter(|_| adds),
-                )
-            },
-        );
-        let Some(why) = why else { return true };
-
-        refused.push(incremental::AlterConfigsResourceResponse {
-            error_code: ErrorCode::INVALID_REQUEST,
-            error_message: Some(why),
-            resource_type: BROKER,
-            resource_name: resource.resource_name.clone(),
-        });
-        false
-    });
-
-    refused
-}
-
-/// Does the same for a request that replaces all configs of its resources.
-fn take_wrong_replacing(
-    metadata: &Metadata,
-    request: &mut replacing::AlterConfigsRequest,
-) -> Vec<replacing::AlterConfigsResourceResponse> {
-    let mut refused = Vec::new();
-    request.resources.retain(|resource| {
-        let why = resource.configs.iter().filter(|_| resource.resource_type == BROKER).find_map(
-            |config| {
-                wrong_cordon(
-                    metadata,
-                    &resource.resource_name,
-                    &config.name,
-                    config.value.as_deref(),
-                )
-            },
-        );
-        let Some(why) = why else { return true };
-
-        refused.push(replacing::AlterConfigsResourceResponse {
-            error_code: ErrorCode::INVALID_REQUEST,
-            error_message: Some(why),
-            resource_type: BROKER,
-            resource_name: resource.resource_name.clone(),
-        });
-        false
-    });
-
-    refused
 }

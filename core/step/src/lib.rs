@@ -8,6 +8,7 @@
 
 pub mod audit_log;
 pub mod authorization;
+pub mod config_requests;
 pub mod cordon_checks;
 pub mod history;
 pub mod interface;

@@ -11,7 +11,6 @@ pub(crate) mod create_topics;
 pub(crate) mod delete_acls;
 pub(crate) mod delete_topics;
 pub(crate) mod elect_leaders;
-pub(crate) mod incremental_alter_configs;
 pub(crate) mod remove_raft_voter;
 pub(crate) mod unregister_broker;
 pub(crate) mod unregister_controller;
@@ -59,9 +58,8 @@ impl ActiveController {
             Api::UpdateFeatures(request) => {
                 update_features::handle(context, metadata, self, request)
             }
-            Api::AlterConfigs(request) => alter_configs::handle(context, metadata, self, request),
-            Api::IncrementalAlterConfigs(request) => {
-                incremental_alter_configs::handle(context, metadata, self, request)
+            Api::AlterConfigs(_) | Api::IncrementalAlterConfigs(_) => {
+                alter_configs::handle(context, metadata, self, &api)
             }
             Api::CreateAcls(_)
             | Api::DeleteAcls(_)

@@ -87,15 +87,9 @@ impl Router {
                 loggers::alter_loggers(metadata, log_levels, context.step, request)
         {
             if request.resources.is_empty() {
-                return context.reply(metadata, of_loggers.into());
+                return context.reply(metadata, of_loggers);
             }
-            context
-                .step
-                .replies()
-                .amendments
-                .entry(to)
-                .or_default()
-                .add_answered(of_loggers.into());
+            context.step.replies().amendments.entry(to).or_default().add_answered(of_loggers);
         }
 
         if membership.is_for_controller(metadata, &api) {
