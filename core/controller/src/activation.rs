@@ -20,15 +20,7 @@ use crate::balancer::state::Balancer;
 use crate::decide::decide;
 use crate::fence_requests::FenceRequests;
 use crate::log_comparisons::LogComparisons;
-use crate::{Active, ActiveController, NodeView, Relieved, remote_logs, standalone};
-
-/// Applies a change of the dynamic configs of all brokers.
-pub(crate) fn reconfigure_active(metadata: &Metadata, controller: &mut ActiveController) {
-    let config = common_config(metadata, metadata.draft());
-    if let Some(active) = &mut controller.active {
-        active.config = config;
-    }
-}
+use crate::{Active, ActiveController, NodeView, remote_logs, standalone};
 
 /// The first records of an epoch.
 pub struct Opening {
@@ -103,7 +95,7 @@ fn become_active(
         comparisons: LogComparisons::default(),
         intact: BTreeMap::new(),
         fence_requests: FenceRequests::default(),
-        relieved: Relieved::new(),
+        relieved: BTreeMap::new(),
         compactions: CompactionReports::default(),
     });
 

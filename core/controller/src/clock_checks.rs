@@ -3,15 +3,15 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::clock_check::ClockVerdict;
-use quipu_metadata::cluster::partition::{PartitionChange, PartitionState};
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_protocol::ids::BrokerId;
+use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
 use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
 use crate::ActiveController;
 use crate::decide::decide;
+use crate::failing_leaders::new_leader;
 
 impl ActiveController {
     /// Returns whether the active controller knows that the clock of a broker is wrong.
@@ -21,6 +21,18 @@ impl ActiveController {
             active.clocks.validate(broker, most)
         });
         matches!(verdict, Some(ClockVerdict::Wrong { .. }))
+    }
+
+    /// Returns whether the controller may move leadership to a broker of its own accord.
+    pub(crate) fn is_fit_to_lead(
+        &self,
+        metadata: &Metadata,
+        broker: BrokerId,
+        now: Instant,
+    ) -> bool {
+        !metadata.draft().is_in_maintenance(broker)
+            && !self.has_wrong_clock(metadata, broker)
+            && !self.has_disk_trouble(broker, now)
     }
 }
 
@@ -40,47 +52,16 @@ pub(crate) fn check_clock(
     if active.clocks.are_due(step.now.mono, interval) {
         let brokers = metadata.draft().brokers();
         let live = brokers.iter().filter(|(_, r)| r.is_active());
-        let live: Vec<BrokerId> = live.map(|(id, _)| *id).collect();
+        let mut live: Vec<BrokerId> = live.map(|(id, _)| *id).collect();
         active.clocks.compare(live.iter().copied(), brokers.len(), step.now.mono, most);
 
-        for wrong in live
-            .into_iter()
-            .filter(|id| controller.has_wrong_clock(metadata, *id))
-            .collect::<Vec<BrokerId>>()
-        {
+        live.retain(|id| controller.has_wrong_clock(metadata, *id));
+        for wrong in live {
             move_leaders_from(metadata, controller, step, wrong);
         }
     }
 
     controller.active.as_ref()?.clocks.validate(broker, most)
-}
-
-fn leaders_to_move(
-    metadata: &Metadata,
-    controller: &ActiveController,
-    broker: BrokerId,
-    now: Instant,
-) -> Vec<MetadataRecord> {
-    let view = controller.view(metadata);
-    let successor = |state: &PartitionState| {
-        let mut others = state.isr.iter().filter(|id| **id != broker && view.image.is_active(**id));
-        others
-            .find(|id| {
-                !controller.has_wrong_clock(metadata, **id)
-                    && !controller.has_disk_trouble(**id, now)
-                    && !view.image.is_in_maintenance(**id)
-            })
-            .copied()
-    };
-
-    let led = view.image.partitions().filter(|(.., state)| state.leader == Some(broker));
-    let moved = led.filter_map(|(topic, partition, state)| {
-        let change =
-            PartitionChange { leader: Some(Some(successor(state)?)), ..PartitionChange::default() };
-        Some(MetadataRecord::PartitionChanged { topic: topic.id, partition, change })
-    });
-
-    moved.take(metadata.bounds().elections_at_once).collect()
 }
 
 fn move_leaders_from(
@@ -89,7 +70,20 @@ fn move_leaders_from(
     step: &mut StepContext,
     broker: BrokerId,
 ) {
-    let moved = leaders_to_move(metadata, controller, broker, step.now.mono);
+    let image = metadata.draft();
+    let is_fit = |id: &BrokerId| {
+        *id != broker
+            && image.is_active(*id)
+            && controller.is_fit_to_lead(metadata, *id, step.now.mono)
+    };
+
+    let led = image.partitions().filter(|(.., state)| state.leader == Some(broker));
+    let moved = led.filter_map(|(topic, partition, state)| {
+        let successor = state.isr.iter().copied().find(is_fit)?;
+        Some(new_leader(LogId { topic: topic.id, partition }, successor))
+    });
+    let moved: Vec<MetadataRecord> = moved.take(metadata.bounds().elections_at_once).collect();
+
     if !moved.is_empty() {
         step.warn(Subject::broker(broker).line(format!(
             "the clock of broker {broker} is wrong: other replicas lead {} partitions that it led",

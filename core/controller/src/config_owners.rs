@@ -35,10 +35,12 @@ impl ActiveController {
             BROKER if name.is_empty() => Ok(ConfigOwner::Cluster),
             BROKER if name.parse() == Ok(metadata.me().0) => Ok(ConfigOwner::Broker(metadata.me())),
             // The active controller also decides for other brokers.
-            BROKER if self.is_active() && other_broker(metadata, name).is_some() => {
-                Ok(ConfigOwner::Broker(other_broker(metadata, name).unwrap_or(metadata.me())))
-            }
-            BROKER => Err(not_known_here(metadata, name)),
+            BROKER => match name.parse().map(BrokerId) {
+                Ok(id) if self.is_active() && metadata.draft().brokers().contains_key(&id) => {
+                    Ok(ConfigOwner::Broker(id))
+                }
+                _ => Err(not_known_here(metadata, name)),
+            },
             BROKER_LOGGER => Err((
                 ErrorCode::INVALID_REQUEST,
                 "Log levels can only be altered with IncrementalAlterConfigs.".into(),
@@ -56,9 +58,4 @@ pub fn not_known_here(metadata: &Metadata, broker: &str) -> ApiError {
         quoted(broker)
     );
     (ErrorCode::INVALID_REQUEST, why)
-}
-
-fn other_broker(metadata: &Metadata, name: &str) -> Option<BrokerId> {
-    let id = BrokerId(name.parse().ok()?);
-    metadata.draft().brokers().contains_key(&id).then_some(id)
 }

@@ -58,13 +58,7 @@ pub(crate) fn hand_over(
     let late = controller.late_brokers(now);
     let moved = wanted.into_iter().filter_map(|log| {
         let state = image.partition(log).filter(|state| state.leader == Some(from))?;
-        let leader = Some(Some(successor(metadata, controller, state, &late, now)?));
-        let change = PartitionChange { leader, ..PartitionChange::default() };
-        Some(MetadataRecord::PartitionChanged {
-            topic: log.topic,
-            partition: log.partition,
-            change,
-        })
+        Some(new_leader(log, successor(metadata, controller, state, &late, now)?))
     });
     let moved: Vec<MetadataRecord> = moved.take(metadata.bounds().elections_at_once).collect();
 
@@ -99,4 +93,10 @@ pub(crate) fn successor(
         .copied()
         .filter(is_fit)
         .min_by_key(|id| controller.has_wrong_clock(metadata, *id))
+}
+
+/// Returns the record that makes another in-sync replica the leader.
+pub(crate) fn new_leader(log: LogId, leader: BrokerId) -> MetadataRecord {
+    let change = PartitionChange { leader: Some(Some(leader)), ..PartitionChange::default() };
+    MetadataRecord::PartitionChanged { topic: log.topic, partition: log.partition, change }
 }

@@ -18,7 +18,7 @@ use quipu_step::log_line::Subject;
 use quipu_step::step_context::StepContext;
 
 use crate::decide::{confirm_office, decide, is_unfenced_run};
-use crate::{ActiveController, Event, NodeView};
+use crate::{Active, ActiveController, Event, NodeView};
 
 /// The controller looks at the requests this often within `quipu.disk.timeout.ms`, and grants them
 /// at the second look that finds other brokers working. Disks that recover at about the same time
@@ -117,9 +117,7 @@ fn note_fence_request(
     step: &mut StepContext,
     beat: Heartbeat,
 ) {
-    let Some(requests) = controller.active.as_mut().map(|active| &mut active.fence_requests) else {
-        return;
-    };
+    let Some(Active { fence_requests: requests, .. }) = &mut controller.active else { return };
     if !beat.wants_fence {
         requests.asking.remove(&beat.broker);
         if beat.applied >= requests.proof {
@@ -180,7 +178,7 @@ fn others_can_take_over(
     let is_possible = nodes.iter().any(|(id, node)| works(id) && !node.is_controller_only())
         && !controller.view(metadata).leaves_only_silent(&leaving, &unknown);
 
-    let Some(requests) = controller.active.as_mut().map(|active| &mut active.fence_requests) else {
+    let Some(Active { fence_requests: requests, .. }) = &mut controller.active else {
         return false;
     };
     requests.next_look = now + metadata.config().disk_timeout / LOOKS;

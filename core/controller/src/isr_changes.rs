@@ -73,7 +73,7 @@ pub(crate) fn replace_damaged(
     decide(metadata, controller, step, records);
 }
 
-/// Handles such a report, as the active controller.
+/// Removes a follower from the in-sync replicas of the logs that it has no room for.
 pub(crate) fn remove_full_follower(
     metadata: &mut Metadata,
     controller: &mut ActiveController,

@@ -26,11 +26,7 @@ impl ActiveController {
         if view.config.cluster.balance {
             let percent = view.config.cluster.imbalance_percent;
             // A leaderless partition is never one whose leader is replaced.
-            let fit = |broker| {
-                !view.image.is_in_maintenance(broker)
-                    && !self.has_wrong_clock(metadata, broker)
-                    && !self.has_disk_trouble(broker, step.now.mono)
-            };
+            let fit = |broker| self.is_fit_to_lead(metadata, broker, step.now.mono);
             records.extend(rebalance(&view, Some(percent), at_once, fit));
         }
 

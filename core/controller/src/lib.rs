@@ -12,7 +12,7 @@ mod clock_checks;
 mod compaction_watermarks;
 mod config_changes;
 mod config_limits;
-pub mod config_owners;
+mod config_owners;
 mod config_subscriptions;
 mod cordons;
 mod decide;
@@ -35,7 +35,7 @@ mod reported_settings;
 mod security_changes;
 mod standalone;
 mod store_commands;
-pub mod topic_creation;
+mod topic_creation;
 mod voter_upkeep;
 
 pub use activation::Opening;
@@ -63,7 +63,7 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Response;
 use quipu_step::peer::known_peers::KnownPeers;
 use quipu_step::peer::message::Report;
-use quipu_step::step_context::StepContext;
+use quipu_step::step_context::{StepContext, earliest};
 
 use crate::balancer::state::Balancer;
 use crate::balancer::{reports, tick};
@@ -126,10 +126,6 @@ pub struct NodeView<'a> {
     pub log_count: usize,
 }
 
-/// The brokers that have asked for a hand-over, each with the time until which it is given no
-/// leadership.
-pub(crate) type Relieved = BTreeMap<BrokerId, Instant>;
-
 /// The state that only the active controller has.
 #[derive(Debug)]
 pub(crate) struct Active {
@@ -157,7 +153,9 @@ pub(crate) struct Active {
     /// The replicas that have read their logs before a factor is lowered, each with the partition epoch.
     pub(crate) intact: BTreeMap<LogId, BTreeMap<BrokerId, i32>>,
     pub(crate) fence_requests: FenceRequests,
-    pub(crate) relieved: Relieved,
+    /// The brokers that have asked for a hand-over, each with the time until which it is given no
+    /// leadership.
+    pub(crate) relieved: BTreeMap<BrokerId, Instant>,
     /// How far the replicas have compacted their logs.
     pub(crate) compactions: CompactionReports,
     pub(crate) balancer: Balancer,
@@ -188,11 +186,11 @@ impl ActiveController {
         if delta.has_new_settings {
             reported_settings::defaults_changed(metadata, self, step);
         }
-        if delta.has_new_configs {
-            activation::reconfigure_active(metadata, self);
-        }
 
         let Some(active) = &mut self.active else { return };
+        if delta.has_new_configs {
+            active.config = activation::common_config(metadata, metadata.draft());
+        }
         for (topic, _) in &delta.deleted_topics {
             active.compactions.forget(*topic);
             active.intact.retain(|log, _| log.topic != *topic);
@@ -204,11 +202,7 @@ impl ActiveController {
     #[inline]
     pub fn next_deadline(&self, metadata: &Metadata, peers: &KnownPeers) -> Option<Instant> {
         let expiry = self.active.as_ref()?.liveness.next_expiry(metadata.draft());
-        expiry
-            .map(|at| peers.after_grace(at))
-            .into_iter()
-            .chain(tick::next_deadline(metadata, self))
-            .min()
+        earliest([expiry.map(|at| peers.after_grace(at)), tick::next_deadline(metadata, self)])
     }
 
     /// Fences the brokers that are silent, and lets the balancer go on.

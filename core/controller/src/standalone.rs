@@ -13,7 +13,6 @@ use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::elect_leaders::elect_leaderless;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::remote::store_state::StoreChange;
-use quipu_metadata::cluster::view::ControllerView;
 use quipu_step::cordon_checks;
 use quipu_step::step_context::StepContext;
 
@@ -44,8 +43,7 @@ pub(crate) fn register(
 
     // If the broker was the only voter of a cluster before, it gave up its partitions as it stopped.
     loop {
-        let view = ControllerView { image: metadata.draft(), config: metadata.config() };
-        let elected = elect_leaderless(&view, MAX_PARTITIONS);
+        let elected = elect_leaderless(&controller.view(metadata), MAX_PARTITIONS);
         if elected.is_empty() {
             return;
         }

@@ -16,9 +16,9 @@ use quipu_step::step_context::StepContext;
 
 use crate::decide::decide;
 use crate::replication_factor::{
-    DEFAULT_FACTOR, OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR,
+    DEFAULT_FACTOR, OFFSETS_FACTOR, SHARES_FACTOR, TRANSACTIONS_FACTOR, factor_on_first_use,
 };
-use crate::{ActiveController, Event, NodeView, replication_factor};
+use crate::{ActiveController, Event, NodeView};
 
 /// Decides a new topic on top of all earlier decisions, including those of the same request.
 pub(crate) fn decide_new<'a>(
@@ -49,10 +49,7 @@ impl ActiveController {
                 .map_or_else(|(code, _)| code, |()| ErrorCode::LEADER_NOT_AVAILABLE);
         }
 
-        if metadata.draft().topic(name).is_some() {
-            return ErrorCode::LEADER_NOT_AVAILABLE;
-        }
-        if wants_from_controller(metadata, self, name) {
+        if metadata.draft().topic(name).is_some() || wants_from_controller(metadata, self, name) {
             return ErrorCode::LEADER_NOT_AVAILABLE;
         }
 
@@ -77,10 +74,10 @@ impl ActiveController {
         additions: &mut Additions,
     ) -> Result<(), ApiError> {
         let name = topic.name();
-        if additions.creates(name) || metadata.draft().topic(name).is_some() {
-            return Ok(());
-        }
-        if wants_from_controller(metadata, self, name) {
+        if additions.creates(name)
+            || metadata.draft().topic(name).is_some()
+            || wants_from_controller(metadata, self, name)
+        {
             return Ok(());
         }
 
@@ -114,13 +111,8 @@ fn first_used(
     name: String,
     shape: TopicShape,
 ) -> Result<NewTopic, ApiError> {
-    let replication_factor = replication_factor::factor_on_first_use(
-        metadata,
-        controller,
-        node,
-        DEFAULT_FACTOR,
-        shape.factor,
-    )?;
+    let replication_factor =
+        factor_on_first_use(metadata, controller, node, DEFAULT_FACTOR, shape.factor)?;
 
     Ok(NewTopic {
         name,
@@ -189,8 +181,7 @@ pub(crate) fn make_topics(
 /// reserved ids.
 fn draw_topic_id(metadata: &Metadata, step: &mut StepContext) -> TopicId {
     loop {
-        let bits = (u128::from(step.draw()) << 64) | u128::from(step.draw());
-        let id = TopicId(bits.to_be_bytes());
+        let id = TopicId(step.draw_bytes());
         let reserved = id.is_zero() || id == TopicId::METADATA || id.to_string().starts_with('-');
         if !reserved && metadata.draft().topic_by_id(id).is_none() {
             return id;
@@ -237,9 +228,8 @@ fn new_state_topic(
         ),
     };
 
-    let replication_factor =
-        replication_factor::factor_on_first_use(metadata, controller, node, factor_config, factor)
-            .map_err(|(_, why)| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
+    let replication_factor = factor_on_first_use(metadata, controller, node, factor_config, factor)
+        .map_err(|(_, why)| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
 
     // `segment.bytes` has a lower limit that the configs of these topics do not have. A smaller
     // value would be ignored.

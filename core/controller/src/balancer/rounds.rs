@@ -6,7 +6,7 @@ use quipu_metadata::cluster::balancer::plan::{Assignment, Plan, PlannedBroker, T
 use quipu_metadata::cluster::balancer::planner::Planner;
 use quipu_metadata::cluster::balancer::state::{BalancerState, Reason};
 use quipu_metadata::cluster::balancer::status::Amount;
-use quipu_metadata::cluster::partition::{PartitionChange, PartitionState};
+use quipu_metadata::cluster::partition::PartitionState;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::{BrokerId, LogId};
 use quipu_protocol::time::Instant;
@@ -185,6 +185,5 @@ fn hand_over(
     let late = controller.late_brokers(now);
     let successor = failing_leaders::successor(metadata, controller, state, &late, now)?;
 
-    let change = PartitionChange { leader: Some(Some(successor)), ..PartitionChange::default() };
-    Some(MetadataRecord::PartitionChanged { topic: log.topic, partition: log.partition, change })
+    Some(failing_leaders::new_leader(log, successor))
 }

@@ -4,7 +4,7 @@
 //! Kafka has no request for the history of a group or of the cluster, so those are configs which
 //! must be asked for by name.
 
-use quipu_controller::config_owners;
+use quipu_controller::not_known_here;
 use quipu_coordinators::group::{Groups, HISTORY};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
@@ -188,7 +188,7 @@ fn described(
                 own.extend(defaults);
                 (entries, own)
             }
-            ConfigOwner::Broker(_) => return Err(config_owners::not_known_here(metadata, name)),
+            ConfigOwner::Broker(_) => return Err(not_known_here(metadata, name)),
             // For the default of all brokers, only the configs that were altered for all of them
             // are shown.
             ConfigOwner::Cluster => {

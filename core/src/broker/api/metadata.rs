@@ -1,6 +1,6 @@
 //! Metadata: where clients find brokers, topics and leaders.
 
-use quipu_controller::{ActiveController, topic_creation};
+use quipu_controller::ActiveController;
 use quipu_membership::Membership;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::endpoints::Reached;
@@ -49,14 +49,14 @@ pub(crate) fn handle(
         creates_topics: request.allow_auto_topic_creation && metadata.config().auto_create_topics,
         topic_operations: granted(request.include_topic_authorized_operations, TOPIC_OPERATIONS),
     };
-    let mut additions = topic_creation::additions(metadata, node_view(membership, replicas));
+    let node = node_view(membership, replicas);
+    let mut additions = quipu_controller::additions(metadata, node);
     let mut topics: Vec<MetadataResponseTopic> = if asks_for_all(&request, context.version_flags) {
         let topics = metadata.image().topics();
         topics.map(|t| topic_entry(metadata, replicas, t, options.topic_operations)).collect()
     } else if let Some(refused) = refuse_ids(&request, context.version_flags) {
         refused
     } else {
-        let node = node_view(membership, replicas);
         let mut create = |name: &str| {
             context.step.audit().ask_first(name, context.client);
             let shape = TopicShape::of(metadata.config());
