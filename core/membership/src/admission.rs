@@ -11,9 +11,8 @@ use quipu_replicas::Replicas;
 use quipu_step::interface::HeldRequest;
 use quipu_step::step_context::StepContext;
 
-use crate::describe_quorum;
 use crate::lifecycle::{cut_off, self_fencing};
-use crate::{Membership, delayed_metadata};
+use crate::{Membership, describe_quorum};
 
 impl Membership {
     /// Returns whether no request has to wait or is refused, so that none needs [`Membership::admit`].
@@ -34,15 +33,7 @@ impl Membership {
         step: &mut StepContext,
         held: HeldRequest,
     ) -> Option<HeldRequest> {
-        if delayed_metadata::should_delay(
-            self,
-            step,
-            &held.request,
-            metadata.bounds().metadata_requests,
-        ) {
-            delayed_metadata::delay_metadata(self, step, held);
-            return None;
-        }
+        let held = self.delayed_metadata.delay(metadata, step.now.mono, held)?;
 
         self.admit_undelayed(metadata, replicas, step, held)
     }
@@ -63,7 +54,7 @@ impl Membership {
         step: &mut StepContext,
     ) -> Option<HeldRequest> {
         while self.delayed_metadata.next_deadline()? <= step.now.mono
-            || !delayed_metadata::names_lost_leader(self, step)
+            || !self.delayed_metadata.has_doubt(step.now.mono)
         {
             let (_, held) = self.delayed_metadata.waiting.pop_front()?;
             if let Some(admitted) = self.admit_undelayed(metadata, replicas, step, held) {
@@ -82,14 +73,8 @@ impl Membership {
         step: &mut StepContext,
         held: HeldRequest,
     ) -> Option<HeldRequest> {
-        if self_fencing::turns_away(
-            metadata,
-            replicas,
-            &self.lifecycle,
-            step,
-            held.to,
-            &held.request,
-        ) || cut_off::sends_away(replicas, &mut self.lifecycle, step, held.to, &held.request)
+        if self_fencing::turns_away(metadata, replicas, &self.lifecycle, step, &held)
+            || cut_off::sends_away(replicas, &mut self.lifecycle, step, &held)
         {
             return None;
         }

@@ -18,18 +18,15 @@ use quipu_protocol::ids::{BrokerId, ConnId};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Request as Api;
 use quipu_step::interface::{HeldRequest, Request};
-use quipu_step::step_context::StepContext;
-
-use crate::Membership;
 
 /// How long a broker is in doubt after the link to it broke, in milliseconds. That is enough to
 /// elect new leaders for its partitions, and a controller before that. If the broker is still
 /// there, a client has waited for nothing.
-pub(crate) const DOUBT_MS: i64 = 250;
+const DOUBT_MS: i64 = 250;
 
 /// How long a broker that was in doubt, but is still there, is not doubted again, in milliseconds.
 /// A link that breaks repeatedly must not delay every client that asks.
-pub(crate) const TRUSTED_MS: i64 = 10_000;
+const TRUSTED_MS: i64 = 10_000;
 
 /// How long a broker that is no longer active is still listed for librdkafka, in milliseconds.
 /// Kafka lists a dead broker for as long: a whole session (`broker.session.timeout.ms`).
@@ -48,6 +45,44 @@ pub(crate) struct DelayedMetadata {
 }
 
 impl DelayedMetadata {
+    /// Notes that a broker may be gone, since the link to it broke.
+    pub(crate) fn link_broken(&mut self, metadata: &Metadata, broker: BrokerId, now: Instant) {
+        let leads =
+            || metadata.image().partitions().any(|(.., state)| state.leader == Some(broker));
+        if broker != metadata.me() && metadata.alive().contains_key(&broker) && leads() {
+            let since = self.brokers.entry(broker).or_insert(now);
+            if since.after_ms(TRUSTED_MS) <= now {
+                *since = now;
+            }
+        }
+    }
+
+    /// Returns whether a leader may be gone.
+    pub(crate) fn has_doubt(&self, now: Instant) -> bool {
+        self.brokers.values().any(|since| since.after_ms(DOUBT_MS) > now)
+    }
+
+    /// Keeps a request that asks for leaders while one of them may be gone, for a short time at most.
+    /// Returns any other request.
+    #[inline]
+    pub(crate) fn delay(
+        &mut self,
+        metadata: &Metadata,
+        now: Instant,
+        held: HeldRequest,
+    ) -> Option<HeldRequest> {
+        let asks = matches!(held.request, Request::Api(Api::Metadata(_) | Api::FindCoordinator(_)));
+        if !asks
+            || self.waiting.len() >= metadata.bounds().metadata_requests
+            || !self.has_doubt(now)
+        {
+            return Some(held);
+        }
+
+        self.waiting.push_back((now.after_ms(DOUBT_MS), held));
+        None
+    }
+
     /// Returns the deadline of the first waiting request.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.waiting.front().map(|(until, _)| *until)
@@ -71,49 +106,5 @@ impl DelayedMetadata {
     /// Forgets the requests of a closed connection.
     pub(crate) fn gone(&mut self, conn: ConnId) {
         self.waiting.retain(|(_, held)| !held.to.is_on(conn));
-    }
-}
-
-/// Returns whether a request asks for leaders while one of them may be gone, and can wait for
-/// its successor.
-#[inline]
-pub(crate) fn should_delay(
-    membership: &Membership,
-    step: &StepContext,
-    request: &Request,
-    most_waiting: usize,
-) -> bool {
-    let asks = matches!(request, Request::Api(Api::Metadata(_) | Api::FindCoordinator(_)));
-
-    asks && membership.delayed_metadata.waiting.len() < most_waiting
-        && names_lost_leader(membership, step)
-}
-
-/// Keeps such a request until no broker is in doubt, or for a short time at most.
-pub(crate) fn delay_metadata(membership: &mut Membership, step: &StepContext, held: HeldRequest) {
-    membership.delayed_metadata.waiting.push_back((step.now.mono.after_ms(DOUBT_MS), held));
-}
-
-pub(crate) fn names_lost_leader(membership: &Membership, step: &StepContext) -> bool {
-    membership
-        .delayed_metadata
-        .brokers
-        .values()
-        .any(|since| since.after_ms(DOUBT_MS) > step.now.mono)
-}
-
-/// Notes that a broker may be gone, since the link to it broke.
-pub(crate) fn leader_may_be_gone(
-    metadata: &Metadata,
-    membership: &mut Membership,
-    step: &StepContext,
-    broker: BrokerId,
-) {
-    let leads = || metadata.image().partitions().any(|(_, _, state)| state.leader == Some(broker));
-    if broker != metadata.me() && metadata.alive().contains_key(&broker) && leads() {
-        let since = membership.delayed_metadata.brokers.entry(broker).or_insert(step.now.mono);
-        if since.after_ms(TRUSTED_MS) <= step.now.mono {
-            *since = step.now.mono;
-        }
     }
 }

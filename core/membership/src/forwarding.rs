@@ -15,7 +15,7 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::frame::{RequestHeader, decode_response};
 use quipu_protocol::wire::messages::describe_configs::DescribeConfigsRequest;
 use quipu_protocol::wire::resource_type::BROKER;
-use quipu_protocol::wire::{ApiKey, ErrorCode, Request as Api, Unreadable, decode_request};
+use quipu_protocol::wire::{ApiKey, ErrorCode, Request as Api, decode_request};
 use quipu_step::authorization::refusals::refusal;
 use quipu_step::peer::frames;
 use quipu_step::peer::message::{
@@ -27,7 +27,6 @@ use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::Membership;
-use crate::metadata_log::MetadataLog;
 
 /// How long a client waits for the decision, in milliseconds. Then its connection is closed, so
 /// that the client asks again and finds out.
@@ -39,34 +38,34 @@ const MAX_REMEMBERED: u64 = 100_000;
 
 /// A client's request that waits for the active controller's decision.
 #[derive(Debug)]
-pub(crate) struct ForwardedRequest {
-    pub(crate) to: ReplyTo,
-    pub(crate) key: ApiKey,
-    pub(crate) frame: Vec<u8>,
-    pub(crate) origin: Origin,
-    pub(crate) deadline: Instant,
+struct ForwardedRequest {
+    to: ReplyTo,
+    key: ApiKey,
+    frame: Vec<u8>,
+    origin: Origin,
+    deadline: Instant,
     /// The broker that the request was last sent to, and its epoch as the active controller.
-    pub(crate) asked: Option<(BrokerId, LeaderEpoch)>,
+    asked: Option<(BrokerId, LeaderEpoch)>,
 }
 
 /// The forwarded requests, both sent and received.
 #[derive(Debug, Default)]
 pub(crate) struct Forwards {
-    pub(crate) next: u64,
-    pub(crate) waiting: BTreeMap<u64, ForwardedRequest>,
+    next: u64,
+    waiting: BTreeMap<u64, ForwardedRequest>,
 
-    pub(crate) seen: SeenRequests,
+    seen: SeenRequests,
     /// Topics that clients asked for and that the active controller is to create.
-    pub(crate) topics_wanted: BTreeSet<String>,
+    topics_wanted: BTreeSet<String>,
 }
 
 impl Forwards {
-    pub(crate) fn is_full(&self, most_waiting: usize) -> bool {
+    fn is_full(&self, most_waiting: usize) -> bool {
         self.waiting.len() >= most_waiting || self.next - self.settled() >= MAX_REMEMBERED
     }
 
     /// Returns the lowest number that is still in use: no request below it waits.
-    pub(crate) fn settled(&self) -> u64 {
+    fn settled(&self) -> u64 {
         self.waiting.keys().next().copied().unwrap_or(self.next)
     }
 
@@ -82,8 +81,10 @@ impl Forwards {
     }
 }
 
-pub(crate) fn quorum_epoch(metadata_log: &MetadataLog) -> Option<LeaderEpoch> {
-    metadata_log.quorum().map(Quorum::epoch)
+/// Returns the active controller and its epoch, as far as this broker knows.
+fn controller_in_epoch(membership: &Membership) -> Option<(BrokerId, LeaderEpoch)> {
+    let quorum = membership.quorum()?;
+    Some((quorum.leader()?, quorum.epoch()))
 }
 
 /// Sends a request of this broker itself to the active controller. Nothing waits for an answer.
@@ -93,11 +94,7 @@ pub(crate) fn forward_own(
     step: &mut StepContext,
     api: &Api,
 ) {
-    let Some((controller, epoch)) =
-        membership.metadata_log.known_controller().zip(quorum_epoch(&membership.metadata_log))
-    else {
-        return;
-    };
+    let Some((controller, epoch)) = controller_in_epoch(membership) else { return };
     let Ok(frame) = frames::framed(api, &format!("broker-{}", metadata.me())) else { return };
 
     membership.forwards.next += 1;
@@ -116,11 +113,7 @@ pub(crate) fn send_forwards(
     membership: &mut Membership,
     step: &mut StepContext,
 ) {
-    let Some((controller, epoch)) =
-        membership.metadata_log.known_controller().zip(quorum_epoch(&membership.metadata_log))
-    else {
-        return;
-    };
+    let Some((controller, epoch)) = controller_in_epoch(membership) else { return };
     let run = metadata.run();
     let settled = membership.forwards.settled();
     let reads_origin = metadata.supports() >= FeatureLevel::SECURITY
@@ -129,38 +122,33 @@ pub(crate) fn send_forwards(
             || controller == metadata.me());
     let reads_former_user = metadata.image().level() >= FeatureLevel::FORMER_USERS;
 
-    let unsent = membership
-        .forwards
-        .waiting
-        .iter_mut()
-        .filter(|(_, w)| w.asked != Some((controller, epoch)));
-    let unsent: Vec<PeerMessage> = unsent
-        .map(|(correlation, waiting)| {
-            waiting.asked = Some((controller, epoch));
-            let id = ForwardId { epoch, run, correlation: *correlation, settled };
-            let frame = waiting.frame.clone();
-            let mut origin = waiting.origin.clone();
+    for (correlation, waiting) in &mut membership.forwards.waiting {
+        if waiting.asked.replace((controller, epoch)) == Some((controller, epoch)) {
+            continue;
+        }
 
-            match origin.former_user.take() {
-                _ if !reads_origin => PeerMessage::Forward { id, frame },
-                None => PeerMessage::ForwardFor { id, frame, origin },
-                Some(former_user) if reads_former_user => {
-                    PeerMessage::ForwardForRenamed { id, frame, origin, former_user }
-                }
-                // A controller of an earlier release knows the user by its former name only.
-                Some(former) => PeerMessage::ForwardFor {
-                    id,
-                    frame,
-                    origin: Origin { user: Some(former.name), ..origin },
-                },
+        let id = ForwardId { epoch, run, correlation: *correlation, settled };
+        let frame = waiting.frame.clone();
+        let mut origin = waiting.origin.clone();
+
+        let message = match origin.former_user.take() {
+            _ if !reads_origin => PeerMessage::Forward { id, frame },
+            None => PeerMessage::ForwardFor { id, frame, origin },
+            Some(former_user) if reads_former_user => {
+                PeerMessage::ForwardForRenamed { id, frame, origin, former_user }
             }
-        })
-        .collect();
-    unsent.into_iter().for_each(|message| step.send(controller, message));
+            // A controller of an earlier release knows the user by its former name only.
+            Some(former) => {
+                origin.user = Some(former.name);
+                PeerMessage::ForwardFor { id, frame, origin }
+            }
+        };
+        step.send(controller, message);
+    }
 }
 
 /// Returns whether only the active controller can decide or answer a request.
-pub(crate) fn is_controllers(api: &Api) -> bool {
+fn is_controllers(api: &Api) -> bool {
     if let Api::DescribeConfigs(request) = api {
         return asks_for_balancer(request);
     }
@@ -247,9 +235,13 @@ impl Membership {
             return None;
         }
 
-        read_forwarded(frame)
-            .map_err(|why| refuse(ForwardOutcome::Unanswerable(why.to_string())))
-            .ok()
+        let why = match decode_request(&Bytes::from(frame)) {
+            Ok((header, api)) if is_controllers(&api) => return Some((header, api)),
+            Ok((_, api)) => format!("{} is not its to answer", api.key().name()),
+            Err(why) => format!("the request cannot be read: {why}"),
+        };
+        refuse(ForwardOutcome::Unanswerable(why));
+        None
     }
 
     /// Returns the address of the response to such a request.
@@ -305,40 +297,28 @@ impl Membership {
         outcome: ForwardOutcome,
     ) {
         // The next controller has the request too, and may carry out what the former one has refused.
-        let asked = self.forwards.waiting.get(&correlation).and_then(|waiting| waiting.asked);
-        if asked.is_some_and(|(controller, _)| controller != from) {
+        let Some(waiting) = self.forwards.waiting.get_mut(&correlation) else { return };
+        if waiting.asked.is_some_and(|(controller, _)| controller != from) {
             return;
         }
 
-        if outcome == ForwardOutcome::NotController {
-            // The request is sent again once this broker knows the next active controller.
-            if let Some(waiting) = self.forwards.waiting.get_mut(&correlation) {
-                waiting.asked = None;
-            }
-            return;
-        }
-
-        let Some(ForwardedRequest { to, key, .. }) = self.forwards.waiting.remove(&correlation)
-        else {
-            return;
-        };
-
+        let ForwardedRequest { to, key, .. } = *waiting;
         let read = match outcome {
+            // The request is sent again once this broker knows the next active controller.
+            ForwardOutcome::NotController => return waiting.asked = None,
             ForwardOutcome::Answer(frame) => {
-                decode_response(key, frames::newest(key), &Bytes::from(frame))
-                    .map(|(_, response)| response)
-                    .map_err(|why| {
-                        format!(
-                            "its answer cannot be read: {why}; do all brokers run the same version?"
-                        )
-                    })
+                decode_response(key, frames::newest(key), &Bytes::from(frame)).map_err(|why| {
+                    format!(
+                        "its answer cannot be read: {why}; do all brokers run the same version?"
+                    )
+                })
             }
-            ForwardOutcome::NotController => return,
             ForwardOutcome::Unanswerable(why) => Err(why),
         };
 
+        self.forwards.waiting.remove(&correlation);
         match read {
-            Ok(response) => reply(metadata, step, to, response),
+            Ok((_, response)) => reply(metadata, step, to, response),
             Err(why) => step
                 .close(to, format!("{}: the active controller cannot answer, {why}", key.name())),
         }
@@ -405,15 +385,6 @@ impl Membership {
     }
 }
 
-/// Why the active controller cannot answer a forwarded request.
-#[derive(Debug, thiserror::Error)]
-enum BadForward {
-    #[error("{} is not its to answer", .0.name())]
-    NotForController(ApiKey),
-    #[error("the request cannot be read: {0}")]
-    Unreadable(Unreadable),
-}
-
 /// Returns whether this broker is the active controller that the request was sent to, and the
 /// sender's run is the registered one. A request to an earlier controller may have been decided
 /// already, and its result altered since.
@@ -425,15 +396,6 @@ fn is_asked_in_time(
 ) -> bool {
     let known = metadata.draft().brokers().get(&by);
     membership.leads_cluster(metadata)
-        && quorum_epoch(&membership.metadata_log) == Some(id.epoch)
+        && membership.quorum().map(Quorum::epoch) == Some(id.epoch)
         && known.is_some_and(|known| known.incarnation == id.run.0)
-}
-
-/// Decodes a forwarded request, and checks that it is one for the active controller.
-fn read_forwarded(frame: Vec<u8>) -> Result<(RequestHeader, Api), BadForward> {
-    match decode_request(&Bytes::from(frame)) {
-        Ok((header, api)) if is_controllers(&api) => Ok((header, api)),
-        Ok((_, api)) => Err(BadForward::NotForController(api.key())),
-        Err(why) => Err(BadForward::Unreadable(why)),
-    }
 }

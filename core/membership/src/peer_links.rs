@@ -8,8 +8,8 @@ use quipu_replicas::Replicas;
 use quipu_step::peer::message::{Channel, PeerMessage};
 use quipu_step::step_context::StepContext;
 
+use crate::Membership;
 use crate::metadata_log::driver::drive_quorum;
-use crate::{Membership, delayed_metadata};
 
 impl Membership {
     /// Returns whether a message of another node counts. A broker that is stopping or has lost its
@@ -108,7 +108,7 @@ impl Membership {
         step: &mut StepContext,
         node: BrokerId,
     ) {
-        delayed_metadata::leader_may_be_gone(metadata, self, step, node);
+        self.delayed_metadata.link_broken(metadata, node, step.now.mono);
         drive_quorum(metadata, replicas, self, step, |quorum, now, log, out| {
             quorum.unlinked(now, node, log, out)
         });

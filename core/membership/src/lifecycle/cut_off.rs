@@ -7,11 +7,10 @@
 
 use std::time::Duration;
 
-use quipu_base::caller::ReplyTo;
 use quipu_metadata::Metadata;
 use quipu_protocol::wire::Request as Api;
 use quipu_replicas::Replicas;
-use quipu_step::interface::Request;
+use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::step_context::StepContext;
 
 use crate::lifecycle::Lifecycle;
@@ -96,9 +95,9 @@ pub(crate) fn sends_away(
     replicas: &Replicas,
     lifecycle: &mut Lifecycle,
     step: &mut StepContext,
-    to: ReplyTo,
-    request: &Request,
+    held: &HeldRequest,
 ) -> bool {
+    let HeldRequest { to, request, .. } = held;
     if !replicas.is_cut_off() || !to.is_client() || !is_for_any_broker(request) {
         return false;
     }
@@ -108,7 +107,7 @@ pub(crate) fn sends_away(
     let is_over = first_asked.after_ms(ANSWERED_MS) <= now;
 
     if is_over {
-        step.close(to, CUT_OFF);
+        step.close(*to, CUT_OFF);
     }
     is_over
 }

@@ -15,7 +15,7 @@ use quipu_protocol::ids::ConnId;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::Request as Api;
 use quipu_replicas::Replicas;
-use quipu_step::interface::Request;
+use quipu_step::interface::{HeldRequest, Request};
 use quipu_step::step_context::StepContext;
 
 use crate::Membership;
@@ -68,9 +68,9 @@ pub(crate) fn turns_away(
     replicas: &Replicas,
     lifecycle: &Lifecycle,
     step: &mut StepContext,
-    to: ReplyTo,
-    request: &Request,
+    held: &HeldRequest,
 ) -> bool {
+    let HeldRequest { to, request, .. } = held;
     if !lifecycle.has_withdrawn || !replicas.cannot_write(metadata) || !to.is_client() {
         return false;
     }
@@ -78,7 +78,7 @@ pub(crate) fn turns_away(
     let is_served = metadata.is_ready()
         && matches!(request, Request::Api(Api::DescribeConfigs(_) | Api::DescribeLogDirs(_)));
     if !is_served {
-        step.close(to, WITHDRAWN);
+        step.close(*to, WITHDRAWN);
     }
     !is_served
 }
