@@ -44,8 +44,7 @@ pub(crate) fn explain_lost_votes(
 
     let may_know = !metadata.access(&held.from).is_restricted();
     let asks = matches!(held.request, Request::Api(Api::DescribeQuorum(_)));
-    let Some(report) = membership.metadata_log.lost_votes.report().filter(|_| asks && may_know)
-    else {
+    let Some(report) = membership.lost_votes().filter(|_| asks && may_know) else {
         return Some(held);
     };
 
@@ -68,7 +67,7 @@ impl Membership {
         replicas: &Replicas,
         request: &DescribeQuorumRequest,
     ) {
-        let response = match self.metadata_log.quorum().filter(|quorum| quorum.is_leader()) {
+        let response = match self.quorum().filter(|quorum| quorum.is_leader()) {
             Some(quorum) => DescribeQuorumResponse {
                 topics: request
                     .topics
@@ -95,11 +94,11 @@ impl Membership {
 
     /// Returns the error message of a broker that knows no leader of the quorum.
     pub fn leaderless_quorum(&self, metadata: &Metadata) -> String {
-        if let Some(report) = self.metadata_log.lost_votes.report() {
+        if let Some(report) = self.lost_votes() {
             return report.to_string();
         }
 
-        let epoch = self.metadata_log.quorum().map(|quorum| quorum.epoch().0);
+        let epoch = self.quorum().map(|quorum| quorum.epoch().0);
         let epoch = epoch.map_or(String::new(), |epoch| format!(" in epoch {epoch}"));
         let me = metadata.me();
         format!(
@@ -108,7 +107,6 @@ impl Membership {
         )
     }
 
-    /// Returns the state of the quorum, as its leader sees it.
     /// Describes the quorum that this broker leads.
     pub fn describe_quorum(
         &self,
@@ -122,13 +120,8 @@ impl Membership {
             |id, p: &NodeProgress| quorum.voters().holds(Voter { id, directory: p.directory });
         let voter = |id: BrokerId| {
             if id == metadata.me() {
-                return state(
-                    id,
-                    self.lifecycle.identity().directory_id,
-                    log.end(),
-                    now.wall.0,
-                    now.wall.0,
-                );
+                let directory = self.lifecycle.identity.directory_id;
+                return state(id, directory, log.end(), now.wall.0, now.wall.0);
             }
 
             match quorum.progress().find(|(of, p)| *of == id && votes(id, p)) {

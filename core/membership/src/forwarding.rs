@@ -259,7 +259,7 @@ impl Membership {
     pub fn is_for_controller(&self, metadata: &Metadata, api: &Api) -> bool {
         // If no leader of the quorum is known, this broker answers DescribeQuorum itself, and says
         // so.
-        let has_leader = self.metadata_log.quorum().is_some_and(Quorum::has_leader);
+        let has_leader = self.quorum().is_some_and(Quorum::has_leader);
         let answered_here = match api {
             Api::DescribeQuorum(_) => !has_leader,
             // The controller may be of a release that has no balancer.

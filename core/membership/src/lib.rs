@@ -127,7 +127,7 @@ impl Membership {
 
     /// Returns the cause and the way out, if no leader can be elected without an operator.
     pub fn lost_votes(&self) -> Option<&str> {
-        self.metadata_log.lost_votes.report()
+        self.metadata_log.lost_votes.report.as_deref()
     }
 
     /// Returns whether this node leads the quorum of a cluster, which makes it the active controller.
@@ -148,8 +148,10 @@ impl Membership {
 
     /// Follows a change of the committed metadata.
     pub fn apply(&mut self, metadata: &Metadata, step: &mut StepContext, delta: &MetadataDelta) {
-        if let Some(cluster) = metadata.image().cluster_id() {
-            cluster_id::learn_cluster_id(metadata, &mut self.lifecycle, step, cluster);
+        if let Some(cluster) = metadata.image().cluster_id()
+            && self.lifecycle.cluster_id() != Some(cluster)
+        {
+            cluster_id::join_cluster(metadata, &mut self.lifecycle, step, cluster.to_owned());
         }
         if delta.has_new_level {
             step.emit(Effect::OldestProtocol(metadata.image().level().oldest_protocol()));
@@ -162,8 +164,14 @@ impl Membership {
         if delta.has_new_voters || delta.is_self_fenced {
             self.lifecycle.beat_at(step.now.mono);
         }
+
+        // An operator who unregisters a running broker does not want it back before somebody restarts it
+        // (Kafka: `BrokerLifecycleManager` registers once).
         if delta.is_self_unregistered {
-            self.lifecycle.was_unregistered(metadata, step);
+            step.warn(
+                "this broker was unregistered: it leaves the cluster until it is started again",
+            );
+            self.lifecycle.taken_out = Some(metadata.run());
         }
 
         for (broker, in_order) in &delta.departed {
@@ -230,7 +238,7 @@ impl Membership {
 
     /// Drops the requests of a closed connection.
     pub fn connection_closed(&mut self, conn: ConnId) {
-        self.lifecycle.gone(conn);
+        self.lifecycle.stale_askers.remove(&conn);
         self.forwards.gone(conn);
         self.decided_answers.gone(conn);
         self.held.retain(|held| !held.to.is_on(conn));

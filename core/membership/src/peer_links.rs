@@ -136,7 +136,7 @@ fn tell_leader_address(
     step: &mut StepContext,
     to: BrokerId,
 ) {
-    let leader = membership.metadata_log.quorum().and_then(|quorum| quorum.leader());
+    let leader = membership.quorum().and_then(|quorum| quorum.leader());
 
     if let Some(leader) =
         leader.filter(|id| *id != metadata.me() && metadata.draft().is_added_voter(*id))

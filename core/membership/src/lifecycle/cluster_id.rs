@@ -17,18 +17,6 @@ impl Lifecycle {
     }
 }
 
-/// Learns the cluster id from the committed metadata.
-pub(crate) fn learn_cluster_id(
-    metadata: &Metadata,
-    lifecycle: &mut Lifecycle,
-    step: &mut StepContext,
-    cluster: &str,
-) {
-    if lifecycle.cluster_id() != Some(cluster) {
-        join_cluster(metadata, lifecycle, step, cluster.to_owned());
-    }
-}
-
 /// Determines the cluster at startup, once the metadata log is replayed.
 ///
 /// For a voter, it is enough that the log names a cluster, even if it is not known yet whether
@@ -85,7 +73,7 @@ fn was_alone(metadata: &Metadata) -> bool {
 
 /// Joins a cluster permanently. The cluster id that the directory had before was made up by
 /// this broker.
-fn join_cluster(
+pub(crate) fn join_cluster(
     metadata: &Metadata,
     lifecycle: &mut Lifecycle,
     step: &mut StepContext,

@@ -39,15 +39,16 @@ impl Membership {
 
                 self_fencing::standing_received(metadata, replicas, self, step, standing);
             }
-            FromController::Standing(..) => {}
             FromController::NotChanged(run, refused) if run == metadata.run() => {
                 replicas.isr_refused(metadata, step, &refused);
             }
-            FromController::NotChanged(..) => {}
             FromController::Clock(run, verdict, clock) if run == metadata.run() => {
                 clock_check::take_verdict(&mut self.lifecycle, step, verdict, clock)
             }
-            FromController::Clock(..) => {}
+            // These are for an earlier run.
+            FromController::Standing(..)
+            | FromController::NotChanged(..)
+            | FromController::Clock(..) => {}
             FromController::ReportUsage(asked_at) => replicas.usage_asked(metadata, step, asked_at),
         }
     }

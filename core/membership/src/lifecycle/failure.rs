@@ -30,7 +30,7 @@ pub(crate) fn end_service(
     let stopping = *metadata.phase() == Phase::Stopping || membership.lifecycle.is_leaving();
 
     membership.lifecycle.leave();
-    membership.metadata_log.leave_quorum();
+    membership.metadata_log.quorum = None;
     membership.events.push_back(Event::Deposed);
     step.note(note);
 
@@ -52,11 +52,6 @@ pub(crate) fn refuse(
     step: &mut StepContext,
     refusal: &StartRefusal,
 ) {
-    end_service(
-        metadata,
-        membership,
-        step,
-        Note::Refused(refusal.to_string()),
-        refusal.to_string(),
-    );
+    let why = refusal.to_string();
+    end_service(metadata, membership, step, Note::Refused(why.clone()), why);
 }

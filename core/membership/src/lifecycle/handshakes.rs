@@ -30,7 +30,7 @@ pub(crate) fn directory_changed(
     membership.lifecycle.identity.directory_id = directory_id;
     let now = step.now.mono;
 
-    if let Some(quorum) = membership.metadata_log.quorum_mut() {
+    if let Some(quorum) = membership.metadata_log.quorum.as_mut() {
         quorum.set_directory(now, directory_id);
     }
 
@@ -43,16 +43,6 @@ pub(crate) fn publish_identity(metadata: &Metadata, lifecycle: &Lifecycle, step:
     let directory = lifecycle.identity.directory_id;
     let incarnation = metadata.run().0;
     step.emit(Effect::Identity { directory, incarnation, runs: lifecycle.runs.clone() });
-}
-
-/// Checks the handshakes that arrived before the metadata log was replayed.
-pub(crate) fn validate_handshakes(
-    metadata: &Metadata,
-    membership: &mut Membership,
-    step: &mut StepContext,
-) {
-    let all: Vec<BrokerId> = membership.lifecycle.peers.reading(0).collect();
-    all.into_iter().for_each(|broker| validate_handshake(metadata, membership, step, broker));
 }
 
 impl Membership {
@@ -76,7 +66,7 @@ impl Membership {
             return;
         }
 
-        let leads = self.metadata_log.quorum().is_some_and(|quorum| quorum.is_leader());
+        let leads = self.quorum().is_some_and(|quorum| quorum.is_leader());
         if leads || metadata.is_ready() {
             let why = "this data directory is an older copy: the broker has run on a newer one since. \
                        Start it on the newer directory, or empty this one: the broker then copies all \
@@ -90,8 +80,7 @@ impl Membership {
              If the newer directory still exists, stop this broker and start it there",
         );
 
-        let [a, b] = [step.draw(), step.draw()].map(u64::to_be_bytes);
-        let directory_id: DirectoryId = [a, b].concat().try_into().expect("sixteen bytes");
+        let directory_id = step.draw_bytes();
         self.lifecycle.next_directory = Some(directory_id);
         replicas.store_directory_id(step, directory_id);
     }
@@ -121,7 +110,8 @@ impl Membership {
     }
 }
 
-fn validate_handshake(
+/// Checks the last handshake of a broker against the metadata.
+pub(crate) fn validate_handshake(
     metadata: &Metadata,
     membership: &mut Membership,
     step: &mut StepContext,
@@ -135,7 +125,7 @@ fn validate_handshake(
         )));
         membership.lifecycle.peers.report_later_run(metadata, step, broker);
     } else if !awaits_handshakes(metadata, membership)
-        && let Some(quorum) = membership.metadata_log.quorum_mut()
+        && let Some(quorum) = membership.metadata_log.quorum.as_mut()
     {
         quorum.handshake_completed(step.now.mono);
     }

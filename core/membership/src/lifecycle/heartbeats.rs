@@ -166,7 +166,7 @@ fn with_report(
 
     let config = metadata.config();
     let voters = config.voters.keys().copied().filter(|_| !config.cluster.has_joined).collect();
-    let mark = membership.lifecycle.marks.newest();
+    let mark = membership.lifecycle.marks.newest;
     ToController::Report(beat, Report { supports: metadata.supports(), voters, clock, mark })
 }
 

@@ -20,14 +20,15 @@ use crate::metadata_log::driver::drive_quorum;
 /// Handles the end of a write of the election state: a run that waited for it registers, and a
 /// new mark is reported.
 pub(crate) fn runs_kept(metadata: &Metadata, membership: &mut Membership, step: &mut StepContext) {
-    if membership.metadata_log.quorum().is_some_and(Quorum::is_kept)
-        && let Some(mark) = membership.lifecycle.marks.next.take()
-    {
+    if !membership.quorum().is_some_and(Quorum::is_kept) {
+        return;
+    }
+
+    if let Some(mark) = membership.lifecycle.marks.next.take() {
         membership.lifecycle.marks.newest = mark;
     }
 
-    let waits = membership.lifecycle.runs.contains(&metadata.run().0) && !metadata.is_registered();
-    if waits && membership.metadata_log.quorum().is_some_and(Quorum::is_kept) {
+    if membership.lifecycle.runs.contains(&metadata.run().0) && !metadata.is_registered() {
         membership.lifecycle.beat_at(step.now.mono);
     }
 }
@@ -43,7 +44,7 @@ pub(crate) fn may_register(
     if !membership.lifecycle.runs.contains(&run) {
         keep_run(metadata, replicas, membership, step, run);
     }
-    membership.metadata_log.quorum().is_some_and(Quorum::is_kept)
+    membership.quorum().is_some_and(Quorum::is_kept)
 }
 
 /// Marks the data directory if a mark is due.
@@ -103,11 +104,6 @@ impl Marks {
     /// Returns the marks of a run that has just begun.
     pub(crate) fn new(run: u64) -> Marks {
         Marks { newest: run, next: None, due: None }
-    }
-
-    /// Returns the newest mark on disk.
-    pub(crate) fn newest(&self) -> u64 {
-        self.newest
     }
 }
 

@@ -11,7 +11,6 @@ pub(crate) mod handshakes;
 pub(crate) mod heartbeats;
 pub(crate) mod incarnations;
 pub(crate) mod own_pauses;
-pub(crate) mod registration;
 pub(crate) mod self_fencing;
 pub(crate) mod shutdown;
 
@@ -20,10 +19,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quipu_base::config::BrokerConfig;
 use quipu_log::replica::messages::Incarnation;
+use quipu_metadata::cluster::broker_registration::RegistrationRequest;
 use quipu_metadata::cluster::clock_check::ClockVerdict;
 use quipu_metadata::cluster::registered_broker::{DirectoryId, PeerAddress, incarnation};
-use quipu_metadata::peer_address;
 use quipu_metadata::quorum::ElectionState;
+use quipu_metadata::{Metadata, peer_address};
 use quipu_protocol::ids::ConnId;
 use quipu_protocol::mix::mix;
 use quipu_protocol::time::{Instant, Now};
@@ -139,6 +139,22 @@ impl Lifecycle {
         &self.peers
     }
 
+    /// Returns the request with which this run asks to be registered.
+    pub fn registration(&self, metadata: &Metadata) -> RegistrationRequest {
+        let config = &metadata.config().cluster;
+
+        RegistrationRequest {
+            cluster_id: config.id.as_ref().unwrap_or(&self.identity.cluster_id).clone(),
+            broker: metadata.me(),
+            incarnation: metadata.run().0,
+            directory: self.identity.directory_id,
+            endpoints: metadata.endpoints().to_vec(),
+            peer: self.peer_address.clone(),
+            rack: config.rack.clone(),
+            lost_tail: self.lost_tail,
+        }
+    }
+
     /// Returns the contents of the next write of the election state, which stores the runs too.
     pub(crate) fn next_election_file(&mut self, election: &ElectionState) -> Bytes {
         self.writes = self.writes.saturating_add(1);
@@ -165,16 +181,6 @@ impl Lifecycle {
     /// Returns when the next heartbeat is due, or the hand-over or the time of grace ends.
     pub(crate) fn next_timer(&self) -> Option<Instant> {
         [self.next_beat, self.leaves_by, self.peers.grace_until()].into_iter().flatten().min()
-    }
-
-    /// Forgets a closed connection.
-    pub(crate) fn gone(&mut self, conn: ConnId) {
-        self.stale_askers.remove(&conn);
-    }
-
-    /// Notes that another broker, or none, is the active controller now.
-    pub(crate) fn controller_changed(&mut self, now: Instant) {
-        self.controller_heard = Some(now);
     }
 }
 

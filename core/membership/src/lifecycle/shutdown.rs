@@ -9,8 +9,6 @@ use quipu_step::interface::Effect;
 use quipu_step::step_context::StepContext;
 
 use crate::lifecycle::heartbeats;
-use crate::metadata_log::driver::drive_quorum;
-use crate::metadata_log::snapshots;
 use crate::{Event, Membership};
 
 /// How long a shutdown waits until other brokers lead the partitions that this one led, in
@@ -26,21 +24,19 @@ pub(crate) fn stop_at_once(
 ) {
     membership.lifecycle.leave();
     if !metadata.is_alone() {
-        drive_quorum(metadata, replicas, membership, step, |quorum, now, _, out| {
-            quorum.resign(now, out)
-        });
-        membership.metadata_log.leave_quorum();
+        membership.resign(metadata, replicas, step);
+        membership.metadata_log.quorum = None;
         membership.events.push_back(Event::Deposed);
     }
 
     if metadata.is_ready() {
         if metadata.is_alone() {
-            snapshots::keep_snapshot(metadata, replicas, step);
+            membership.store_snapshot(metadata, replicas, step);
         }
         replicas.prepare_to_stop(metadata, step);
     } else {
         // A broker that does not lead yet need not start to lead any more.
-        membership.metadata_log.leave_quorum();
+        membership.metadata_log.quorum = None;
     }
 
     metadata.enter(Phase::Stopping);
@@ -54,7 +50,7 @@ pub(crate) fn stop_at_once(
 /// as when a whole cluster is stopped. The last brokers would wait for the others in vain, and
 /// longer than many supervisors allow.
 fn is_left_alone(membership: &Membership) -> bool {
-    let Some(voters) = membership.metadata_log.quorum().map(Quorum::voters) else { return false };
+    let Some(voters) = membership.quorum().map(Quorum::voters) else { return false };
     let there = voters.nodes().filter(|id| !membership.lifecycle.peers.is_absent(*id)).count();
     !voters.are_majority(there)
 }
@@ -94,24 +90,6 @@ pub(crate) fn wake_member(
     }
 }
 
-/// Asks other brokers to take over before this one stops. Returns whether that is needed and
-/// was not requested before.
-fn hands_over(
-    metadata: &mut Metadata,
-    replicas: &mut Replicas,
-    membership: &mut Membership,
-    step: &mut StepContext,
-) -> bool {
-    let first = !membership.lifecycle.is_leaving();
-    let is_member = membership.lifecycle.sends_heartbeats && metadata.is_registered();
-    if !metadata.is_ready() || !first || !is_member {
-        return false;
-    }
-    membership.lifecycle.leaves_by = Some(step.now.mono.after_ms(HANDOVER_MS));
-    heartbeats::beat(metadata, replicas, membership, step);
-    true
-}
-
 impl Membership {
     /// Shuts down in order: what was appended becomes durable, then the clean checkpoint is
     /// written.
@@ -124,8 +102,14 @@ impl Membership {
         if metadata.is_dead() {
             return step.emit(Effect::Stopped);
         }
-        if !hands_over(metadata, replicas, self, step) {
-            stop_at_once(metadata, replicas, self, step);
+
+        let is_member = self.lifecycle.sends_heartbeats && metadata.is_registered();
+        if !metadata.is_ready() || !is_member || self.lifecycle.is_leaving() {
+            return stop_at_once(metadata, replicas, self, step);
         }
+
+        // The heartbeat asks other brokers to take over first.
+        self.lifecycle.leaves_by = Some(step.now.mono.after_ms(HANDOVER_MS));
+        heartbeats::beat(metadata, replicas, self, step);
     }
 }

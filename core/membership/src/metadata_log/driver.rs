@@ -76,15 +76,6 @@ impl Membership {
         drive_quorum(metadata, replicas, self, step, |quorum, now, _, out| quorum.resign(now, out));
     }
 
-    /// Returns the records with which this node recovers the quorum, if it was elected for that.
-    pub fn recovery_records(
-        &mut self,
-        metadata: &mut Metadata,
-        step: &mut StepContext,
-    ) -> Vec<MetadataRecord> {
-        recovery_decision::records(metadata, self, step)
-    }
-
     /// Handles what the disk has done for the metadata log or the quorum.
     pub fn disk_event(
         &mut self,
@@ -102,7 +93,9 @@ impl Membership {
             }
             MetadataEvent::DirectoryStored => handshakes::directory_changed(metadata, self, step),
             MetadataEvent::ReadyForSnapshot => {
-                snapshots::write_snapshot(replicas, &self.metadata_log, step)
+                if let Some((kept, _)) = &self.metadata_log.snapshots.on_its_way {
+                    replicas.store_snapshot(step, kept.of, kept.bytes.clone());
+                }
             }
             MetadataEvent::SnapshotWritten { is_stored } => {
                 snapshot_stored(metadata, replicas, self, step, is_stored)
@@ -154,7 +147,7 @@ fn undo_failed_appends(
 }
 
 /// Handles the end of a snapshot write. `done` is true if the snapshot is on disk.
-pub(crate) fn snapshot_stored(
+fn snapshot_stored(
     metadata: &mut Metadata,
     replicas: &mut Replicas,
     membership: &mut Membership,
@@ -243,26 +236,17 @@ fn carry_out_quorum(
         Output::Take(batches) => take_metadata(metadata, replicas, membership, step, &batches),
         Output::Cut(to) => truncate_metadata(metadata, replicas, membership, step, to),
         Output::Commit(high) => {
-            let is_registered = metadata.is_registered();
-            recovery_decision::quorum_works(
-                replicas,
-                &mut membership.metadata_log,
-                step,
-                is_registered,
-            );
+            recovery_decision::quorum_works(metadata, replicas, &mut membership.metadata_log, step);
 
             replicas.commit_metadata(high);
         }
         Output::Leader(epoch, leader) => {
             metadata_leader(metadata, replicas, membership, step, epoch, leader)
         }
-        Output::Fatal(conflict) => failure::end_service(
-            metadata,
-            membership,
-            step,
-            Note::QuorumConflict(conflict),
-            conflict.to_string(),
-        ),
+        Output::Fatal(conflict) => {
+            let note = Note::QuorumConflict(conflict);
+            failure::end_service(metadata, membership, step, note, conflict.to_string())
+        }
     }
 }
 
@@ -287,7 +271,7 @@ fn metadata_leader(
         );
     }
     membership.events.push_back(Event::Deposed);
-    membership.lifecycle.controller_changed(step.now.mono);
+    membership.lifecycle.controller_heard = Some(step.now.mono);
 
     // The brokers that have forwarded requests send them to the next active controller.
     for (to, message) in step.replies().give_up_forwarded() {
@@ -318,12 +302,8 @@ fn take_metadata(
         let records = match batches::records_of(batch) {
             Ok(records) => records,
             Err(why) => {
-                return failure::die(
-                    metadata,
-                    membership,
-                    step,
-                    format!("the leader's metadata cannot be read: {why}"),
-                );
+                let why = format!("the leader's metadata cannot be read: {why}");
+                return failure::die(metadata, membership, step, why);
             }
         };
         if let Err(why) = batches::check_epoch(metadata, batch, &records) {
@@ -376,7 +356,7 @@ pub(crate) fn next_quorum_deadline(
     metadata: &Metadata,
     membership: &Membership,
 ) -> Option<Instant> {
-    let quorum = membership.metadata_log.quorum.as_ref()?;
+    let quorum = membership.quorum()?;
     let deadline = quorum.next_deadline()?;
 
     Some(if quorum.leader() == Some(metadata.me()) {

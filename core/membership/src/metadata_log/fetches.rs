@@ -61,26 +61,22 @@ pub(crate) fn metadata_read(
             .line(format!("the metadata log cannot be read for broker {}: {why}", serving.to)),
     );
 
+    // A snapshot gets the node past damaged records. If none is new enough, the next fetch finds one.
     if matches!(why, ReadError::Damaged(_)) {
-        serve_snapshot_instead(metadata, replicas, metadata_log, step, serving);
+        match metadata_log.snapshots.newest().filter(|of| of.end > serving.from) {
+            Some(of) => answer(step, &serving, QuorumAnswer::Snapshot(of)),
+            None => snapshots::keep_own_snapshot(metadata, replicas, metadata_log, step),
+        }
     }
 }
 
-/// Gets a node past damaged records with a snapshot. If none is new enough, this stores one for the
-/// next fetch.
-fn serve_snapshot_instead(
-    metadata: &Metadata,
-    replicas: &mut Replicas,
-    metadata_log: &mut MetadataLog,
-    step: &mut StepContext,
-    serving: ServingRecords,
-) {
-    let Some(of) = metadata_log.snapshots.newest().filter(|of| of.end > serving.from) else {
-        return snapshots::keep_own_snapshot(metadata, replicas, metadata_log, step);
-    };
+fn serve(step: &mut StepContext, serving: ServingRecords, batches: Vec<Batch>) {
+    answer(step, &serving, QuorumAnswer::Records { batches, high: serving.high });
+}
 
-    let ServingRecords { to, correlation, epoch, .. } = serving;
-    send(step, to, Message { correlation, epoch, body: Body::Answer(QuorumAnswer::Snapshot(of)) });
+fn answer(step: &mut StepContext, serving: &ServingRecords, answer: QuorumAnswer) {
+    let &ServingRecords { to, correlation, epoch, .. } = serving;
+    send(step, to, Message { correlation, epoch, body: Body::Answer(answer) });
 }
 
 pub(crate) fn send(step: &mut StepContext, to: BrokerId, message: Message) {
@@ -99,26 +95,18 @@ pub(crate) fn serve_piece(
     let answer = if newest.of == serving.of && serving.from < whole {
         let most = (metadata.config().snapshot_bytes / PIECES_BETWEEN).clamp(PIECES.0, PIECES.1);
         let range = serving.from as usize..serving.from.saturating_add(most).min(whole) as usize;
-        let of = newest.of;
-        let from = serving.from;
-        let crc = newest.crc;
         let bytes = newest.bytes[range].to_vec();
-        QuorumAnswer::Piece(Piece { of, from, whole, crc, bytes })
+        QuorumAnswer::Piece(Piece {
+            of: newest.of,
+            from: serving.from,
+            whole,
+            crc: newest.crc,
+            bytes,
+        })
     } else {
         QuorumAnswer::Snapshot(newest.of)
     };
 
-    let correlation = serving.correlation;
-    let epoch = serving.epoch;
-    let body = Body::Answer(answer);
-    send(step, serving.to, Message { correlation, epoch, body });
-}
-
-fn serve(step: &mut StepContext, serving: ServingRecords, batches: Vec<Batch>) {
-    let body = Body::Answer(QuorumAnswer::Records { batches, high: serving.high });
-    send(
-        step,
-        serving.to,
-        Message { correlation: serving.correlation, epoch: serving.epoch, body },
-    );
+    let ServingPiece { to, correlation, epoch, .. } = serving;
+    send(step, to, Message { correlation, epoch, body: Body::Answer(answer) });
 }

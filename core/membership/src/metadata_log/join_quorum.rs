@@ -92,7 +92,11 @@ pub(crate) fn join(
     membership.lifecycle.beat_at(step.now.mono);
     metadata.republish_rules();
     step.emit(Effect::OldestProtocol(metadata.image().level().oldest_protocol()));
-    handshakes::validate_handshakes(metadata, membership, step);
+
+    // These handshakes arrived before the metadata log was replayed.
+    for broker in Vec::from_iter(membership.lifecycle.peers.reading(0)) {
+        handshakes::validate_handshake(metadata, membership, step, broker);
+    }
 
     drive_quorum(metadata, replicas, membership, step, |quorum, now, log, out| {
         quorum.tick(now, log, out)

@@ -29,7 +29,8 @@ use crate::metadata_log::vote_checks::LostVotes;
 /// The replication of the metadata log: the quorum, and the snapshots.
 pub(crate) struct MetadataLog {
     /// The leader of the metadata log, and what of the log is committed. Set from when the log has
-    /// been replayed until the broker stops or its disk fails.
+    /// been replayed until the broker stops or its disk fails. A change that has outputs goes through
+    /// `drive_quorum`.
     pub(crate) quorum: Option<Quorum>,
     pub(crate) snapshots: Snapshots,
     /// The election state that was found on disk at startup, until the quorum takes it.
@@ -74,16 +75,6 @@ impl MetadataLog {
     /// Returns the quorum, while this broker takes part in it.
     pub(crate) fn quorum(&self) -> Option<&Quorum> {
         self.quorum.as_ref()
-    }
-
-    /// Returns the quorum for a change that has no outputs. Any other goes through `drive_quorum`.
-    pub(crate) fn quorum_mut(&mut self) -> Option<&mut Quorum> {
-        self.quorum.as_mut()
-    }
-
-    /// Stops taking part in the quorum, for the rest of this run.
-    pub(crate) fn leave_quorum(&mut self) {
-        self.quorum = None;
     }
 
     /// Returns the active controller, as far as this broker knows: the leader of the metadata log.

@@ -44,7 +44,8 @@ pub(crate) fn beat(metadata: &Metadata, metadata_log: &mut MetadataLog, now: Ins
 
     // A broker that has not read its metadata log yet drops a request for its vote.
     let beats = EARLY_BEATS - metadata_log.early_beats;
-    if let Some(quorum) = metadata_log.quorum_mut().filter(|_| beats > 1 && beats.is_power_of_two())
+    if let Some(quorum) =
+        metadata_log.quorum.as_mut().filter(|_| beats > 1 && beats.is_power_of_two())
     {
         stand_if_first(metadata, quorum, now);
     }

@@ -103,36 +103,38 @@ pub(crate) fn decide(metadata_log: &mut MetadataLog) -> Option<LeaderEpoch> {
     Some(beyond(epoch))
 }
 
-/// Returns the first records of a recovered quorum, if this node has just been elected for that.
-/// No partition has a leader after them, so that each one's logs are compared.
-pub(crate) fn records(
-    metadata: &mut Metadata,
-    membership: &mut Membership,
-    step: &mut StepContext,
-) -> Vec<MetadataRecord> {
-    let Recovery::Decided(of_logs) = membership.metadata_log.recovery else { return Vec::new() };
-    membership.metadata_log.recovery = Recovery::Recorded;
-    metadata.complete_draft();
+impl Membership {
+    /// Returns the first records of a recovered quorum, if this node has just been elected for that.
+    /// No partition has a leader after them, so that each one's logs are compared.
+    pub fn recovery_records(
+        &mut self,
+        metadata: &mut Metadata,
+        step: &mut StepContext,
+    ) -> Vec<MetadataRecord> {
+        let Recovery::Decided(of_logs) = self.metadata_log.recovery else { return Vec::new() };
+        self.metadata_log.recovery = Recovery::Recorded;
+        metadata.complete_draft();
 
-    let image = metadata.draft();
-    let cluster_id =
-        image.cluster_id().unwrap_or(&membership.lifecycle.identity().cluster_id).to_owned();
-    step.warn(format!(
-        "the quorum is recovered: this broker is now the only voter of the cluster {cluster_id}, \
-         with the newest metadata of all running nodes. The other brokers in --voters get their \
-         votes back once they have caught up"
-    ));
+        let image = metadata.draft();
+        let cluster_id =
+            image.cluster_id().unwrap_or(&self.lifecycle.identity().cluster_id).to_owned();
+        step.warn(format!(
+            "the quorum is recovered: this broker is now the only voter of the cluster {cluster_id}, \
+             with the newest metadata of all running nodes. The other brokers in --voters get their \
+             votes back once they have caught up"
+        ));
 
-    let voters = [(metadata.me(), membership.lifecycle.identity().directory_id)].into();
-    let mut records = vec![
-        MetadataRecord::QuorumFormed { cluster_id, voters },
-        MetadataRecord::ProducerIdsAllocated {
-            next: image.next_producer_id() + SKIPPED_PRODUCER_IDS,
-        },
-    ];
+        let voters = [(metadata.me(), self.lifecycle.identity().directory_id)].into();
+        let mut records = vec![
+            MetadataRecord::QuorumFormed { cluster_id, voters },
+            MetadataRecord::ProducerIdsAllocated {
+                next: image.next_producer_id() + SKIPPED_PRODUCER_IDS,
+            },
+        ];
 
-    records.extend(safeguards(image, metadata.config(), of_logs));
-    records
+        records.extend(safeguards(image, metadata.config(), of_logs));
+        records
+    }
 }
 
 /// Returns the records that protect the logs from metadata that may be older than they are. They
@@ -168,14 +170,14 @@ fn safeguards(
 /// Ends a recovery, or the wait for one, because a leader has committed records. Only the
 /// registration of this run proves that another leader still has a majority.
 pub(crate) fn quorum_works(
+    metadata: &Metadata,
     replicas: &mut Replicas,
     metadata_log: &mut MetadataLog,
     step: &mut StepContext,
-    is_registered: bool,
 ) {
     metadata_log.offered = None;
 
-    if metadata_log.is_surveying() && !is_registered {
+    if metadata_log.is_surveying() && !metadata.is_registered() {
         return;
     }
 

@@ -127,7 +127,7 @@ impl Membership {
 }
 
 fn describe(replicas: &Replicas, membership: &Membership) -> Option<NodeState> {
-    let quorum = membership.metadata_log.quorum()?;
+    let quorum = membership.quorum()?;
     let would_vote = quorum.has_wait_limit() || quorum.awaited_voters().is_empty();
 
     Some(NodeState {
@@ -157,7 +157,7 @@ fn piece(
     membership: &mut Membership,
     from: u64,
 ) -> Option<Piece> {
-    let of = membership.metadata_log.quorum()?.log_end(replicas.log(LogId::METADATA)?);
+    let of = membership.quorum()?.log_end(replicas.log(LogId::METADATA)?);
 
     membership.metadata_log.offered.take_if(|kept| kept.of != of);
     let kept = membership

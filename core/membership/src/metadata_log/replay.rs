@@ -21,7 +21,7 @@ use quipu_storage::ops::{EpochStart, RecoveredLog};
 use crate::Membership;
 use crate::lifecycle::failure;
 use crate::metadata_log::errors::{BatchError, RestoreError, UnusableLog};
-use crate::metadata_log::snapshots::Snapshots;
+use crate::metadata_log::snapshots::{Kept, Snapshots};
 use crate::metadata_log::{MetadataLog, batches, join_quorum, recovery_decision};
 
 impl Membership {
@@ -36,12 +36,8 @@ impl Membership {
     ) {
         let batches = match result {
             Ok(batches) if batches.is_empty() => {
-                return load_failed(
-                    metadata,
-                    self,
-                    step,
-                    &format!("nothing could be read below offset {upto}"),
-                );
+                let why = format!("nothing could be read below offset {upto}");
+                return load_failed(metadata, self, step, &why);
             }
             Ok(batches) => batches,
             Err(error @ ReadError::Damaged(_)) => {
@@ -151,11 +147,12 @@ fn restore_snapshot(
     }
 
     if let Some((at, epoch, bytes)) = &found.snapshot {
-        metadata.restore(MetadataImage::decode(bytes)?, OffsetAndEpoch { epoch: *epoch, end: *at });
+        let of = OffsetAndEpoch { epoch: *epoch, end: *at };
+        metadata.restore(MetadataImage::decode(bytes)?, of);
 
         // Nobody fetches the snapshots of a standalone broker, so it keeps none in memory.
         if !metadata.is_alone() {
-            metadata_log.snapshots.found(OffsetAndEpoch { epoch: *epoch, end: *at }, bytes.clone());
+            metadata_log.snapshots.newest = Some(Kept::new(of, bytes.clone()));
         }
     }
 
@@ -188,13 +185,8 @@ pub(crate) fn begin(
     };
 
     if let Some(damage) = &found.damage {
-        return metadata_unusable(
-            metadata,
-            replicas,
-            membership,
-            step,
-            &UnusableLog::Damaged(damage.clone()),
-        );
+        let cause = UnusableLog::Damaged(damage.clone());
+        return metadata_unusable(metadata, replicas, membership, step, &cause);
     }
     if let Err(why) = restore_snapshot(metadata, &mut membership.metadata_log, &found) {
         return metadata_unusable(metadata, replicas, membership, step, &why.into());

@@ -45,26 +45,10 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Sets the snapshot that a start has found.
-    pub(crate) fn found(&mut self, of: OffsetAndEpoch, bytes: Bytes) {
-        self.newest = Some(Kept::new(of, bytes));
-    }
-
     /// Returns the end of the newest snapshot.
     pub(crate) fn newest(&self) -> Option<OffsetAndEpoch> {
         self.newest.as_ref().map(|kept| kept.of)
     }
-}
-
-/// Sends the snapshot that is on its way to the disk.
-pub(crate) fn write_snapshot(
-    replicas: &mut Replicas,
-    metadata_log: &MetadataLog,
-    step: &mut StepContext,
-) {
-    let Some((Kept { of, bytes, .. }, _)) = &metadata_log.snapshots.on_its_way else { return };
-
-    replicas.store_snapshot(step, *of, bytes.clone());
 }
 
 /// Stores the leader's snapshot, which has arrived completely. Returns false if it cannot be
@@ -145,7 +129,7 @@ impl Membership {
 
 /// Stores the metadata image of a standalone broker as a snapshot, and trims the metadata log
 /// up to it.
-pub(crate) fn keep_snapshot(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
+fn keep_snapshot(metadata: &Metadata, replicas: &mut Replicas, step: &mut StepContext) {
     let (end, epoch) = metadata.position();
 
     if end > replicas.metadata_log().start() {

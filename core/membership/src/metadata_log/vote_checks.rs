@@ -35,13 +35,6 @@ pub(crate) struct LostVotes {
     pub(crate) was_reported: bool,
 }
 
-impl LostVotes {
-    /// Returns the cause and the way out, if no leader can be elected without an operator.
-    pub(crate) fn report(&self) -> Option<&str> {
-        self.report.as_deref()
-    }
-}
-
 /// Logs the way out if too few voters can vote to elect a leader.
 pub(crate) fn check_votes(
     metadata: &Metadata,
@@ -58,22 +51,19 @@ pub(crate) fn check_votes(
     let absent_cluster =
         || why_no_cluster_forms(&membership.metadata_log).map(|report| (report, CRASH_PATIENCE_MS));
 
-    let Some((report, patience_ms)) = lost_votes.or_else(withheld_vote).or_else(absent_cluster)
-    else {
-        membership.metadata_log.lost_votes.since = None;
-        membership.metadata_log.lost_votes.report = None;
+    let found = lost_votes.or_else(withheld_vote).or_else(absent_cluster);
+    let state = &mut membership.metadata_log.lost_votes;
+    let Some((report, patience_ms)) = found else {
+        state.since = None;
+        state.report = None;
         return;
     };
 
-    let since = *membership.metadata_log.lost_votes.since.get_or_insert(step.now.mono);
-    if step.now.mono < since.after_ms(patience_ms) {
-        return;
-    }
-
-    if membership.metadata_log.lost_votes.report.as_ref() != Some(&report) {
+    let since = *state.since.get_or_insert(step.now.mono);
+    if step.now.mono >= since.after_ms(patience_ms) && state.report.as_ref() != Some(&report) {
         step.warn(report.clone());
-        membership.metadata_log.lost_votes.report = Some(report);
-        membership.metadata_log.lost_votes.was_reported = true;
+        state.report = Some(report);
+        state.was_reported = true;
     }
 }
 
@@ -123,8 +113,7 @@ fn voters_without_majority(
     metadata: &Metadata,
     membership: &Membership,
 ) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
-    let voters =
-        membership.metadata_log.quorum.as_ref().filter(|quorum| !quorum.has_leader())?.voters();
+    let voters = membership.quorum().filter(|quorum| !quorum.has_leader())?.voters();
     let has_lost_vote = |id: &BrokerId| {
         voters
             .directory(*id)
