@@ -17,7 +17,7 @@ use quipu_protocol::ids::ConnId;
 use quipu_protocol::quoted::quoted;
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::resource_type::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use quipu_protocol::wire::{ApiKey, ErrorCode, Request as Api, Response};
+use quipu_protocol::wire::{ApiKey, Request as Api, Response};
 
 use crate::config_requests::{self, AlteredResource};
 use crate::interface::{Effect, Note};
@@ -195,12 +195,8 @@ impl Audit<'_> {
 
     /// Logs a denial. A flood of them does not displace the changes.
     pub fn denied(&mut self, what: &str, from: &Client) {
-        self.log.denials.write(
-            self.now,
-            self.out,
-            "denied requests",
-            format!("{what} {}", by(from)),
-        );
+        let line = format!("{what} {}", by(from));
+        self.log.denials.write(self.now, self.out, "denied requests", line);
     }
 
     /// Logs records that a share group has delivered too often.
@@ -342,10 +338,9 @@ fn offsets(words: &BTreeMap<Thing, String>) -> Vec<String> {
 
 /// Returns a line for each change that a response reports as done.
 fn done(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
-    let ok = |code: ErrorCode| code == ErrorCode::NONE;
     match response {
         Response::CreateTopics(r) => {
-            let created = r.topics.iter().filter(|t| ok(t.error_code));
+            let created = r.topics.iter().filter(|t| t.error_code.is_none());
             // The client may not be allowed to see the number.
             let size =
                 |count| if count > 0 { format!(" with {count} partitions") } else { String::new() };
@@ -354,13 +349,13 @@ fn done(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
                 .collect()
         }
         Response::DeleteTopics(r) => {
-            let deleted = r.responses.iter().filter(|t| ok(t.error_code));
+            let deleted = r.responses.iter().filter(|t| t.error_code.is_none());
             deleted
                 .map(|t| format!("{} deleted", topic(t.name.as_deref().unwrap_or_default())))
                 .collect()
         }
         Response::CreatePartitions(r) => {
-            let grown = r.results.iter().filter(|t| ok(t.error_code));
+            let grown = r.results.iter().filter(|t| t.error_code.is_none());
             grown
                 .filter_map(|t| {
                     Some(format!("{} {}", topic(&t.name), words.get(&(TOPIC, t.name.clone()))?))
@@ -369,7 +364,7 @@ fn done(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
         }
         Response::AlterPartitionReassignments(r) => {
             let moved =
-                r.responses.iter().filter(|t| t.partitions.iter().any(|p| ok(p.error_code)));
+                r.responses.iter().filter(|t| t.partitions.iter().any(|p| p.error_code.is_none()));
             moved.map(|t| format!("replicas of {} reassigned", topic(&t.name))).collect()
         }
         other => done_to_others(other, words),
@@ -378,36 +373,37 @@ fn done(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
 
 /// Does the same as [`done`] for responses about configs and groups.
 fn done_to_others(response: &Response, words: &BTreeMap<Thing, String>) -> Vec<String> {
-    let ok = |code: ErrorCode| code == ErrorCode::NONE;
     match response {
         Response::AlterConfigs(r) => {
-            let done = r.responses.iter().filter(|c| ok(c.error_code));
+            let done = r.responses.iter().filter(|c| c.error_code.is_none());
             done.map(|c| configs(c.resource_type, &c.resource_name, words)).collect()
         }
         Response::IncrementalAlterConfigs(r) => {
-            let done = r.responses.iter().filter(|c| ok(c.error_code));
+            let done = r.responses.iter().filter(|c| c.error_code.is_none());
             done.map(|c| configs(c.resource_type, &c.resource_name, words)).collect()
         }
         Response::DeleteGroups(r) => {
-            let deleted = r.results.iter().filter(|g| ok(g.error_code));
+            let deleted = r.results.iter().filter(|g| g.error_code.is_none());
             deleted.map(|g| format!("group '{}' deleted", quoted(&g.group_id))).collect()
         }
         Response::OffsetCommit(r)
-            if r.topics.iter().flat_map(|t| &t.partitions).any(|p| ok(p.error_code)) =>
+            if r.topics.iter().flat_map(|t| &t.partitions).any(|p| p.error_code.is_none()) =>
         {
             offsets(words)
         }
         Response::OffsetDelete(r)
-            if r.topics.iter().flat_map(|t| &t.partitions).any(|p| ok(p.error_code)) =>
+            if r.topics.iter().flat_map(|t| &t.partitions).any(|p| p.error_code.is_none()) =>
         {
             offsets(words)
         }
         Response::AlterShareGroupOffsets(r)
-            if r.responses.iter().flat_map(|t| &t.partitions).any(|p| ok(p.error_code)) =>
+            if r.responses.iter().flat_map(|t| &t.partitions).any(|p| p.error_code.is_none()) =>
         {
             offsets(words)
         }
-        Response::DeleteShareGroupOffsets(r) if r.responses.iter().any(|t| ok(t.error_code)) => {
+        Response::DeleteShareGroupOffsets(r)
+            if r.responses.iter().any(|t| t.error_code.is_none()) =>
+        {
             offsets(words)
         }
         other => done_by_operators(other, words),

@@ -1,34 +1,14 @@
 //! Leader hints (KIP-951): a client that asks the wrong broker is told the leader and its address,
 //! and need not request metadata first.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use quipu_base::caller::Client;
 use quipu_metadata::Metadata;
 use quipu_metadata::cache::endpoints::Reached;
-use quipu_protocol::ids::{BrokerId, ConnId, LogId, TopicId};
+use quipu_protocol::ids::{BrokerId, LogId, TopicId};
 use quipu_protocol::wire::messages::{fetch, produce};
 use quipu_protocol::wire::{ErrorCode, Response};
-
-/// The clients that may be told another leader, by connection. Their listener determines the
-/// address that they are told.
-#[derive(Debug, Default)]
-pub struct LeaderHints {
-    pub(crate) clients: BTreeMap<ConnId, Arc<Client>>,
-}
-
-impl LeaderHints {
-    /// Remembers a client that produces or fetches.
-    pub fn asked(&mut self, conn: ConnId, from: &Arc<Client>) {
-        self.clients.entry(conn).or_insert_with(|| Arc::clone(from));
-    }
-
-    /// Forgets a closed connection.
-    pub(crate) fn gone(&mut self, conn: ConnId) {
-        self.clients.remove(&conn);
-    }
-}
 
 /// Returns the leader of a partition and its epoch, if they should be added to this error code.
 pub fn hint(
@@ -50,14 +30,7 @@ pub fn hint(
 
 /// Adds the current leaders to a response, for partitions that this broker does not lead.
 #[inline]
-pub(crate) fn add_hints(
-    metadata: &Metadata,
-    hints: &LeaderHints,
-    conn: ConnId,
-    response: &mut Response,
-) {
-    let Some(from) = hints.clients.get(&conn) else { return };
-
+pub(crate) fn add_hints(metadata: &Metadata, from: &Client, response: &mut Response) {
     match response {
         Response::Produce(response) => hint_produce(metadata, from, response),
         Response::Fetch(response) => hint_fetch(metadata, from, response),
@@ -71,10 +44,9 @@ fn hint_produce(metadata: &Metadata, from: &Client, response: &mut produce::Prod
         let id = || metadata.image().topic(&topic.name).map(|topic| topic.id);
         for partition in &mut topic.partition_responses {
             let code = partition.error_code;
-            if let Some((leader, epoch)) = hint(metadata, code, id, partition.index) {
+            if let Some((leader, leader_epoch)) = hint(metadata, code, id, partition.index) {
                 let leader_id = leader.map_or(-1, |leader| leader.0);
-                partition.current_leader =
-                    produce::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
+                partition.current_leader = produce::LeaderIdAndEpoch { leader_id, leader_epoch };
                 leaders.extend(leader);
             }
         }
@@ -97,10 +69,11 @@ fn hint_fetch(metadata: &Metadata, from: &Client, response: &mut fetch::FetchRes
         let id = || if topic.topic_id.is_zero() { named() } else { Some(topic.topic_id) };
         for partition in &mut topic.partitions {
             let code = partition.error_code;
-            if let Some((leader, epoch)) = hint(metadata, code, id, partition.partition_index) {
+            if let Some((leader, leader_epoch)) =
+                hint(metadata, code, id, partition.partition_index)
+            {
                 let leader_id = leader.map_or(-1, |leader| leader.0);
-                partition.current_leader =
-                    fetch::LeaderIdAndEpoch { leader_id, leader_epoch: epoch };
+                partition.current_leader = fetch::LeaderIdAndEpoch { leader_id, leader_epoch };
                 leaders.extend(leader);
             }
         }

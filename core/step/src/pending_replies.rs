@@ -8,8 +8,6 @@ use quipu_base::caller::{Client, ReplyTo};
 use quipu_protocol::ids::{BrokerId, ConnId};
 use quipu_protocol::wire::{Request, Response};
 
-use crate::authorization::amendments::Amendment;
-use crate::leader_hints::LeaderHints;
 use crate::peer::message::{ForwardOutcome, PeerMessage, RequestId};
 
 /// The addresses of responses, and what must be changed in them.
@@ -17,8 +15,9 @@ use crate::peer::message::{ForwardOutcome, PeerMessage, RequestId};
 pub struct PendingReplies {
     /// What was taken out of each request, and must be added to its response.
     pub amendments: BTreeMap<ReplyTo, Amendment>,
-    /// The connections that are told of new leaders.
-    pub leader_hints: LeaderHints,
+    /// The clients that produce or fetch, and are told of new leaders. Their listener determines the
+    /// address that they are told.
+    pub hinted_clients: BTreeMap<ConnId, Arc<Client>>,
     /// The requests that this broker decides as the active controller for its own clients. If it
     /// loses that role, it forwards them.
     pub undecided: BTreeMap<ReplyTo, (Arc<Client>, Request)>,
@@ -31,6 +30,24 @@ pub struct PendingReplies {
     broker_responses: VecDeque<(BrokerId, PeerMessage)>,
     /// The responses to the group coordinator of this step. `None` is a request without one.
     internal_responses: VecDeque<(u64, Option<Response>)>,
+}
+
+/// What must be changed in a response, once its handler has one.
+#[derive(Debug, Default)]
+pub struct Amendment {
+    /// The client to whose view the response is reduced.
+    pub(crate) viewer: Option<Arc<Client>>,
+    /// The results of the parts that the handler did not get.
+    pub refused: Vec<Response>,
+    /// The `throttle_time_ms` of the response.
+    pub throttle_ms: i32,
+}
+
+impl Amendment {
+    /// Adds the results of more parts that were taken out of the request.
+    pub fn add_answered(&mut self, refused: Response) {
+        self.refused.push(refused);
+    }
 }
 
 /// A broker that has forwarded a request, and its own number for it.
@@ -134,7 +151,7 @@ impl PendingReplies {
     pub fn gone(&mut self, conn: ConnId) {
         self.amendments.extract_if(ReplyTo::all_on(conn), |_, _| true).for_each(drop);
         self.undecided.extract_if(ReplyTo::all_on(conn), |_, _| true).for_each(drop);
-        self.leader_hints.gone(conn);
+        self.hinted_clients.remove(&conn);
     }
 }
 

@@ -19,6 +19,11 @@ pub fn remove_repeated(request: &mut Request) {
             keep_first(&mut r.resources, |c| (c.resource_type, c.resource_name.clone()))
         }
         Request::DescribeGroups(r) => keep_first(&mut r.groups, String::clone),
+        Request::ConsumerGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
+        Request::ShareGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
+        Request::StreamsGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
+        Request::DescribeShareGroupOffsets(r) => keep_first(&mut r.groups, |g| g.group_id.clone()),
+        Request::DeleteShareGroupOffsets(r) => keep_first(&mut r.topics, |t| t.topic_name.clone()),
         Request::DescribeTransactions(r) => keep_first(&mut r.transactional_ids, String::clone),
         Request::DescribeProducers(r) => {
             keep_first(&mut r.topics, |t| t.name.clone());
@@ -41,7 +46,7 @@ pub fn remove_repeated(request: &mut Request) {
             keep_first(&mut r.topics, |t| t.name.clone());
             r.topics.iter_mut().for_each(|t| keep_first(&mut t.partitions, |p| p.partition_index));
         }
-        other => once_in_newer_groups(other),
+        _ => {}
     }
 }
 
@@ -60,17 +65,6 @@ pub fn repeated<K: Ord + Clone>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
 /// Returns the error for a name that a request has twice.
 pub fn named_twice() -> ApiError {
     (ErrorCode::INVALID_REQUEST, "Duplicate topic name.".into())
-}
-
-fn once_in_newer_groups(request: &mut Request) {
-    match request {
-        Request::ConsumerGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
-        Request::ShareGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
-        Request::StreamsGroupDescribe(r) => keep_first(&mut r.group_ids, String::clone),
-        Request::DescribeShareGroupOffsets(r) => keep_first(&mut r.groups, |g| g.group_id.clone()),
-        Request::DeleteShareGroupOffsets(r) => keep_first(&mut r.topics, |t| t.topic_name.clone()),
-        _ => {}
-    }
 }
 
 #[cfg(test)]

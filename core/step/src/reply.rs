@@ -22,12 +22,9 @@ pub fn reply(metadata: &Metadata, step: &mut StepContext, to: ReplyTo, mut respo
 
     match to {
         ReplyTo::Client(caller) => {
-            leader_hints::add_hints(
-                metadata,
-                &step.replies().leader_hints,
-                caller.conn,
-                &mut response,
-            );
+            if let Some(client) = step.replies().hinted_clients.get(&caller.conn) {
+                leader_hints::add_hints(metadata, client, &mut response);
+            }
             step.emit(Effect::Reply { to: caller, response });
         }
         ReplyTo::Forwarded(number) => return_forwarded(metadata, step, number, &response),

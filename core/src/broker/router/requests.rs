@@ -48,7 +48,10 @@ impl Router {
         // A standalone broker has no other leader to name.
         let may_get_hints = matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_)));
         if may_get_hints && !self.metadata.is_alone() {
-            step.replies().leader_hints.asked(to.connection(), &from);
+            step.replies()
+                .hinted_clients
+                .entry(to.connection())
+                .or_insert_with(|| Arc::clone(&from));
         }
 
         let context = RequestContext { step, to, client: &from, version_flags };

@@ -6,8 +6,8 @@ use quipu_metadata::Metadata;
 use quipu_protocol::wire::messages::fetch::FetchResponse;
 use quipu_protocol::wire::{ErrorCode, Response};
 
-use crate::authorization::amendments::Amendment;
 use crate::authorization::{check, request_parts, visibility};
+use crate::pending_replies::Amendment;
 use crate::step_context::StepContext;
 
 /// Reduces a response to what its client may see, and adds the results of the parts that were

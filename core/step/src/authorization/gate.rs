@@ -6,10 +6,10 @@ use quipu_base::security::authorizer::is_restricted;
 use quipu_metadata::Metadata;
 use quipu_protocol::wire::ApiKey;
 
-use crate::authorization::amendments::Amendment;
 use crate::authorization::check::{Check, Stop};
 use crate::authorization::required_acls;
 use crate::interface::{HeldRequest, Request};
+use crate::pending_replies::Amendment;
 use crate::reply::reply;
 use crate::step_context::StepContext;
 

@@ -6,7 +6,6 @@
 //! ```
 
 pub(crate) mod amend;
-pub(crate) mod amendments;
 pub mod check;
 pub mod delegation_tokens;
 pub mod fetch_topics;

@@ -10,6 +10,7 @@ use quipu_protocol::wire::{ErrorCode, Response};
 /// Reduces the response of an API with `Need::Visible`.
 pub(crate) fn reduce(response: &mut Response, access: &Access<'_>) {
     let sees = |resource, name: &str| access.allows(Describe, resource, name);
+    let narrow = |bits: &mut i32, id: &str| access.narrow(bits, Group, id);
     let narrow_topic = |bits: &mut i32, name: &Option<String>| {
         access.narrow(bits, Topic, name.as_deref().unwrap_or_default())
     };
@@ -49,13 +50,6 @@ pub(crate) fn reduce(response: &mut Response, access: &Access<'_>) {
         Response::ListTransactions(r) => {
             r.transaction_states.retain(|t| sees(TransactionalId, &t.transactional_id))
         }
-        other => narrow_groups(other, access),
-    }
-}
-
-fn narrow_groups(response: &mut Response, access: &Access<'_>) {
-    let narrow = |bits: &mut i32, id: &str| access.narrow(bits, Group, id);
-    match response {
         Response::DescribeGroups(r) => {
             r.groups.iter_mut().for_each(|g| narrow(&mut g.authorized_operations, &g.group_id))
         }

@@ -51,9 +51,7 @@ pub fn newest(key: ApiKey) -> i16 {
 
 /// Returns a frame in one piece, without its length field.
 pub fn joined(mut out: Out) -> Vec<u8> {
-    let mut chunks = Vec::new();
-    out.take(&mut chunks);
-    chunks.concat().split_off(LENGTH_BYTES)
+    out.take_joined()[LENGTH_BYTES..].to_vec()
 }
 
 /// Encodes a response in a version of its API.
