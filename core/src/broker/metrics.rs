@@ -11,6 +11,7 @@ use quipu_metadata::cluster::remote::remote_log::RemoteLog;
 use quipu_metadata::quorum::Quorum;
 
 use crate::broker::Broker;
+use crate::broker::router::Router;
 use crate::broker::view::QuorumView;
 use crate::ids::{BrokerId, LogId, Offset, TopicId};
 
@@ -174,45 +175,43 @@ impl PartitionMetrics {
 impl Broker {
     /// Returns the figures of the broker as a whole.
     pub fn summary(&self) -> Summary {
+        let Router { metadata, replicas, coordinators, remote, membership, .. } = &self.router;
         let brokers = self.image().brokers().values().filter(|node| !node.is_controller_only());
-        let fullest = self.router.replicas.fullest_disk();
-        let (dead_letters, dead_letter_failures) =
-            self.router.coordinators.shares().dead_letter_counts();
+
+        let (dead_letters, dead_letter_failures) = coordinators.shares().dead_letter_counts();
 
         Summary {
             dead_letters,
             dead_letter_failures,
-            id: self.router.metadata.me(),
+            id: metadata.me(),
             // A voter without a majority goes on naming the leader that it has given up.
             quorum: self.quorum().map(|view| QuorumView {
-                leader: view
-                    .leader
-                    .filter(|_| self.router.membership.quorum().is_some_and(Quorum::has_leader)),
+                leader: view.leader.filter(|_| membership.quorum().is_some_and(Quorum::has_leader)),
                 ..view
             }),
             metadata: self
                 .log(LogId::METADATA)
                 .map(|log| (log.high_watermark(), log.end()))
                 .unwrap_or_default(),
-            takes_part: self.router.metadata.takes_part(),
-            lost_votes: self.router.membership.lost_votes().map(str::to_string),
-            refusal: if self.router.metadata.is_registered() {
+            takes_part: metadata.takes_part(),
+            lost_votes: membership.lost_votes().map(str::to_string),
+            refusal: if metadata.is_registered() {
                 String::new()
             } else {
-                self.router.membership.lifecycle().refused().to_owned()
+                membership.lifecycle().refused().to_owned()
             },
             active_brokers: brokers.clone().filter(|broker| !broker.fenced).count(),
             fenced_brokers: brokers.filter(|broker| broker.fenced).count(),
-            changes: self.router.replicas.changes(),
-            tail_bytes: self.router.replicas.tail_bytes(),
-            disk: fullest,
-            offline_dirs: self.router.replicas.offline_dir_reports(),
-            is_disk_stalled: self.router.replicas.is_disk_stalled(),
-            scrub: self.router.replicas.scrub_progress(),
-            set_aside_bytes: self.router.replicas.kept_bytes(),
-            failing_logs: self.router.replicas.failing_logs().len(),
-            remote: self.router.remote.is_in_use().then_some(self.router.remote.counts()),
-            remote_problems: self.router.remote.problem_reports(),
+            changes: replicas.changes(),
+            tail_bytes: replicas.tail_bytes(),
+            disk: replicas.fullest_disk(),
+            offline_dirs: replicas.offline_dir_reports(),
+            is_disk_stalled: replicas.is_disk_stalled(),
+            scrub: replicas.scrub_progress(),
+            set_aside_bytes: replicas.kept_bytes(),
+            failing_logs: replicas.failing_logs().len(),
+            remote: remote.is_in_use().then_some(remote.counts()),
+            remote_problems: remote.problem_reports(),
             refused_pushes: self.router.client_metrics.pushes.refused,
         }
     }
@@ -235,11 +234,8 @@ impl Broker {
                     as usize,
             });
 
-            let states = topic.partitions.iter().enumerate().skip(if topic.name == first {
-                next
-            } else {
-                0
-            });
+            let skipped = if topic.name == first { next } else { 0 };
+            let states = topic.partitions.iter().enumerate().skip(skipped);
 
             states.map(move |(index, state)| self.of_partition(&shared, index as i32, state))
         });

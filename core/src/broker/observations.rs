@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quipu_metadata::cluster::topic_names;
 
 use crate::broker::metrics::PartitionMetrics;
+use crate::broker::router::Router;
 use crate::broker::{Broker, own_status};
 use crate::health::finding::Expectations;
 use crate::health::observations::{BrokerView, Observations, QuorumState, QuorumView};
@@ -23,22 +24,18 @@ impl Broker {
 
     /// Returns its own status, and what it knows of the other brokers and of the quorum.
     pub fn observations(&self, now: Now) -> Observations {
-        let quorum = match self.router.membership.quorum() {
+        let Router { metadata, replicas, membership, .. } = &self.router;
+        let quorum = match membership.quorum() {
             Some(quorum) if quorum.is_leader() => {
-                let state = self.router.membership.describe_quorum(
-                    &self.router.metadata,
-                    &self.router.replicas,
-                    now,
-                    quorum,
-                );
+                let state = membership.describe_quorum(metadata, replicas, now, quorum);
 
                 QuorumState::Led(QuorumView { state, listeners: BTreeMap::new() })
             }
             Some(quorum) if quorum.has_leader() => QuorumState::LedElsewhere,
-            _ => QuorumState::Lost(self.router.membership.leaderless_quorum(&self.router.metadata)),
+            _ => QuorumState::Lost(membership.leaderless_quorum(metadata)),
         };
 
-        let registered = self.router.metadata.image().brokers().iter();
+        let registered = metadata.image().brokers().iter();
         let brokers = registered.filter_map(|(id, broker)| {
             let at = broker.endpoints.first().filter(|_| !broker.is_controller_only())?;
 
@@ -54,7 +51,7 @@ impl Broker {
         Observations {
             brokers: brokers.collect(),
             quorum,
-            reports: [(self.router.metadata.me().0, own_status::status(&self.router, now))].into(),
+            reports: [(metadata.me().0, own_status::status(&self.router, now))].into(),
             silent: BTreeMap::new(),
             denied: Vec::new(),
         }

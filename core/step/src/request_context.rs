@@ -6,8 +6,9 @@ use quipu_base::caller::{Client, ReplyTo};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::version_flags::VersionFlags;
-use quipu_protocol::wire::{ErrorCode, Response};
+use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
 
+use crate::authorization::refusals::refusal;
 use crate::reply::reply;
 use crate::step_context::StepContext;
 
@@ -38,6 +39,17 @@ impl<'step> RequestContext<'_, 'step> {
     #[inline]
     pub fn reply(self, metadata: &Metadata, response: Response) {
         reply(metadata, self.step, self.to, response);
+    }
+
+    /// Answers the request now, or refuses all of its parts with the error.
+    pub fn reply_or_refuse(
+        self,
+        metadata: &Metadata,
+        api: Api,
+        result: Result<impl Into<Response>, ApiError>,
+    ) {
+        let response = result.map_or_else(|(code, why)| refusal(&api, code, &why), Into::into);
+        self.reply(metadata, response);
     }
 
     /// Closes the connection of a request that has no handler here.

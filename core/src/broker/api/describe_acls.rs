@@ -2,7 +2,6 @@
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::security::acl::{Acl, check_filter};
@@ -23,11 +22,7 @@ pub(crate) fn handle(context: RequestContext, metadata: &Metadata, request: Desc
         Err((ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker".into()))
     };
 
-    let response = match described {
-        Ok(response) => response.into(),
-        Err((code, why)) => refusal(&request.into(), code, &why),
-    };
-    context.reply(metadata, response);
+    context.reply_or_refuse(metadata, request.into(), described);
 }
 
 fn describe(acls: &Acls, request: &DescribeAclsRequest) -> Result<DescribeAclsResponse, ApiError> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
-use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::security::quotas::{ENTITY_TYPES, Entity, Name, Quotas};
@@ -30,11 +29,7 @@ pub(crate) fn handle(
     let state = metadata.image().security();
     let described = describe(&state.quotas, &request);
 
-    let response = match described {
-        Ok(response) => response.into(),
-        Err((code, why)) => refusal(&request.into(), code, &why),
-    };
-    context.reply(metadata, response);
+    context.reply_or_refuse(metadata, request.into(), described);
 }
 
 fn describe(

@@ -2,7 +2,6 @@
 
 use quipu_metadata::Metadata;
 use quipu_step::authorization::delegation_tokens::Tokens;
-use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
@@ -18,9 +17,5 @@ pub(crate) fn handle(
         Tokens::open(state, &metadata.config().security, context.client, context.step.now.wall)
             .map(|tokens| tokens.describe(&request, &metadata.access(context.client)));
 
-    let response = match described {
-        Ok(response) => response.into(),
-        Err((code, why)) => refusal(&request.into(), code, &why),
-    };
-    context.reply(metadata, response);
+    context.reply_or_refuse(metadata, request.into(), described);
 }

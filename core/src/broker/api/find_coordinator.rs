@@ -44,15 +44,9 @@ pub(crate) fn handle(
     };
 
     let topic = topic.and_then(|topic| {
-        controller
-            .need_state_topic(
-                metadata,
-                node_view(membership, replicas),
-                context.step,
-                topic,
-                &mut additions,
-            )
-            .map(|()| topic)
+        let node = node_view(membership, replicas);
+        controller.need_state_topic(metadata, node, context.step, topic, &mut additions)?;
+        Ok(topic)
     });
 
     // A client that is sent to a coordinator in doubt would come back here for ever.

@@ -4,7 +4,7 @@
 use quipu_metadata::Metadata;
 use quipu_step::request_context::RequestContext;
 
-use crate::broker::client_metrics::state::ClientMetrics;
+use crate::broker::client_metrics::ClientMetrics;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
 use crate::record::Codec;
 use crate::wire::messages::get_telemetry_subscriptions::{

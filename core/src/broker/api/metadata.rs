@@ -125,15 +125,25 @@ pub(crate) fn partition_entry(
     index: usize,
 ) -> MetadataResponsePartition {
     let state = &topic.partitions[index];
-    let (error_code, offline_replicas) =
-        partition_health(metadata, replicas, topic.id, index as i32);
+    let is_gone = |id: &&BrokerId| metadata.image().brokers().get(id).is_none_or(|it| it.fenced);
+    let mut offline_replicas: Vec<i32> =
+        state.replicas.iter().filter(is_gone).map(|id| id.0).collect();
+
+    let mut leader = state.leader;
+    let log = LogId { topic: topic.id, partition: index as i32 };
+    if leader == Some(metadata.me()) && replicas.usable(metadata, log).is_err() {
+        offline_replicas.push(metadata.me().0);
+        leader = None;
+    }
+
     MetadataResponsePartition {
-        error_code,
-        partition_index: index as i32,
-        leader_id: state
-            .leader
-            .filter(|_| error_code == ErrorCode::NONE)
-            .map_or(-1, |leader| leader.0),
+        error_code: if leader.is_some() {
+            ErrorCode::NONE
+        } else {
+            ErrorCode::LEADER_NOT_AVAILABLE
+        },
+        partition_index: log.partition,
+        leader_id: leader.map_or(-1, |leader| leader.0),
         leader_epoch: state.leader_epoch.0,
         replica_nodes: state.replicas.iter().map(|b| b.0).collect(),
         isr_nodes: state.isr.iter().map(|b| b.0).collect(),
@@ -184,30 +194,6 @@ fn topic_entry(
         topic_authorized_operations,
         ..Default::default()
     }
-}
-
-/// Returns an error code if the partition has no leader that can serve, and the ids of its
-/// offline replicas.
-fn partition_health(
-    metadata: &Metadata,
-    replicas: &Replicas,
-    topic: TopicId,
-    partition: i32,
-) -> (ErrorCode, Vec<i32>) {
-    let log = LogId { topic, partition };
-    let state = metadata.image().partition(log);
-    let brokers = metadata.image().brokers();
-    let gone = |id: &BrokerId| brokers.get(id).is_none_or(|r| r.fenced);
-    let mut offline: Vec<i32> =
-        state.iter().flat_map(|s| &s.replicas).filter(|id| gone(id)).map(|id| id.0).collect();
-    let mine = state.is_some_and(|s| s.leader == Some(metadata.me()));
-    if mine && replicas.usable(metadata, log).is_err() {
-        offline.push(metadata.me().0);
-    } else if state.is_some_and(|s| s.leader.is_some()) {
-        return (ErrorCode::NONE, offline);
-    }
-
-    (ErrorCode::LEADER_NOT_AVAILABLE, offline)
 }
 
 fn asked_topic(

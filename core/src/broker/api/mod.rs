@@ -14,4 +14,3 @@ pub(crate) mod list_partition_reassignments;
 pub(crate) mod metadata;
 pub(crate) mod produce;
 pub(crate) mod push_telemetry;
-pub(crate) mod sasl;

@@ -4,8 +4,8 @@ use quipu_metadata::Metadata;
 use quipu_step::interface::Telemetry;
 use quipu_step::request_context::RequestContext;
 
+use crate::broker::client_metrics::ClientMetrics;
 use crate::broker::client_metrics::pushes::ClientPush;
-use crate::broker::client_metrics::state::ClientMetrics;
 use crate::broker::client_metrics::subscriptions::NO_INSTANCE;
 use crate::wire::ErrorCode;
 use crate::wire::messages::push_telemetry::PushTelemetryResponse;

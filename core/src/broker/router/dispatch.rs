@@ -1,11 +1,12 @@
 //! The part that handles each API. Requests that read only the metadata, or several parts, are in [`api`].
 
 use quipu_membership::asks_for_balancer;
+use quipu_step::authorization::refusals::refusal;
 use quipu_step::request_context::RequestContext;
 
 use crate::broker::api;
 use crate::broker::router::{Router, node_view};
-use crate::wire::Request as Api;
+use crate::wire::{ErrorCode, Request as Api};
 
 impl Router {
     /// Passes a request to its handler.
@@ -129,7 +130,10 @@ impl Router {
                 request,
             ),
             Api::SaslHandshake(_) | Api::SaslAuthenticate(_) => {
-                api::sasl::handle(context, metadata, &api)
+                // On a listener with SASL, the connection answers them itself.
+                let why =
+                    "This listener does not use SASL; correct security.protocol of the client.";
+                context.reply(metadata, refusal(&api, ErrorCode::ILLEGAL_SASL_STATE, why))
             }
             Api::ApiVersions(_) | Api::Produce(_) | Api::PushTelemetry(_) => {
                 context.refuse_misrouted()

@@ -21,7 +21,7 @@ use quipu_replicas::Replicas;
 use quipu_step::interface::{HeldRequest, Input};
 use quipu_step::step_context::StepContext;
 
-use crate::broker::client_metrics::state::ClientMetrics;
+use crate::broker::client_metrics::ClientMetrics;
 use crate::config::BrokerConfig;
 use crate::config::log_levels::LogLevels;
 use crate::ids::BrokerId;

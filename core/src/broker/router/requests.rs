@@ -44,10 +44,11 @@ impl Router {
             return;
         }
         let HeldRequest { to, from, version_flags, request } = held;
+        let Router { metadata, replicas, coordinators, client_metrics, .. } = self;
 
         // A standalone broker has no other leader to name.
         let may_get_hints = matches!(request, Request::Produce(_) | Request::Api(Api::Fetch(_)));
-        if may_get_hints && !self.metadata.is_alone() {
+        if may_get_hints && !metadata.is_alone() {
             step.replies()
                 .hinted_clients
                 .entry(to.connection())
@@ -56,19 +57,12 @@ impl Router {
 
         let context = RequestContext { step, to, client: &from, version_flags };
         match request {
-            Request::Produce(produce) => api::produce::handle(
-                context,
-                &self.metadata,
-                &mut self.replicas,
-                &mut self.coordinators,
-                produce,
-            ),
-            Request::Telemetry(pushed) => api::push_telemetry::handle(
-                context,
-                &self.metadata,
-                &mut self.client_metrics,
-                pushed,
-            ),
+            Request::Produce(produce) => {
+                api::produce::handle(context, metadata, replicas, coordinators, produce)
+            }
+            Request::Telemetry(pushed) => {
+                api::push_telemetry::handle(context, metadata, client_metrics, pushed)
+            }
             Request::Api(api) => self.route_api(context, api),
         }
     }
