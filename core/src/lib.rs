@@ -8,6 +8,7 @@
 
 pub mod broker;
 pub mod exchange;
+pub mod replica;
 
 pub use quipu_base::{caller, config, health, security};
 pub use quipu_coordinators::{coordinator, group, transaction};
@@ -19,15 +20,6 @@ pub use quipu_step::peer;
 pub use quipu_protocol::{ids, mix, producer_state, quoted, record, time, wire};
 pub use quipu_storage as storage;
 pub use quipu_storage::disk;
-
-/// The rules by which replicas copy a log.
-pub mod replica {
-    pub use quipu_log::replica::*;
-
-    /// The former name of [`Replica`](quipu_replicas::Replica).
-    #[deprecated(note = "renamed to `quipu_replicas::Replica`")]
-    pub type Partition = quipu_replicas::Replica;
-}
 
 /// Share groups as queues.
 pub mod share {
