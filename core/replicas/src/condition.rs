@@ -20,18 +20,15 @@ pub enum Condition {
     /// No damage is known.
     Intact,
     /// Some records cannot be read, and no other replica has them. All others are served.
-    Unrepairable {
-        /// A description of the damage.
-        why: String,
-        /// An offset that the damage lies below.
-        below: Offset,
-    },
+    Unrepairable(OnlyCopyDamage),
     /// Some records cannot be read. The others are served until the log is copied from another replica.
     Damaged {
         /// The newest leader epoch in which a leader may know what the log contains.
         known_in: LeaderEpoch,
         /// Set while all followers wait for a batch that cannot be read.
         unreadable_tail: Option<UnreadableTail>,
+        /// Set if the log has had damage while it was the only replica, before or since.
+        of_only_copy: Option<OnlyCopyDamage>,
     },
     /// Nothing is served, because of damage or a failed directory.
     Offline {
@@ -49,6 +46,15 @@ pub enum Condition {
     },
 }
 
+/// Damage in records that no other replica has.
+#[derive(Debug, PartialEq, Eq)]
+pub struct OnlyCopyDamage {
+    /// A description of the damage.
+    why: String,
+    /// An offset that the damage lies below.
+    below: Offset,
+}
+
 /// A batch that no replica can supply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnreadableTail {
@@ -64,13 +70,21 @@ impl Condition {
     pub fn why_offline(&self) -> Option<&str> {
         match self {
             Condition::Offline { why, .. } | Condition::AheadOfLeader { why, .. } => Some(why),
-            Condition::Intact | Condition::Unrepairable { .. } | Condition::Damaged { .. } => None,
+            Condition::Intact | Condition::Unrepairable(_) | Condition::Damaged { .. } => None,
         }
     }
 
     /// Returns whether a log still has damage that no other replica can repair.
     pub fn is_beyond_repair(&self, log: &Log) -> bool {
-        matches!(self, Condition::Unrepairable { below, .. } if log.start() < *below)
+        self.of_only_copy().is_some_and(|damage| log.start() < damage.below)
+    }
+
+    fn of_only_copy(&self) -> Option<&OnlyCopyDamage> {
+        match self {
+            Condition::Unrepairable(damage) => Some(damage),
+            Condition::Damaged { of_only_copy, .. } => of_only_copy.as_ref(),
+            Condition::Intact | Condition::Offline { .. } | Condition::AheadOfLeader { .. } => None,
+        }
     }
 
     /// Returns whether the log is to be copied from another replica.
@@ -91,7 +105,7 @@ impl Condition {
 
     fn known_in(&self) -> Option<LeaderEpoch> {
         match self {
-            Condition::Intact | Condition::Unrepairable { .. } => None,
+            Condition::Intact | Condition::Unrepairable(_) => None,
             Condition::Damaged { known_in, .. } | Condition::Offline { known_in, .. } => {
                 Some(*known_in)
             }
@@ -101,26 +115,31 @@ impl Condition {
 
     /// Notes damage in the only replica, below an offset. Returns false if there is nothing new to report.
     pub(crate) fn found_unrepairable(&mut self, why: &str, below: Offset) -> bool {
-        let is_new = match self {
-            Condition::Intact => true,
-            Condition::Unrepairable { why: known, .. } => known != why,
-            Condition::Damaged { .. }
-            | Condition::Offline { .. }
-            | Condition::AheadOfLeader { .. } => return false,
-        };
+        let is_new = self.of_only_copy().is_none_or(|known| known.why != why);
+        let damage = OnlyCopyDamage { why: why.to_owned(), below };
 
-        *self = Condition::Unrepairable { why: why.to_owned(), below };
+        match self {
+            Condition::Intact | Condition::Unrepairable(_) => {
+                *self = Condition::Unrepairable(damage)
+            }
+            Condition::Damaged { of_only_copy, .. } => *of_only_copy = Some(damage),
+            Condition::Offline { .. } | Condition::AheadOfLeader { .. } => return false,
+        }
         is_new
     }
 
     /// Notes damage that another replica can repair. Returns false if the log was known to be damaged.
     pub(crate) fn found_damage(&mut self, known_in: LeaderEpoch) -> bool {
-        let is_new = matches!(self, Condition::Intact | Condition::Unrepairable { .. });
-
-        if is_new {
-            *self = Condition::Damaged { known_in, unreadable_tail: None };
+        if !matches!(self, Condition::Intact | Condition::Unrepairable(_)) {
+            return false;
         }
-        is_new
+
+        let of_only_copy = match std::mem::replace(self, Condition::Intact) {
+            Condition::Unrepairable(damage) => Some(damage),
+            _ => None,
+        };
+        *self = Condition::Damaged { known_in, unreadable_tail: None, of_only_copy };
+        true
     }
 
     /// Takes the replica offline.
@@ -148,5 +167,30 @@ impl Condition {
     pub(crate) fn repaired(&mut self) {
         assert!(self.why_offline().is_none(), "{self:?} is repaired in place");
         *self = Condition::Intact;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damage_of_the_only_copy_outlasts_a_second_replica() {
+        let mut condition = Condition::Intact;
+        assert!(condition.found_unrepairable("a flipped bit", Offset(9)));
+        assert!(condition.found_damage(LeaderEpoch(3)));
+
+        assert!(condition.awaits_replacement());
+        assert_eq!(condition.of_only_copy().map(|damage| damage.below), Some(Offset(9)));
+    }
+
+    #[test]
+    fn damaged_log_that_becomes_the_only_copy_is_reported_once() {
+        let mut condition = Condition::Intact;
+        assert!(condition.found_damage(LeaderEpoch(3)));
+
+        assert!(condition.found_unrepairable("a flipped bit", Offset(9)));
+        assert!(!condition.found_unrepairable("a flipped bit", Offset(9)));
+        assert!(condition.awaits_replacement() && condition.of_only_copy().is_some());
     }
 }
