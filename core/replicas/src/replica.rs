@@ -14,7 +14,7 @@ use quipu_step::log_line::{LogLine, Subject};
 use crate::cleanup::compaction::CompactionFailure;
 use crate::condition::Condition;
 use crate::damage::truncation_reports::Losses;
-use crate::fetch::parked_fetch_table::FetchId;
+use crate::fetch::fetch_id::FetchId;
 use crate::produce::forgotten_producers::ForgottenInLog;
 use crate::waiting::delayed_answers::AnswerPart;
 

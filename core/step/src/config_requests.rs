@@ -2,11 +2,9 @@
 //! every config, except that it also resets the configs that it does not name.
 
 use quipu_base::config::AlterOp;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_protocol::wire::messages::{alter_configs, incremental_alter_configs as incremental};
 use quipu_protocol::wire::{ApiKey, Request as Api, Response};
-
-use crate::request_context::split_result;
 
 /// A resource whose configs a request alters.
 pub struct AlteredResource<'a> {

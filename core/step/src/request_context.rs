@@ -6,7 +6,7 @@ use quipu_base::caller::{Client, ReplyTo};
 use quipu_metadata::Metadata;
 use quipu_metadata::cluster::api_error::ApiError;
 use quipu_protocol::wire::version_flags::VersionFlags;
-use quipu_protocol::wire::{ErrorCode, Request as Api, Response};
+use quipu_protocol::wire::{Request as Api, Response};
 
 use crate::authorization::refusals::refusal;
 use crate::reply::reply;
@@ -55,14 +55,5 @@ impl<'step> RequestContext<'_, 'step> {
     /// Closes the connection of a request that has no handler here.
     pub fn refuse_misrouted(self) {
         self.step.close(self.to, "this request is answered by the connection, not by the machine");
-    }
-}
-
-/// Splits a result into its value, which is empty after an error, and the two fields that a response
-/// has for the error.
-pub fn split_result<T: Default>(result: Result<T, ApiError>) -> (T, ErrorCode, Option<String>) {
-    match result {
-        Ok(value) => (value, ErrorCode::NONE, None),
-        Err((code, why)) => (T::default(), code, Some(why)),
     }
 }

@@ -1,13 +1,13 @@
 //! AddRaftVoter (KIP-853): an operator gives a broker a vote in the metadata quorum.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, NodeView, voter_upkeep};
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quipu_metadata::Metadata;
+use quipu_metadata::cluster::api_error::split_result;
 use quipu_metadata::cluster::balancer::operator_moves;
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::image::MetadataImage;
@@ -14,7 +15,7 @@ use quipu_protocol::wire::messages::alter_partition_reassignments::{
     ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
 };
 use quipu_step::repeated_names;
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::ActiveController;
 

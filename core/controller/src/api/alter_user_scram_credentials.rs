@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 
 use quipu_base::security::scram::{self, CredentialError, ITERATIONS, Scram};
 use quipu_base::security::state::{SecurityRecord, SecurityState, check_size};
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest as Alter, AlterUserScramCredentialsResponse as Altered,
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use quipu_step::request_context::split_result;
 
 const TWICE: &str = "A request may name each user only once.";
 

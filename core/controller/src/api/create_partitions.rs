@@ -1,7 +1,7 @@
 //! CreatePartitions: more partitions for topics.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::creation_limits::Additions;
 use quipu_metadata::cluster::topic_names;
 use quipu_protocol::wire::ErrorCode;
@@ -10,7 +10,7 @@ use quipu_protocol::wire::messages::create_partitions::{
     CreatePartitionsTopicResult,
 };
 use quipu_step::repeated_names;
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, NodeView, topic_creation};
 

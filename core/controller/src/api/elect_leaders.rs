@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::creation_limits::MAX_PARTITIONS;
 use quipu_metadata::cluster::elect_leaders::elect;
 use quipu_metadata::cluster::leader_selection::Election;
@@ -14,7 +14,7 @@ use quipu_protocol::wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, log_comparisons};
 

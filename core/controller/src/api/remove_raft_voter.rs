@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::features::FeatureLevel;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_metadata::cluster::registered_broker::DirectoryId;
@@ -17,7 +17,7 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::remove_raft_voter::{
     RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, NodeView, feature_level, voter_upkeep};
 

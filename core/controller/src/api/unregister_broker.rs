@@ -1,7 +1,7 @@
 //! UnregisterBroker: an operator removes a broker from the cluster permanently (KIP-631).
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::broker_registration::unregister;
 use quipu_protocol::ids::BrokerId;
 use quipu_protocol::wire::ErrorCode;
@@ -9,7 +9,7 @@ use quipu_protocol::wire::messages::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use quipu_step::log_line::Subject;
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, feature_level};
 

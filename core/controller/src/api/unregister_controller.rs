@@ -1,7 +1,7 @@
 //! UnregisterController: an operator removes a controller from the cluster permanently.
 
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::broker_registration::unregister;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
@@ -9,7 +9,7 @@ use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::unregister_controller::{
     UnregisterControllerRequest, UnregisterControllerResponse,
 };
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 
 use crate::{ActiveController, feature_level};
 

@@ -16,9 +16,10 @@ use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
+use crate::fetch::fetch_id::FetchId;
 use crate::fetch::fetch_reads::{self, Plan, Reader};
 use crate::fetch::fetch_sessions::SessionId;
-use crate::fetch::parked_fetch_table::{Available, FetchId, Parked};
+use crate::fetch::parked_fetch_table::{Available, Parked};
 
 /// The longest that a fetch may wait, whatever its `max_wait_ms`.
 const MAX_WAIT_MS: i64 = 300_000;

@@ -17,7 +17,7 @@ use quipu_protocol::wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, PartitionData,
 };
 
-use crate::fetch::parked_fetch_table::FetchId;
+use crate::fetch::fetch_id::FetchId;
 
 /// How long a session is protected from eviction by later ones, in milliseconds (Kafka:
 /// `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).

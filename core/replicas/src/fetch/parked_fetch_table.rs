@@ -9,21 +9,8 @@ use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::fetch::{FetchPartition, FetchRequest};
 use quipu_protocol::wire::version_flags::VersionFlags;
 
+use crate::fetch::fetch_id::FetchId;
 use crate::fetch::fetch_sessions::{FetchSessions, SessionId};
-
-/// The id of a parked fetch. Ids are ordered by age.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FetchId {
-    pub(crate) number: u64,
-    pub(crate) conn: ConnId,
-}
-
-impl FetchId {
-    /// Returns a key by which the fetches of a connection are neighbours.
-    fn key(self) -> (ConnId, u64) {
-        (self.conn, self.number)
-    }
-}
 
 /// A fetch that found too few bytes.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use quipu_step::step_context::StepContext;
 
 use crate::Replicas;
 use crate::fetch::delayed_fetches;
-use crate::fetch::parked_fetch_table::FetchId;
+use crate::fetch::fetch_id::FetchId;
 use crate::replica::Replica;
 use crate::waiting::delayed_answers::{AnswerId, AnswerPart, Pending};
 

@@ -7,10 +7,10 @@
 use quipu_controller::not_known_here;
 use quipu_coordinators::group::{Groups, HISTORY};
 use quipu_metadata::Metadata;
-use quipu_metadata::cluster::api_error::ApiError;
+use quipu_metadata::cluster::api_error::{ApiError, split_result};
 use quipu_metadata::cluster::image::Configs;
 use quipu_metadata::cluster::records::ConfigOwner;
-use quipu_step::request_context::{RequestContext, split_result};
+use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use crate::broker::router::Router;
