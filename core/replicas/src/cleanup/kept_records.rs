@@ -62,6 +62,10 @@ pub(crate) fn other_kept(replicas: &Replicas, image: &MetadataImage) -> Vec<Stri
 
 fn is_unclaimed(replicas: &Replicas, image: &MetadataImage, kept: &KeptRecords) -> bool {
     let is_replicated = |log: LogId| {
+        if log == LogId::METADATA {
+            return image.voters().len() > 1;
+        }
+
         replicas.partitions.contains_key(&log)
             && image.partition(log).is_some_and(|state| state.replicas.len() > 1)
     };

@@ -10,10 +10,10 @@ use rdkafka::Offset;
 use serde_json::Value;
 
 use super::damaged_tail::{
-    NO_CHECKPOINTS, TOPIC, damage_second_record, first_segment, write_one_by_one,
+    NO_CHECKPOINTS, TOPIC, damage_second_record, first_segment, first_segment_of, write_one_by_one,
 };
-use super::forgetful_disks::health_says;
-use super::{create, has, single};
+use super::forgetful_disks::{METADATA, health_says};
+use super::{THREE, create, has, single, three};
 
 #[test]
 fn log_without_a_topic_is_produced_again_and_removed() {
@@ -43,6 +43,23 @@ fn log_without_a_topic_is_produced_again_and_removed() {
     let removed = log_command("remove", &[kept]);
     assert!(removed.code == 0 && !kept.exists() && listed(&home).is_empty(), "{removed:?}");
     cluster.healthy(&[1]);
+}
+
+#[test]
+fn metadata_log_that_was_copied_again_leaves_the_cluster_healthy() {
+    let (mut cluster, voters) = three(&[]);
+    create(&cluster, TOPIC, &THREE);
+    cluster.stop(2);
+
+    let home = cluster.home(2);
+    let segment = first_segment_of(&home, METADATA);
+    let bytes = fs::read(&segment).expect("it is readable");
+    fs::write(&segment, &bytes[..bytes.len() / 2]).expect("it is writable");
+    cluster.start(2, &["--voters", &voters]);
+
+    cluster.in_sync(&THREE);
+    cluster.healthy(&THREE);
+    assert_eq!(listed(&home).len(), 1);
 }
 
 #[test]
