@@ -100,9 +100,8 @@ impl LogReport {
     /// have the same epoch at an offset are equal up to it, and a high watermark beyond the other
     /// log covers what that one had committed.
     fn contains(&self, other: &LogReport) -> bool {
-        let same_offset = self.epochs.iter().rev().find(|(_, start)| *start < other.end);
         let agrees =
-            other.last_epoch().is_none_or(|last| same_offset.is_some_and(|(at, _)| *at == last));
+            other.last_epoch().is_none_or(|last| self.epoch_before(other.end) == Some(last));
 
         self.end >= other.end && (agrees || self.high > other.end)
     }
@@ -116,6 +115,26 @@ impl LogReport {
         let revives = self.start < other.start && !has_lost;
 
         self.end > other.end && self.contains(other) && !revives
+    }
+
+    /// Returns whether `other` is a copy from before this log's last leader epoch. Its last records
+    /// may have been truncated since, so this log need not contain them unless they were committed.
+    fn is_newer_than_copy(&self, other: &LogReport) -> bool {
+        let committed = other.high.min(other.end);
+        let has_committed = committed <= self.start
+            || committed <= self.end
+                && self.epoch_before(committed) == other.epoch_before(committed);
+
+        // Damage may have raised the last epoch of a truncated log.
+        let is_newer = self.last_epoch() > other.last_epoch()
+            && (self.end > other.end || !self.condition.is_truncated());
+
+        other.condition == Condition::Copied && is_newer && has_committed
+    }
+
+    /// Returns the epoch of the record before an offset, if the report has it.
+    fn epoch_before(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rev().find(|(_, start)| *start < offset).map(|(epoch, _)| *epoch)
     }
 }
 
@@ -208,7 +227,7 @@ impl<'a> Comparison<'a> {
         let mut others: Vec<Reported<'_>> = self.usable().collect();
         others.sort_by_key(|(_, report)| std::cmp::Reverse((report.high, report.last_epoch())));
         for other in others {
-            if other.1.continues(best.1) {
+            if other.1.continues(best.1) || other.1.is_newer_than_copy(best.1) {
                 best = other;
             }
         }

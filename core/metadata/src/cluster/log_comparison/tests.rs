@@ -1,6 +1,6 @@
 //! Which replica a comparison of logs chooses, and when it waits.
 
-use super::Condition::{Crashed, Damaged, Intact, Offline, Truncated};
+use super::Condition::{Copied, Crashed, Damaged, Intact, Offline, Truncated};
 use super::*;
 
 /// The place in the metadata log at which all logs were last checkpointed.
@@ -60,6 +60,16 @@ fn longest_log_leads_and_preferred_leader_wins_a_tie() {
     assert_eq!(verdict(&[1, 2, 3], &reports(plain(Crashed, 99))), elect(2));
     assert_eq!(verdict(&[1, 2, 3], &reports(plain(Crashed, 100))), elect(1));
     assert_eq!(verdict(&[1, 2, 3], &reports(plain(Truncated, 101))), elect(1));
+}
+
+#[test]
+fn copy_with_a_tail_that_was_truncated_since_loses_to_a_newer_log() {
+    let copy = log(Copied, &[(0, 0), (1, 26)], 27);
+    let newer = log(Crashed, &[(0, 0), (3, 26)], 77);
+    let reports = |copy| [(1, plain(Intact, 20)), (2, copy), (3, newer.clone())];
+
+    assert_eq!(verdict(&[2], &reports(copy.clone())), elect(3));
+    assert_eq!(verdict(&[2], &reports(LogReport { high: Offset(27), ..copy })), elect(2));
 }
 
 #[test]
