@@ -140,6 +140,7 @@ fn run(
 ) -> bool {
     match task {
         PeriodicTask::Checkpoint => {
+            replicas.tasks.checkpoints.has_interval_ended = true;
             replicas.want_checkpoint();
             return false;
         }

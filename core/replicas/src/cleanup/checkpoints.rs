@@ -18,6 +18,10 @@ use crate::lanes::lane::Completion;
 /// appended.
 pub(crate) const REPLAYED_BYTES: usize = 4 << 10;
 
+/// The same for a log that is still being written, between two checkpoint intervals. A snapshot takes
+/// two syncs, so a checkpoint after every 64 MiB must not write one for each of a thousand logs.
+const REPLAYED_BYTES_IF_BUSY: usize = 1 << 20;
+
 /// The logs that a checkpoint has to handle, and the progress of the one under way.
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
@@ -30,6 +34,10 @@ pub(crate) struct Checkpoints {
     /// The bytes appended since the last request to advance the recovery point.
     pub(crate) bytes: u64,
     pub(crate) step: Stage,
+    /// True if the checkpoint interval has ended since the last checkpoint began.
+    pub(crate) has_interval_ended: bool,
+    /// True if the checkpoint under way has begun only because much was appended.
+    is_early: bool,
     /// True if the recovery point must advance soon, for example because logs that this broker
     /// follows were trimmed.
     pub(crate) is_wanted: bool,
@@ -86,6 +94,14 @@ impl Checkpoints {
         self.keeping_starts = false;
     }
 
+    /// Returns whether the checkpoint under way stores the producers of a log.
+    fn stores_producers(&self, log: LogId) -> bool {
+        let may_wait = self.is_early && self.busy.get(&log) == Some(&true);
+        let least = if may_wait { REPLAYED_BYTES_IF_BUSY } else { REPLAYED_BYTES };
+
+        self.dirty.get(&log).is_some_and(|bytes| *bytes >= least)
+    }
+
     /// Returns the next logs to handle, in order.
     pub(crate) fn next(&self) -> Vec<LogId> {
         let after = match self.step {
@@ -104,10 +120,15 @@ impl Replicas {
     /// Continues a checkpoint with the next logs. After the last of them, the recovery point
     /// advances.
     pub fn checkpoint_next_logs(&mut self, step: &mut StepContext) {
-        let mut logs = self.tasks.checkpoints.next();
+        let checkpoints = &mut self.tasks.checkpoints;
+        if checkpoints.step == Stage::None {
+            checkpoints.is_early = !std::mem::take(&mut checkpoints.has_interval_ended);
+        }
+
+        let mut logs = checkpoints.next();
         let last = logs.last().copied().filter(|_| logs.len() == TIDIED_AT_ONCE);
         for log in &logs {
-            if self.tasks.checkpoints.dirty.get(log).is_some_and(|bytes| *bytes >= REPLAYED_BYTES) {
+            if self.tasks.checkpoints.stores_producers(*log) {
                 self.snapshot_producers_of(step, *log);
             }
 

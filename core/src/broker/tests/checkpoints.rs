@@ -61,6 +61,24 @@ fn idle_log_is_checkpointed_once_more() {
 }
 
 #[test]
+fn busy_log_gets_a_producer_snapshot_only_when_the_interval_ends() {
+    let mut rig = Rig::new(&[("log.flush.offset.checkpoint.interval.ms", "1000")]);
+    let has_snapshot =
+        |rig: &Rig| rig.queued.iter().any(|(_, op)| matches!(op, StoreOp::Producers { .. }));
+    rig.create("t", 1, &[]);
+    rig.change_bounds(|bounds| bounds.checkpoint_bytes = 8_000);
+    rig.prompt = false;
+
+    rig.produce("t", -1, batch(&[&"x".repeat(10_000)]));
+    assert_eq!((told(&rig).1, has_snapshot(&rig)), (true, false));
+    rig.complete(&[]);
+
+    rig.produce("t", -1, batch(&["y"]));
+    rig.pass_ms(1_000);
+    assert!(has_snapshot(&rig));
+}
+
+#[test]
 fn checkpoints_continue_while_there_is_space_to_free() {
     let mut rig = Rig::new(&[]);
     rig.create("t", 1, &[]);
