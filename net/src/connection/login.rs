@@ -14,7 +14,7 @@ use crate::connection::frames::PREFIX;
 use crate::driver::Driver;
 use crate::phase::Phase;
 use crate::rt;
-use crate::rt::{ReadSide, WriteSide};
+use crate::rt::{ReadSide, TcpAcks, WriteSide};
 use crate::security::SecurityError;
 use crate::security::{HandshakeFailure, Security, User};
 use crate::socket_writes::write_all;
@@ -25,6 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The reading side of a client that may send requests.
 pub(crate) struct LoggedIn {
     pub(crate) socket: ReadSide,
+    pub(crate) acks: TcpAcks,
     /// The bytes that arrived after the login.
     pub(crate) arrived: BytesMut,
     pub(crate) user: Option<User>,
@@ -77,9 +78,11 @@ pub(crate) async fn log_in(
     halves: (ReadSide, WriteSide),
 ) -> Result<(LoggedIn, WriteSide), LoginError> {
     let login = async {
-        let ((socket, mut write), user) = security.accept(halves).await?;
+        let (read, acks) = halves.0.with_acks();
+        let ((socket, mut write), user) = security.accept((read, halves.1)).await?;
         let mut client = LoggedIn {
             socket,
+            acks,
             arrived: BytesMut::new(),
             user,
             sasl: None,

@@ -29,7 +29,7 @@ use crate::connection::state::Connection;
 use crate::driver::Driver;
 use crate::keystore_changes;
 use crate::rt;
-use crate::rt::{Either, ReadSide};
+use crate::rt::{Either, ReadSide, TcpAcks};
 use crate::stats::add;
 
 /// A frame larger than this takes its bytes from the shared budget before it is read, a smaller one
@@ -50,7 +50,7 @@ pub(crate) async fn serve(
     client: LoggedIn,
     advertised: (String, u16),
 ) {
-    let LoggedIn { socket, arrived, user, sasl, failure_delay } = client;
+    let LoggedIn { socket, acks, arrived, user, sasl, failure_delay } = client;
     let host = format!("/{}", conn.peer.ip().to_canonical());
     let has_token = sasl.as_ref().and_then(Session::login).is_some_and(|login| login.has_token);
     let former_user = user.as_ref().and_then(|user| user.former.clone());
@@ -73,6 +73,7 @@ pub(crate) async fn serve(
         driver: Arc::clone(&driver),
         conn,
         socket,
+        acks,
         frames,
         client,
         sasl,
@@ -92,6 +93,7 @@ struct RequestReader {
     driver: Arc<Driver>,
     conn: Arc<Connection>,
     socket: ReadSide,
+    acks: TcpAcks,
     frames: Frames,
     client: Arc<Client>,
     sasl: Option<Session>,
@@ -106,8 +108,16 @@ impl RequestReader {
     async fn run(&mut self) -> End {
         loop {
             let mut result = self.take_frames().await;
+            let is_pipelining = !self.inputs.is_empty() && self.conn.requests_in_progress() > 1;
+
             // Even if the last frame was invalid, the requests before it are handled.
             self.submit();
+
+            // With Nagle's algorithm, as in older librdkafka, the client holds its next request back
+            // until these are acknowledged. Their responses would do that only after a sync.
+            if is_pipelining {
+                self.acks.send();
+            }
 
             if result.is_ok() {
                 result = self.read().await;

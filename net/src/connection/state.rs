@@ -98,6 +98,11 @@ impl Connection {
         self.outbox().replies.complete(seq, answer)
     }
 
+    /// Returns the number of requests whose responses are not sent yet.
+    pub(crate) fn requests_in_progress(&self) -> usize {
+        self.outbox().replies.in_progress().0
+    }
+
     /// Returns whether the reader has what it needs for another request.
     pub(crate) fn has(&self, awaited: Awaited) -> bool {
         self.has_in(&self.outbox(), awaited)

@@ -4,12 +4,14 @@ use std::future::Future;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::BytesMut;
 use quipu_protocol::time::{Instant, Now, Timestamp};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHalf};
 
 #[cfg(not(madsim))]
 mod io_halves {
@@ -193,7 +195,7 @@ pub fn computing<T>(work: impl FnOnce() -> T) -> T {
 #[derive(Debug, Default)]
 pub struct Bell {
     #[cfg(not(madsim))]
-    rung: std::sync::Mutex<bool>,
+    rung: Mutex<bool>,
     #[cfg(not(madsim))]
     ringing: std::sync::Condvar,
     #[cfg(madsim)]
@@ -386,6 +388,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 pub(crate) fn join(halves: (ReadSide, WriteSide)) -> Box<dyn Socket> {
     match halves {
         (ReadSide::Plain(read), WriteSide::Plain(write)) => Box::new(tokio::io::join(read, write)),
+        (ReadSide::Shared(read), WriteSide::Plain(write)) => Box::new(tokio::io::join(read, write)),
         _ => unreachable!("a connection is secured once"),
     }
 }
@@ -402,15 +405,58 @@ pub enum ReadSide {
     Plain(OwnedReadHalf),
     /// Of a socket after a handshake.
     Secured(ReadHalf<Box<dyn Socket>>),
+    /// Of a TCP socket that has [`TcpAcks`].
+    Shared(SharedReadHalf),
+}
+
+/// The reading half of a TCP socket, which stays within reach below TLS.
+pub struct SharedReadHalf(Arc<Mutex<OwnedReadHalf>>);
+
+impl AsyncRead for SharedReadHalf {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.0.lock().expect("no panic under this lock")).poll_read(context, buffer)
+    }
+}
+
+/// The acknowledgements of a TCP socket. Usually the system delays them, until a response carries them.
+#[derive(Default)]
+pub struct TcpAcks(Weak<Mutex<OwnedReadHalf>>);
+
+impl TcpAcks {
+    /// Acknowledges the bytes that have arrived, now. Only Linux can do that.
+    pub fn send(&self) {
+        let Some(_socket) = self.0.upgrade() else { return };
+
+        // If this fails, the connection only has a higher latency.
+        #[cfg(all(target_os = "linux", not(madsim)))]
+        let _ = _socket.lock().expect("no panic under this lock").as_ref().set_quickack(true);
+    }
 }
 
 impl ReadSide {
+    /// Returns this half with the acknowledgements of its socket, which must not be secured yet.
+    pub fn with_acks(self) -> (ReadSide, TcpAcks) {
+        match self {
+            ReadSide::Plain(socket) if !cfg!(madsim) => {
+                let shared = Arc::new(Mutex::new(socket));
+                let acks = TcpAcks(Arc::downgrade(&shared));
+                (ReadSide::Shared(SharedReadHalf(shared)), acks)
+            }
+            other => (other, TcpAcks::default()),
+        }
+    }
+
     /// Reads the bytes that have arrived into the buffer's spare capacity. Returns 0 at the end of
     /// the stream.
     pub async fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
         let socket = match self {
             ReadSide::Plain(socket) => socket,
             ReadSide::Secured(socket) => return socket.read_buf(buffer).await,
+            ReadSide::Shared(socket) => return socket.read_buf(buffer).await,
         };
         #[cfg(not(madsim))]
         return socket.read_buf(buffer).await;

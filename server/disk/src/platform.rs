@@ -1,7 +1,8 @@
 //! The system calls that differ between Linux and macOS.
 //!
 //! This file uses only `std` and `rustix`, so that `cargo xtask test platforms` can compile it for
-//! other targets in seconds. No other file of the server depends on the target.
+//! other targets in seconds. Apart from one socket option in `quipu-transport`, nothing else in the
+//! server depends on the target.
 
 pub use system::{lower_thread_priority, max_open_files, socket_address, sync_all, sync_data};
 
