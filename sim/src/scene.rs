@@ -44,7 +44,9 @@ impl Scene<'_> {
     /// only. Otherwise the checks would take longer than the run.
     pub fn logs(&self) -> impl Iterator<Item = (&Log, &str, bool)> {
         let all = self.broker.logs();
-        let count = all.size_hint().0;
+        let (count, most) = all.size_hint();
+        assert_eq!(most, Some(count), "the claims would look at only some logs");
+
         let every = (count / LOOKED_AT).max(1) as u64;
         all.take(if self.turn.is_multiple_of(every) { count } else { 0 })
     }

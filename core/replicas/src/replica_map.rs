@@ -55,7 +55,7 @@ impl ReplicaMap {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&LogId, &Replica)> {
-        self.range(..)
+        self.replicas.iter().inspect(|_| count(&self.visits))
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&LogId, &mut Replica)> {
