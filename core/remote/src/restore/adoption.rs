@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quipu_base::config::{BrokerConfig, TopicConfig};
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::remote::catalog::RemoteRecord;
+use quipu_metadata::cluster::remote::catalog::{RemoteCatalog, RemoteRecord};
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
 use quipu_metadata::cluster::topic_names::is_internal;
@@ -18,6 +18,7 @@ use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::keys::Owner;
 use quipu_storage::remote::segment::{SegmentName, SharedId};
 use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
+use quipu_storage::remote::upload::Uploaded;
 
 use crate::inventory::candidates::{Candidates, usable_below};
 use crate::inventory::listing::Listing;
@@ -228,12 +229,14 @@ impl<'a> Adoption<'a> {
             };
             let Some(found) = candidates.take_at(log, from)? else { continue };
 
-            let is_usable = found.segment.id.epoch >= epoch
+            if found.segment.id.epoch >= epoch
                 && self.begin(log, from)
-                && self.image.remote().log(log).is_some_and(|it| !it.would_uncover(&found.segment));
-            if is_usable {
+                && let Some(all) = with_uncovered(self.image.remote(), log, found)
+            {
                 epoch = found.segment.id.epoch;
-                change(&mut self.image, log, RemoteChange::adding(found));
+                for it in all {
+                    change(&mut self.image, log, RemoteChange::adding(it));
+                }
             }
         }
     }
@@ -302,6 +305,23 @@ impl<'a> Adoption<'a> {
         let replicas = (known..=log.partition as usize).map(|_| vec![BrokerId(0)]).collect();
         self.image.apply(&MetadataRecord::PartitionsAdded { id, replicas });
     }
+}
+
+/// Returns a new last segment, and those that must be added again after it, since they alone have earlier
+/// records. An upload begins within the one before if a deletion has overtaken that. Those of different
+/// leaders may have different records, and are not joined.
+fn with_uncovered(catalog: &RemoteCatalog, log: LogId, new: Uploaded) -> Option<Vec<Uploaded>> {
+    let remote = catalog.log(log)?;
+    let mut all = vec![new];
+    let mut last = new.segment;
+
+    while let Some(earlier) = remote.segments.after(last.id.base).next()
+        && remote.would_uncover(&last)
+    {
+        all.push(catalog.described(earlier).filter(|_| earlier.id.epoch == last.id.epoch)?);
+        last = earlier;
+    }
+    Some(all)
 }
 
 /// Returns the offset from which the segments of a later log can take the place of a log's own. Merged
