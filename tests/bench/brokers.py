@@ -1,5 +1,5 @@
 """The brokers that the benchmark measures: Quipu and Apache Kafka, alone or three on this machine, and floor.c."""
-import os, pathlib, shutil, socket, subprocess, sys, time
+import os, pathlib, shutil, socket, struct, subprocess, sys, time
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -98,6 +98,11 @@ class Brokers(Layout):
     def forget_peak(self):
         for file in self.files("clear_refs"):
             file.write_text("5")
+
+    def disk_operations(self):
+        """Returns the operations of the slow disk so far, or None if they are not counted."""
+        counter = self.environment.get("DISK_COUNTER")
+        return counter and struct.unpack("d", pathlib.Path(counter).read_bytes())[0]
 
     def descriptors(self):
         return sum(len(os.listdir(directory)) for directory in self.files("fd"))

@@ -14,12 +14,14 @@ ROUND_TRIPS_MS = (0, 2, 20, 100)
 SYNCS_MS = (0.1, 2, 10)
 PARTITIONS = (16, 1000)
 DISK_MB_S = 100
+DISK_OPERATIONS_S = 3000
 
 # Kafka takes minutes to warm up, so it is measured with one round trip and one sync.
 KAFKA_CONDITIONS = (20, 2)
 
 RECORD_BYTES = 1024
-PACED_RECORDS_A_SECOND = 1000
+# Kafka handles one request of a connection at a time, so only the lower rate compares the brokers.
+PACED_RECORDS_A_SECOND = (1000, 20)
 MISSED_MEGABYTES = 50
 IN_SYNC_LIMIT_S = 120
 
@@ -40,7 +42,7 @@ def measure(args, work, create):
         if brokers.is_jvm and (round_trip_ms, sync_ms) != KAFKA_CONDITIONS:
             continue
 
-        brokers.environment = slow_disk(work, sync_ms, DISK_MB_S)
+        brokers.environment = cloud_disk(work, sync_ms)
         with delayed_links(work, brokers, round_trip_ms), brokers:
             loads = Loads(args, work, brokers)
             if brokers.is_jvm:
@@ -48,7 +50,8 @@ def measure(args, work, create):
 
             for partitions in PARTITIONS:
                 title = f"round trip {round_trip_ms} ms, sync {sync_ms} ms, {partitions_of(partitions)}"
-                yield title, measure_topic(loads, partitions)
+                is_compared = (round_trip_ms, sync_ms) == KAFKA_CONDITIONS
+                yield title, measure_topic(loads, partitions, PACED_RECORDS_A_SECOND[: 2 if is_compared else 1])
 
 
 def build_delays(work):
@@ -59,6 +62,11 @@ def build_delays(work):
 def slow_disk(work, sync_ms, megabytes_a_second):
     """Returns the variables that give a process a slow disk."""
     return {"LD_PRELOAD": str(work / "slow_sync.so"), "SYNC_US": str(sync_ms * 1000), "DISK_MB_S": str(megabytes_a_second)}
+
+
+def cloud_disk(work, sync_ms):
+    """Returns the variables for a slow disk that also limits its operations."""
+    return slow_disk(work, sync_ms, DISK_MB_S) | {"DISK_OPS_S": str(DISK_OPERATIONS_S)}
 
 
 @contextlib.contextmanager
@@ -84,23 +92,16 @@ def delayed_links(work, brokers, round_trip_ms):
             relay.kill()
 
 
-def measure_topic(loads, partitions):
+def measure_topic(loads, partitions, rates):
     with loads.topic(partitions) as topic:
         # The first write to a partition creates its files.
         await_in_sync(loads, topic)
         loads.perf("produce", topic, -1, RECORD_BYTES, 10 * partitions, "all")
 
-        seconds = loads.args.seconds
-        (p50_us, p99_us, _), _ = loads.perf("paced", topic, RECORD_BYTES, PACED_RECORDS_A_SECOND, seconds)
+        latencies = {f"{name}, {rate}/s": value for rate in rates for name, value in loads.paced_latency(topic, rate).items()}
         flood = loads.write(topic, partitions, RECORD_BYTES, loads.args.megabytes)
 
-        return {
-            "MB/s": flood["MB/s"],
-            "p50 ms": p50_us / 1000,
-            "p99 ms": p99_us / 1000,
-            "catch-up s": catch_up(loads, topic),
-            "peak MiB": flood["peak MiB"],
-        }
+        return {"MB/s": flood["MB/s"], **latencies, "catch-up s": catch_up(loads, topic), "peak MiB": flood["peak MiB"]}
 
 
 def catch_up(loads, topic):

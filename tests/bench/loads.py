@@ -1,7 +1,7 @@
 """The loads that any broker can be measured with. Each yields pairs of a title and its figures."""
 import contextlib, itertools, os, subprocess, sys, time
 
-import kafka_tools
+import java_client
 import machine
 import members
 import rolling
@@ -101,10 +101,21 @@ class Loads:
         with self.topic(200) as topic:
             yield "produce 1 KiB, batches of 16 KB, 200 partitions", loads.write(topic, 200, 1024, self.args.megabytes // 2)
 
-    def java(self):
-        for partitions in (1, 16, 200):
-            with self.topic(partitions) as topic:
-                yield from kafka_tools.measure(self, topic, partitions_of(partitions), has_groups=not self.brokers.is_floor)
+    def java(self, partitions=1):
+        with self.topic(partitions) as topic:
+            yield f"Java produces, {partitions_of(partitions)}", java_client.produce(self, topic, partitions, "keyless")
+            if not self.brokers.is_floor and not self.brokers.environment:
+                yield f"Java consumes, {partitions_of(partitions)}", java_client.consume(self, topic, partitions)
+
+    def java_wide(self):
+        return self.java(200)
+
+    def keyed(self, partitions=16):
+        with self.topic(partitions) as topic:
+            yield f"Java produces with keys, {partitions_of(partitions)}", java_client.produce(self, topic, partitions, "keyed")
+
+    def keyed_wide(self):
+        return self.keyed(1000)
 
     def replicated(self):
         return itertools.chain(self.produce(), self.spread())
@@ -140,6 +151,16 @@ class Loads:
             yield "end to end at 1,000 records/s", {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000, "p99.9 ms": p999 / 1000,
                                                     "% of a core": 100 * cpu / self.args.seconds}
 
+    def paced_latency(self, topic, rate):
+        """Returns no figures if the brokers do not sustain the rate: they would show the length of a growing queue."""
+        (p50, p99, _), _ = self.perf("paced", topic, 1024, rate, self.args.seconds)
+        return {"p50 ms": p50 / 1000, "p99 ms": p99 / 1000} if p50 / 1e6 < self.args.seconds / 10 else {}
+
+    def paced(self):
+        with self.topic(16) as topic:
+            self.perf("produce", topic, -1, 1024, 160, "all")
+            yield f"{self.where}acknowledged at 1,000 records/s", self.paced_latency(topic, 1000)
+
     def small(self, partitions=16):
         with self.topic(partitions) as topic:
             yield f"one-record requests, 64 connections, {partitions} partitions", self.requests(topic, partitions, 64, self.args.seconds)
@@ -173,8 +194,12 @@ class Loads:
 
 # Each load with the sizes of the clusters that it runs on.
 LOADS = {"footprint": (1, 3), "produce": (1,), "spread": (1,), "wide": (1,), "tiny": (1,), "consume": (1,), "java": (1,),
-         "recompress": (1,), "small": (1,), "scattered": (1,), "latency": (1,), "replicated": (3,), "transactions": (1, 3),
-         "groups": (1,), "rolling": (3,)}
+         "java_wide": (1,), "keyed": (1,), "keyed_wide": (1,), "recompress": (1,), "small": (1,), "scattered": (1,), "latency": (1,),
+         "replicated": (3,), "paced": (3,), "transactions": (1, 3), "groups": (1,), "rolling": (3,)}
+
+# The loads that need new brokers for each turn.
+FRESH_LOADS = ("footprint", "rolling")
+JAVA_LOADS = ("java", "java_wide", "keyed", "keyed_wide")
 
 # The loads that floor.c can serve.
-FLOOR_LOADS = ("produce", "spread", "wide", "tiny", "consume", "java", "small", "scattered", "latency")
+FLOOR_LOADS = ("produce", "spread", "wide", "tiny", "consume", *JAVA_LOADS, "small", "scattered", "latency")

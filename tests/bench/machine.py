@@ -8,20 +8,29 @@ AHEAD_BYTES = 96 << 20
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
-def foreign_cpu(brokers):
+def ticks_of_children():
+    """Returns the user time of the benchmark's running brokers, and of the clients that it keeps."""
+    ticks = 0
+    for file in pathlib.Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            fields = file.read_text().rsplit(")", 1)[1].split()
+            ticks += int(fields[11]) if int(fields[1]) == os.getpid() else 0
+    return ticks
+
+
+def foreign_cpu():
     """Returns the CPU seconds of everything but the benchmark. Time in the kernel is left out: most is spent for the brokers."""
     user, nice, *_, stolen = map(int, pathlib.Path("/proc/stat").read_text().split()[1:9])
-    theirs = sum(int(file.read_text().rsplit(")", 1)[1].split()[11]) for file in (brokers.files("stat") if brokers else []))
     own = os.times()
-    return (user + nice + stolen - theirs) / TICKS - own.user - own.children_user
+    return (user + nice + stolen - ticks_of_children()) / TICKS - own.user - own.children_user
 
 
-def undisturbed(measure, brokers=None, keep_busy=False):
+def undisturbed(measure, keep_busy=False):
     """Returns the result of `measure`. Discards it and measures again if the machine had other work meanwhile."""
     for _ in range(ATTEMPTS):
-        begin, before = time.perf_counter(), foreign_cpu(brokers)
+        begin, before = time.perf_counter(), foreign_cpu()
         result = measure()
-        share = (foreign_cpu(brokers) - before) / max(1, time.perf_counter() - begin) / os.cpu_count()
+        share = (foreign_cpu() - before) / max(1, time.perf_counter() - begin) / os.cpu_count()
         if share <= BUSY:
             return result
         if keep_busy:
