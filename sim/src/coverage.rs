@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The names of the rare situations. If no run ever reaches one, the plans have a gap.
-pub const NAMES: [&str; 107] = [
+pub const NAMES: [&str; 109] = [
     "answer: a duplicate",
     "answer: a duplicate of an earlier life",
     "answer: a fenced producer epoch",
@@ -100,6 +100,8 @@ pub const NAMES: [&str; 107] = [
     "request: heartbeat during a replay",
     "request: join during a replay",
     "restore: continued after a crash",
+    "round: failed while others are synced",
+    "round: synced before an earlier one",
     "snapshot: of the metadata",
     "start: a log offline",
     "start: a torn tail cut off",

@@ -65,6 +65,8 @@ pub struct SimDisk {
     world: Arc<Mutex<DiskState>>,
     /// The volume that paths lead to. `None` stands for the whole machine.
     volume: Option<u32>,
+    /// Called before each sync, without the lock.
+    before_sync: Option<Arc<dyn Fn() + Send + Sync>>,
 }
 
 /// An open file of a simulated disk.
@@ -120,7 +122,12 @@ impl SimDisk {
             trouble: None,
             homes: BTreeMap::new(),
         };
-        SimDisk { world: Arc::new(Mutex::new(world)), volume: None }
+        SimDisk { world: Arc::new(Mutex::new(world)), volume: None, before_sync: None }
+    }
+
+    /// Returns the disk with a function that each sync calls first. A test with threads can delay syncs with it.
+    pub fn with_before_sync(self, before_sync: impl Fn() + Send + Sync + 'static) -> SimDisk {
+        SimDisk { before_sync: Some(Arc::new(before_sync)), ..self }
     }
 
     /// Sets the time at which the following writes happen.
@@ -313,7 +320,7 @@ impl SimDisk {
             ..*world
         };
         copy.revive();
-        SimDisk { world: Arc::new(Mutex::new(copy)), volume: self.volume }
+        SimDisk { world: Arc::new(Mutex::new(copy)), ..self.clone() }
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {

@@ -28,6 +28,15 @@ impl Server {
 
     /// Starts a node with these configs and with limits that `change` adjusts.
     pub(crate) fn start_with(config: BrokerConfig, change: impl FnOnce(&mut Limits)) -> Server {
+        Server::start_on(SimDisk::new(1), config, change)
+    }
+
+    /// Does the same on this disk.
+    pub(crate) fn start_on(
+        disk: SimDisk,
+        config: BrokerConfig,
+        change: impl FnOnce(&mut Limits),
+    ) -> Server {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -39,13 +48,9 @@ impl Server {
             node_id: 1,
             directory_id: [7; 16],
         };
-        let (store, found) = Store::open(
-            SimDisk::new(1),
-            StoreOptions::default(),
-            &identity,
-            Timestamp(1_700_000_000_000),
-        )
-        .unwrap();
+        let (store, found) =
+            Store::open(disk, StoreOptions::default(), &identity, Timestamp(1_700_000_000_000))
+                .unwrap();
         let mut limits = Limits::of(&config);
         change(&mut limits);
         let listeners = vec![ListenerOptions {

@@ -76,7 +76,8 @@ pub trait Disk: Clone + Send + Sync + 'static {
     }
 
     /// Makes the contents and lengths of these files and the entries of these directories durable,
-    /// all at once and in any order.
+    /// all at once and in any order. Several threads may sync one open file. If one of them fails,
+    /// so do all whose writes it may have lost.
     fn sync(&self, files: &[Self::File], dirs: &[&str]) -> DiskResult<()>;
     /// Creates a directory. An existing directory is not an error.
     fn create_dir(&self, path: &str) -> DiskResult<()>;

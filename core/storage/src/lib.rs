@@ -37,4 +37,4 @@ pub use files::{kept, names, origin};
 pub use options::StoreOptions;
 pub use reader::Reader;
 pub use writer::store::{self, Store};
-pub use writer::{early_sync, written_round};
+pub use writer::{early_sync, round_pipeline, sync_depth, written_round};

@@ -23,14 +23,14 @@ pub struct StoreOptions {
     pub batches_at_once: usize,
     /// Memory for the indexes of segments that are read but not written, in bytes.
     pub index_cache_bytes: usize,
-    /// The size of each file of the append journal while it serves fewer segments than
-    /// `journal_from_segments`: so many bytes are appended ahead of their syncs. With 0, such
-    /// segments are always synced themselves.
+    /// The bytes that the append journal takes for each segment, on average, before the segments
+    /// are synced. With 0, it takes all that it has room for, but no round with fewer segments than
+    /// `journal_from_segments`.
     pub ahead_bytes: u64,
-    /// The size of the append journals of all lanes in bytes. There are none if this is 0 or
+    /// The most bytes of appends in the journals of all lanes. There are none if this is 0 or
     /// without `synced`.
     pub journal_bytes: u64,
-    /// The number of segments from which on a round of small appends uses the whole journal.
+    /// The number of segments from which on a round uses the journal, if `ahead_bytes` is 0.
     pub journal_from_segments: usize,
     /// The number of appended bytes after which segments are synced in advance, without `synced`.
     pub early_bytes: usize,
@@ -55,8 +55,8 @@ impl Default for StoreOptions {
             max_open_files: 1024,
             batches_at_once: MAX_BATCHES,
             index_cache_bytes: 32 << 20,
-            ahead_bytes: 512 << 10,
-            journal_bytes: 32 << 20,
+            ahead_bytes: 256 << 10,
+            journal_bytes: 128 << 20,
             journal_from_segments: 3,
             early_bytes: 4 << 20,
             rescan: false,

@@ -1,4 +1,4 @@
-//! The queue of disk operations between the machine and the worker of a lane.
+//! The queue of disk operations between the machine and the workers of a lane.
 
 use std::mem;
 use std::ops::ControlFlow;
@@ -11,12 +11,11 @@ use quipu_core::storage::ops::StoreOp;
 
 use crate::rt::Bell;
 
-/// The queue between the machine and the worker of a lane.
+/// The queue between the machine and the workers of a lane.
 #[derive(Debug)]
 pub(crate) struct Lane {
     pub(crate) id: LaneId,
     queue: Mutex<Queue>,
-    pub(super) bell: Arc<Bell>,
     /// The bytes queued and in the current round.
     bytes: AtomicUsize,
 }
@@ -26,19 +25,20 @@ struct Queue {
     ops: Vec<(WriteSequence, StoreOp)>,
     /// True once the directory is dead or the node has stopped: no more operations run.
     closed: bool,
+    /// True while the workers are busy, and look at the queue by themselves afterwards.
+    is_watched: bool,
+    /// The bells of the idle workers. The last one has worked most recently, so its caches are warm.
+    idle: Vec<Arc<Bell>>,
+    /// True if a worker was to be woken while none was idle.
+    has_missed_ring: bool,
 }
 
 impl Lane {
     pub(crate) fn new(id: LaneId) -> Lane {
-        Lane {
-            id,
-            queue: Mutex::default(),
-            bell: Arc::new(Bell::default()),
-            bytes: AtomicUsize::new(0),
-        }
+        Lane { id, queue: Mutex::default(), bytes: AtomicUsize::new(0) }
     }
 
-    /// Queues operations, in order. Returns whether the worker must be woken with [`Lane::ring`].
+    /// Queues operations, in order. Returns whether a worker must be woken with [`Lane::ring`].
     /// That may be done later, without the lock under which the order was decided.
     #[must_use]
     pub(crate) fn push(&self, ops: &mut Vec<(WriteSequence, StoreOp)>) -> bool {
@@ -48,22 +48,54 @@ impl Lane {
             return false;
         }
 
-        let was_empty = queue.ops.is_empty();
         self.bytes.fetch_add(ops.iter().map(|(_, op)| op.weight()).sum(), Relaxed);
         queue.ops.append(ops);
-        was_empty
+        !mem::replace(&mut queue.is_watched, true)
     }
 
-    /// Wakes the worker.
+    /// Lets the next operations wake a worker. Returns false instead if some are queued already.
+    #[must_use]
+    pub(super) fn listen(&self) -> bool {
+        let mut queue = self.lock();
+
+        queue.is_watched = !queue.ops.is_empty();
+        !queue.is_watched
+    }
+
+    /// Wakes a worker.
     pub(crate) fn ring(&self) {
-        self.bell.ring();
+        let mut queue = self.lock();
+        let idle = queue.idle.pop();
+        queue.has_missed_ring = idle.is_none();
+        drop(queue);
+
+        if let Some(bell) = idle {
+            bell.ring();
+        }
     }
 
-    /// Ends the worker after its current round. Operations still queued are dropped.
+    /// Notes that a worker waits for its bell. It rings at once if the worker may have missed something.
+    pub(super) fn rest(&self, bell: &Arc<Bell>) {
+        let mut queue = self.lock();
+
+        if mem::take(&mut queue.has_missed_ring) || queue.closed {
+            bell.ring();
+        } else {
+            queue.idle.push(Arc::clone(bell));
+        }
+    }
+
+    pub(super) fn has_idle_worker(&self) -> bool {
+        !self.lock().idle.is_empty()
+    }
+
+    /// Ends the workers after their current rounds. Operations still queued are dropped.
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        let mut queue = self.lock();
+        queue.closed = true;
         self.bytes.store(0, Relaxed);
-        self.ring();
+
+        queue.idle.drain(..).for_each(|bell| bell.ring());
     }
 
     /// Returns whether no more operations run.

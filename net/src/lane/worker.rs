@@ -1,138 +1,208 @@
-//! The worker of a lane: it runs the machine's disk operations in order, as many in one
-//! round as the machine allows. Another one syncs large rounds meanwhile.
+//! The workers of a lane: they run the machine's disk operations in order, as many in one round as
+//! the machine allows.
+//!
+//! One worker writes a round, syncs it and reports it, so a record passes no further thread. Other
+//! workers are started, or woken, only if a round can overlap with that sync.
 
 use std::io;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::disk::Disk;
-use quipu_core::ids::WriteSequence;
-use quipu_core::storage::lanes::round_length;
-use quipu_core::storage::ops::StoreOp;
+use quipu_core::storage::round_pipeline::RoundSync;
 use quipu_core::storage::store::Store;
+use quipu_core::storage::sync_depth::MOST_SYNCS;
+use quipu_core::storage::written_round::{Synced, SyncedRound, WrittenRound};
+use quipu_core::time::Instant;
 
 use crate::driver::Driver;
+use crate::lane::jobs::{Job, Jobs, Moment, Writer};
 use crate::lane::queue::Lane;
-use crate::lane::round_syncs::RoundSyncs;
-use crate::lane::sync_delay::Pace;
-use crate::rt;
+use crate::rt::{self, Bell};
 use crate::stats::add;
 
-/// Appends with so many bytes are synced by another worker, while the next ones are written. For
-/// smaller ones, waking it would cost more than it saves.
-const LARGE_BYTES: usize = 512 * 1024;
-/// So many small appends wait for the other worker, to be synced through the append journal.
-const MANY_APPENDS: usize = 32;
+/// One worker for each sync, and one that writes or reports meanwhile.
+const MOST_WORKERS: usize = MOST_SYNCS + 1;
 
-/// Starts the workers. They run rounds and pass their results to the machine, until an error or
-/// [`Lane::close`].
+/// Starts the first worker. They run rounds and pass their results to the machine, until an error
+/// or [`Lane::close`].
 pub(crate) fn start(
     driver: &Arc<Driver>,
     lane: &Arc<Lane>,
     store: Store<impl Disk>,
 ) -> io::Result<()> {
-    let lane = Arc::clone(lane);
-    let bell = Arc::clone(&lane.bell);
-    let syncs = RoundSyncs::start(driver, &lane)?;
-    let mut worker = Worker {
-        driver: Arc::clone(driver),
-        lane,
-        store,
-        ops: Vec::new(),
-        pace: Pace::default(),
-        syncs,
-    };
+    let state = Mutex::new(State { jobs: Jobs::new(store), workers: 1 });
 
-    rt::start_worker("quipu-lane", bell, move || worker.work())
+    Arc::new(Workers { driver: Arc::clone(driver), lane: Arc::clone(lane), state }).start_one()
 }
 
-struct Worker<D: Disk> {
+struct Workers<D: Disk> {
     driver: Arc<Driver>,
     lane: Arc<Lane>,
-    store: Store<D>,
-    /// The operations that were taken from the queue and are not executed yet. This memory and the
-    /// queue's are swapped each round.
-    ops: Vec<(WriteSequence, StoreOp)>,
-    pace: Pace,
-    syncs: Arc<RoundSyncs<D>>,
+    state: Mutex<State<D>>,
 }
 
-impl<D: Disk> Worker<D> {
-    /// Runs rounds until the queue is empty, or until an operation has to wait for a sync. Its end
-    /// rings the bell.
-    fn work(&mut self) -> ControlFlow<()> {
+struct State<D: Disk> {
+    jobs: Jobs<D>,
+    workers: usize,
+}
+
+/// The state after a job. Its worker keeps the lock until it has chosen the next one.
+type Locked<'a, D> = MutexGuard<'a, State<D>>;
+
+impl<D: Disk> Workers<D> {
+    fn start_one(self: &Arc<Self>) -> io::Result<()> {
+        let workers = Arc::clone(self);
+        let bell = Arc::new(Bell::default());
+        let own_bell = Arc::clone(&bell);
+
+        rt::start_worker("quipu-lane", Arc::clone(&bell), move || {
+            workers.work()?;
+            workers.lane.rest(&own_bell);
+            ControlFlow::Continue(())
+        })?;
+
+        self.lane.rest(&bell);
+        Ok(())
+    }
+
+    /// Does jobs until there is none.
+    fn work(self: &Arc<Self>) -> ControlFlow<()> {
+        let mut state = self.lock();
+
         loop {
-            if self.ops.is_empty()
-                && let Some(pause) = self.pace.pause(self.lane.bytes())
-            {
-                rt::pause(pause);
-            }
-            self.lane.take(&mut self.ops)?;
-            if self.ops.is_empty() {
-                return ControlFlow::Continue(());
-            }
-
-            let round_bytes = self.driver.round_bytes.load(Relaxed);
-            self.store.set_round_bytes(round_bytes);
-
-            // What is written during a sync shares the next one, so it counts as one round.
-            let is_busy = self.syncs.is_busy();
-            let written = if is_busy { self.syncs.waiting_bytes() } else { 0 };
-            let room = round_bytes.saturating_sub(written);
-
-            let length = round_length(&self.ops, room);
-            let appends = self.store.overlapping(&self.ops[..length]);
-            let bytes = self.ops[..appends].iter().map(|(_, op)| op.weight()).sum();
-
-            // One sync of the journal is worth more than the overlap, if it stands for many.
-            let overlaps = appends > 0
-                && room > 0
-                && (is_busy || bytes >= LARGE_BYTES)
-                && !(appends >= MANY_APPENDS && self.store.suits_journal(&self.ops[..appends]));
-
-            if overlaps {
-                self.write_ahead(appends, bytes);
-            } else if !is_busy {
-                self.round(length)?;
-            } else if self.syncs.will_ring() {
-                return ControlFlow::Continue(());
+            let moment = self.moment();
+            match state.jobs.take(&self.lane, moment)? {
+                Some(job) => {
+                    self.call_for_help(state, moment);
+                    state = self.execute(job, moment.now)?;
+                }
+                None if state.jobs.has_job(&self.lane, moment) => {}
+                None => return ControlFlow::Continue(()),
             }
         }
     }
 
-    /// Writes the first operations, and leaves their sync to the other worker.
-    fn write_ahead(&mut self, appends: usize, bytes: usize) {
+    /// Sees to it that another worker takes the next job, if one can overlap with this worker's.
+    fn call_for_help(self: &Arc<Self>, mut state: Locked<'_, D>, moment: Moment) {
+        let has_job = state.jobs.has_job(&self.lane, moment);
+        let is_needed = has_job || state.jobs.awaits_operations();
+        let starts = is_needed && state.workers < MOST_WORKERS && !self.lane.has_idle_worker();
+
+        state.workers += usize::from(starts);
+        drop(state);
+
+        // Without a further thread, the job waits for a worker that is busy.
+        if starts && self.start_one().is_err() {
+            self.lock().workers -= 1;
+        }
+        if has_job {
+            self.lane.ring();
+        }
+    }
+
+    fn execute(&self, job: Job<D>, now: Instant) -> ControlFlow<(), Locked<'_, D>> {
+        match job {
+            Job::Report(synced, bytes) => self.report(synced, bytes),
+            Job::Sync(sync) => ControlFlow::Continue(self.sync(sync, now)),
+            Job::Pause(mut writer, pause) => {
+                rt::pause(pause);
+                writer.last_begin = Instant::default();
+                ControlFlow::Continue(self.put_back(writer))
+            }
+            Job::Write(writer, appends) => ControlFlow::Continue(self.write(writer, appends, now)),
+            Job::Run(writer, length) => self.run(writer, length, now),
+        }
+    }
+
+    /// Writes the first operations, which are appends.
+    fn write(&self, mut writer: Box<Writer<D>>, appends: usize, now: Instant) -> Locked<'_, D> {
+        let rest = writer.ops.split_off(appends);
+        let bytes = writer.ops.iter().map(|(_, op)| op.weight()).sum();
         add(&self.driver.stats().stored_ops, appends);
-        let rest = self.ops.split_off(appends);
-        let written = self.store.write(&mut self.ops);
-        self.ops = rest;
-        self.syncs.push(written, bytes);
+
+        let written = writer.store.write(&mut writer.ops);
+        writer.ops.extend(rest);
+        writer.last_begin = now;
+        self.begin_early_sync(&mut writer.store);
+
+        let mut state = self.put_back(writer);
+        state.jobs.pipeline.push(written, bytes);
+        state
+    }
+
+    fn sync(&self, sync: RoundSync<D>, now: Instant) -> Locked<'_, D> {
+        add(&self.driver.stats().rounds, 1);
+        let synced = sync.written.and_then(WrittenRound::sync_files);
+        let took = self.driver.shell.clock.mono().since(now);
+        self.driver.stats().syncs.add(took);
+
+        let mut state = self.lock();
+        state.jobs.pipeline.end_sync(sync.number, synced);
+        if sync.is_journaled {
+            state.jobs.depth.measure(took);
+        }
+        state
+    }
+
+    fn report(&self, synced: Synced<D>, bytes: usize) -> ControlFlow<(), Locked<'_, D>> {
+        self.driver.report_round(&self.lane, synced.and_then(SyncedRound::finish), bytes)?;
+
+        let mut state = self.lock();
+        state.jobs.pipeline.end_report();
+        ControlFlow::Continue(state)
     }
 
     /// Executes the first operations, and syncs them.
-    fn round(&mut self, length: usize) -> ControlFlow<()> {
-        let rest = self.ops.split_off(length);
-        let bytes = self.ops.iter().map(|(_, op)| op.weight()).sum();
+    fn run(
+        &self,
+        mut writer: Box<Writer<D>>,
+        length: usize,
+        now: Instant,
+    ) -> ControlFlow<(), Locked<'_, D>> {
+        let rest = writer.ops.split_off(length);
+        let bytes = writer.ops.iter().map(|(_, op)| op.weight()).sum();
         add(&self.driver.stats().rounds, 1);
-        add(&self.driver.stats().stored_ops, self.ops.len());
-        let clock = &self.driver.shell.clock;
-        let begun = clock.mono();
-        let result = self.store.run(&mut self.ops);
-        self.ops.extend(rest);
+        add(&self.driver.stats().stored_ops, length);
 
-        let took = clock.mono().since(begun);
+        let result = writer.store.run(&mut writer.ops);
+        writer.ops.extend(rest);
+
+        let took = self.driver.shell.clock.mono().since(now);
         self.driver.stats().syncs.add(took);
-        self.pace.done(bytes, took);
-        if let Some(early) = self.store.early_sync() {
+        writer.pace.done(bytes, took);
+        self.begin_early_sync(&mut writer.store);
+        self.driver.report_round(&self.lane, result, bytes)?;
+
+        let is_journaled = writer.store.was_journaled();
+        let mut state = self.put_back(writer);
+        if is_journaled {
+            state.jobs.depth.measure(took);
+        }
+        ControlFlow::Continue(state)
+    }
+
+    fn begin_early_sync(&self, store: &mut Store<D>) {
+        if let Some(early) = store.early_sync() {
             self.driver.shell.spawner.spawn_blocking(move || early.run());
         }
-        self.driver.report_round(&self.lane, result, bytes)
     }
-}
 
-impl<D: Disk> Drop for Worker<D> {
-    fn drop(&mut self) {
-        self.syncs.wake();
+    fn put_back(&self, writer: Box<Writer<D>>) -> Locked<'_, D> {
+        let mut state = self.lock();
+        state.jobs.writer = Some(writer);
+        state
+    }
+
+    fn moment(&self) -> Moment {
+        Moment {
+            now: self.driver.shell.clock.mono(),
+            round_bytes: self.driver.round_bytes.load(Relaxed),
+        }
+    }
+
+    fn lock(&self) -> Locked<'_, D> {
+        self.state.lock().expect("no panic under this lock")
     }
 }

@@ -137,6 +137,10 @@ impl Disk for SimDisk {
         if files.is_empty() && dirs.is_empty() {
             return Ok(());
         }
+        if let Some(before_sync) = &self.before_sync {
+            before_sync();
+        }
+
         let mut world = self.lock();
         let stops = world.sync_begins()?;
         let fails = std::mem::take(&mut world.fail_sync);

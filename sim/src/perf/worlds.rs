@@ -11,9 +11,21 @@ use crate::plan::heavy_load::{BROKERS, Conditions, FAST, MB, USUAL};
 const SHORT_LAG: &[(&str, &str)] = &[("replica.lag.time.max.ms", "2000")];
 
 /// All worlds.
-pub(super) const WORLDS: [Conditions; 10] = [
+pub(super) const WORLDS: [Conditions; 11] = [
     // One record at a time needs one round trip and one sync.
     Conditions { name: "back-to-back", partitions: 1, linger_ms: 0, ..USUAL },
+    // Rounds overlap, so a steady stream needs little more than that, too.
+    Conditions {
+        name: "steady-stream",
+        round_trip_ms: 0,
+        sync_ms: 10,
+        partitions: 1,
+        linger_ms: 0,
+        most_open: 4,
+        records_per_s: Some(200),
+        seconds: 6,
+        ..USUAL
+    },
     // 1.5 MB in flight allow 15 MB/s.
     Conditions {
         name: "far",

@@ -10,6 +10,7 @@ use quipu_core::storage::ops::Lookup;
 use quipu_core::storage::remote::orders::{RemoteOrder, RemoteOutcome};
 use quipu_core::storage::remote::read::RemoteLookup;
 use quipu_core::storage::remote::store::RemoteResult;
+use quipu_core::storage::round_pipeline::RoundNumber;
 use quipu_core::sweep::order::{SweepOrder, Swept};
 
 use super::address::{LinkId, Place, Way};
@@ -126,6 +127,10 @@ pub enum ServerEvent {
     Wake,
     /// The disk has finished a round of writes.
     RoundDone(LaneId),
+    /// The disk has finished the sync of a round that overlaps with others.
+    SyncDone(LaneId, RoundNumber),
+    /// A lane may begin its next round.
+    PauseEnded(LaneId),
     /// The disk has finished a read.
     Read(Read),
     /// The cleaner has done a step.

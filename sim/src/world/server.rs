@@ -226,17 +226,19 @@ impl Server {
             ServerEvent::Wake
             | ServerEvent::Dial(..)
             | ServerEvent::Resume(_)
+            | ServerEvent::PauseEnded(_)
             | ServerEvent::Remote(_) => self.paused_until,
-            ServerEvent::RoundDone(lane)
+            ServerEvent::RoundDone(lane) | ServerEvent::SyncDone(lane, _)
                 if self
                     .broker()
                     .is_some_and(|broker| self.volumes.hangs(broker.lanes().dir_of(*lane))) =>
             {
                 Moment::MAX
             }
-            ServerEvent::RoundDone(_) | ServerEvent::Read(_) | ServerEvent::Cleaned => {
-                self.paused_until.max(self.stalled_until)
-            }
+            ServerEvent::RoundDone(_)
+            | ServerEvent::SyncDone(..)
+            | ServerEvent::Read(_)
+            | ServerEvent::Cleaned => self.paused_until.max(self.stalled_until),
         }
     }
 
@@ -283,6 +285,8 @@ impl Server {
         match what {
             ServerEvent::Wake => self.wake(around),
             ServerEvent::RoundDone(lane) => self.round_done(around, lane),
+            ServerEvent::SyncDone(lane, round) => self.sync_done(around, lane, round),
+            ServerEvent::PauseEnded(lane) => self.pause_ended(around.queue, lane),
             ServerEvent::Read(read) => self.read(around, read),
             ServerEvent::Cleaned => self.cleaned(around),
             ServerEvent::Dial(to, channel) => self.dial(around, to, channel),

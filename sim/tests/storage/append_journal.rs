@@ -73,9 +73,28 @@ fn journaled_appends_survive_a_power_loss_though_no_segment_was_synced() {
 fn older_releases_open_the_directory_only_after_an_orderly_stop() {
     let disk = SimDisk::new(2);
     let mut store = journaled(&disk);
-    assert_eq!(version(&disk), Some(2), "they would miss the journal");
+    assert_eq!(version(&disk), Some(4), "they would miss the journal");
     run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
     assert_eq!((version(&disk), journals(&disk)), (Some(1), 0));
+}
+
+#[test]
+fn journal_of_an_older_release_is_replayed() {
+    for older in [2, 3] {
+        let disk = SimDisk::new(2);
+        let store = journaled(&disk);
+
+        // The versions differ in nothing but their number, which the checksum at 16..20 covers.
+        let mut point = disk.contents("recovery-point").expect("it is there").to_vec();
+        point[7] = older;
+        point[16..20].fill(0);
+        let checksum = quipu_core::record::batch::crc32c(&point);
+        point[16..20].copy_from_slice(&checksum.to_be_bytes());
+
+        let file = disk.open("recovery-point").expect("it is there");
+        disk.write_at(&file, 0, &[point.into()]).and_then(|()| disk.sync(&[file], &[])).unwrap();
+        assert_eq!(ends_after_power_loss(&disk, store).1, [2, 2, 2]);
+    }
 }
 
 #[test]
@@ -174,6 +193,10 @@ fn journal_is_used_again_after_both_files_were_full() {
         early = early.or(store.early_sync());
     }
     early.expect("its segments are to be synced").run();
+
+    // One round empties the file, and the next one uses it.
+    append_to_all(&mut store, at);
+    at += 1;
     append_to_all(&mut store, at);
     let (size, place) = (batch(0, &[0], 100).size(), at as u64 * batch(0, &[0], 100).size() as u64);
     assert!(disk.bytes_after(Loss::Power, FIRST, place, size).is_none(), "only the journal has it");
@@ -204,7 +227,7 @@ fn small_appends_to_one_log_overwrite_a_short_journal() {
     let disk = SimDisk::new(4);
     let change = |options: &mut StoreOptions| {
         options.journal_bytes = 32 << 20;
-        options.ahead_bytes = 1000;
+        options.ahead_bytes = 200;
     };
     let (mut store, _) = try_open(&disk, change).expect("starts");
     let length = |file| disk.contents(file).map_or(0, |contents| contents.len());
@@ -222,14 +245,14 @@ fn small_appends_to_one_log_overwrite_a_short_journal() {
         }
     }
 
-    assert!(JOURNAL.iter().all(|file| (1..=1000).contains(&length(file))));
+    assert!(JOURNAL.iter().all(|file| (1..=1200).contains(&length(file))));
     assert_eq!(ends_after_power_loss(&disk, store).1, [50]);
 }
 
 #[test]
-fn only_small_appends_to_many_logs_suit_the_journal() {
+fn only_small_appends_suit_the_journal() {
     let (store, _) =
-        try_open(&SimDisk::new(0), |options| options.journal_bytes = 32 << 20).expect("starts");
+        try_open(&SimDisk::new(0), |options| *options = StoreOptions::default()).expect("starts");
     let suits = |logs: &[LogId], bytes| {
         let append = |log: &LogId| StoreOp::Append {
             log: *log,
@@ -241,9 +264,27 @@ fn only_small_appends_to_many_logs_suit_the_journal() {
         )
     };
 
-    assert!(suits(&LOGS, 16_000));
-    assert!(!suits(&LOGS, 17_000));
-    assert!(!suits(&[LOG; 3], 100));
+    let many: Vec<LogId> = (0..50).map(|partition| LogId { partition, ..LOG }).collect();
+
+    assert!(suits(&many, 32_000));
+    assert!(!suits(&many, 33_000));
+    assert!(suits(&[LOG; 5], 16_384), "the batches that Java's producer has in flight");
+    assert!(!suits(&[LOG], 140_000));
+}
+
+#[test]
+fn round_that_begins_a_segment_journals_the_other_logs() {
+    let disk = SimDisk::new(0);
+    let (mut store, _) = try_open(&disk, |options| options.ahead_bytes = 1000).expect("starts");
+    run(&mut store, LOGS.map(create).to_vec());
+    append_to_all(&mut store, 0);
+
+    let append = |log| StoreOp::Append { log, batches: vec![batch(1, &[1], 100)], roll: false };
+    let roll = StoreOp::Append { log: LOGS[1], batches: vec![batch(1, &[1], 100)], roll: true };
+    run(&mut store, vec![append(LOG), roll, append(LOGS[2])]);
+
+    assert!(!is_synced(&disk), "only the journal has it");
+    assert_eq!(ends_after_power_loss(&disk, store).1, [2, 2, 2]);
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod log_dirs;
 mod lookups;
 mod many_logs;
 mod outdated;
+mod overlapping_rounds;
 mod power_loss;
 mod raised_offsets;
 mod removed;

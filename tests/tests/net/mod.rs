@@ -11,5 +11,6 @@ mod order;
 mod peer;
 mod peers;
 mod quotas;
+mod slow_disk;
 mod slow_links;
 mod slow_readers;

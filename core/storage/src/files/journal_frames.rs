@@ -36,6 +36,15 @@ pub(crate) struct WriteLocation {
     pub(crate) bytes: u64,
 }
 
+/// Returns an upper bound for the size of a frame.
+pub(crate) fn most_frame_bytes(writes: &[SegmentWrite]) -> usize {
+    head_room(writes) + writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum::<usize>()
+}
+
+fn head_room(writes: &[SegmentWrite]) -> usize {
+    FRAME_BYTES + (writes.len() + 1) * HEAD_BYTES_A_WRITE
+}
+
 /// Returns the next frame.
 pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
     let place = |write: &SegmentWrite| WriteLocation {
@@ -46,12 +55,10 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
     };
 
     let head = Head { generation, writes: writes.iter().map(place).collect() };
-    let head_room = FRAME_BYTES + (writes.len() + 1) * HEAD_BYTES_A_WRITE;
-    let records: u64 = head.writes.iter().map(|write| write.bytes).sum();
 
     // One buffer, so that the records are copied once.
-    let mut frame = Vec::with_capacity(head_room + records as usize);
-    frame.resize(head_room, 0);
+    let mut frame = Vec::with_capacity(most_frame_bytes(writes));
+    frame.resize(head_room(writes), 0);
     let head = postcard::to_slice(&head, &mut frame[FRAME_BYTES..]).expect("there is room").len();
     frame.truncate(FRAME_BYTES + head);
 

@@ -18,13 +18,10 @@ use crate::segment::index::IndexSum;
 
 /// The version of the file after an orderly stop. Every release reads it.
 const STOPPED: u32 = 1;
-/// The version while a broker runs, with the same contents. Releases without the append journal
-/// refuse it: they would lose what is only there.
-const RUNNING: u32 = 2;
-
-/// The version while a broker runs with several lanes, with the same contents. Releases that know
-/// only one journal refuse it.
-const RUNNING_WITH_LANES: u32 = 3;
+/// The version while a broker runs, with the same contents. Older releases refuse it, because they
+/// would lose appends that are only in the journal: version 2 knows one journal, and version 3 one
+/// for each lane.
+const RUNNING: u32 = 4;
 
 /// The contents of the recovery point file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,14 +127,10 @@ pub(crate) fn save<D: Disk>(disk: &D, file: Bytes) -> DiskResult<()> {
 
 /// Records in the existing file that another run has begun, without using disk space. The `ending`
 /// and the checksum are in the first sector, which a disk writes whole or not at all.
-pub(crate) fn reopen_in_place<D: Disk>(
-    disk: &D,
-    ending: Ending,
-    lanes: u32,
-) -> Result<(), StorageError> {
+pub(crate) fn reopen_in_place<D: Disk>(disk: &D, ending: Ending) -> Result<(), StorageError> {
     let Some(mut point) = load(disk)? else { return Ok(()) };
     point.ending = ending;
-    let first = encode(&[&point], point.removals, lanes);
+    let first = encode(&[&point], point.removals);
     let file = disk.open(names::RECOVERY_POINT)?;
     disk.write_at(&file, 0, &[first.slice(..first.len().min(512))])?;
     Ok(disk.sync(&[file], &[])?)
@@ -151,8 +144,8 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<RecoveryPoint>, StorageEr
     Ok(Some(parse(&file).map_err(Refusal::RecoveryPoint)?))
 }
 
-/// Returns the file with the logs of all `parts`, for a run with so many lanes.
-pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64, lanes: u32) -> Bytes {
+/// Returns the file with the logs of all `parts`.
+pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64) -> Bytes {
     let is_of_a_part = |ending: &Ending| parts.iter().any(|part| part.ending == *ending);
     let ending = [Ending::Unsynced, Ending::Killed]
         .into_iter()
@@ -180,18 +173,15 @@ pub(crate) fn encode(parts: &[&RecoveryPoint], removals: u64, lanes: u32) -> Byt
         contents.extend(postcard::to_stdvec(&compactions).expect("plain values always encode"));
     }
 
-    let version = match (ending, lanes) {
-        (Ending::InOrder, _) => STOPPED,
-        (_, ..=1) => RUNNING,
-        _ => RUNNING_WITH_LANES,
-    };
+    let version = if ending == Ending::InOrder { STOPPED } else { RUNNING };
     checksummed_file::seal(version, &contents)
 }
 
 fn parse(file: &Bytes) -> Result<RecoveryPoint, RecoveryPointError> {
-    let contents = checksummed_file::unseal(STOPPED, file)
-        .or_else(|why| checksummed_file::unseal(RUNNING, file).map_err(|_| why))
-        .or_else(|why| checksummed_file::unseal(RUNNING_WITH_LANES, file).map_err(|_| why))?;
+    let contents = checksummed_file::unseal(STOPPED, file).or_else(|why| {
+        let running = |version| checksummed_file::unseal(version, file).ok();
+        (STOPPED + 1..=RUNNING).find_map(running).ok_or(why)
+    })?;
 
     let (mut point, rest): (RecoveryPoint, &[u8]) =
         postcard::take_from_bytes(&contents).map_err(RecoveryPointError::Undecodable)?;

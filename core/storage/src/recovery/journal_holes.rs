@@ -5,8 +5,10 @@
 //! would read. So they are moved to a file of their own, and the segment stays as short as it was
 //! found: recovery then takes its log offline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
+use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
 use quipu_protocol::record::Batch;
 
@@ -15,11 +17,26 @@ use crate::files::names::{self, FileKind};
 use crate::files::recovery_point::RecoveryPoint;
 use crate::files::truncated_tails::{self, FileRange};
 
-/// The holes that a replay of the journal has left, by log and segment.
+/// A log, and the base offset of one of its segments.
+pub(crate) type Segment = (LogId, Offset);
+
+/// Batches from a journal, each with its position in one segment.
+pub(crate) type Appends = Vec<(u64, Bytes)>;
+
+/// What a replay of the journal must fill, and what it has filled.
 pub(crate) struct Holes {
     /// The bytes that the recovery point guarantees.
-    recorded: BTreeMap<(LogId, Offset), u64>,
-    found: BTreeMap<(LogId, Offset), Hole>,
+    recorded: BTreeMap<Segment, u64>,
+    replayed: BTreeMap<Segment, ReplayedSegment>,
+}
+
+struct ReplayedSegment {
+    /// The length of the file before the replay.
+    length: u64,
+    /// The bytes that were durable according to the journal.
+    durable: u64,
+    /// The bytes of each append beyond that length, with its first offset.
+    appends: Vec<(Range<u64>, Offset)>,
 }
 
 struct Hole {
@@ -29,34 +46,71 @@ struct Hole {
     next: Offset,
 }
 
+impl ReplayedSegment {
+    fn first_hole(&mut self) -> Option<Hole> {
+        self.appends.sort_by_key(|(bytes, _)| bytes.start);
+        let mut filled = self.length;
+
+        for (bytes, next) in &self.appends {
+            if bytes.start > filled {
+                return Some(Hole { from: filled, to: bytes.start, next: *next });
+            }
+            filled = filled.max(bytes.end);
+        }
+        None
+    }
+}
+
 impl Holes {
-    pub(crate) fn below(point: &RecoveryPoint) -> Holes {
+    /// Begins with a recovery point, whose entries say nothing about the logs that were `removed` since.
+    pub(crate) fn below(point: &RecoveryPoint, removed: &BTreeSet<LogId>) -> Holes {
         let mut recorded = BTreeMap::new();
-        for log in &point.logs {
+        for log in point.logs.iter().filter(|log| !removed.contains(&log.log)) {
             recorded.extend(log.segments.iter().map(|s| ((log.log, s.span.base), s.span.bytes)));
         }
 
-        Holes { recorded, found: BTreeMap::new() }
+        Holes { recorded, replayed: BTreeMap::new() }
     }
 
-    /// Notes that batches are about to be written at a position of a segment whose file has this
-    /// length.
-    pub(crate) fn check(
-        &mut self,
-        segment: (LogId, Offset),
-        length: u64,
-        position: u64,
-        batches: &[u8],
-    ) {
-        let is_short = self.recorded.get(&segment).is_some_and(|recorded| length < *recorded);
+    /// Notes appends that are about to be written to a segment whose file has this length.
+    pub(crate) fn note(&mut self, segment: Segment, length: u64, appends: &Appends) {
+        let first = ReplayedSegment { length, durable: 0, appends: Vec::new() };
+        let replayed = self.replayed.entry(segment).or_insert(first);
 
-        if is_short && position > length {
-            let next = Batch::peek(batches).map_or(segment.1, |(header, _)| header.base_offset);
-            self.found.entry(segment).or_insert(Hole { from: length, to: position, next });
+        for (position, batches) in appends {
+            let end = position + batches.len() as u64;
+            if end > replayed.length {
+                let base = Batch::peek(batches).map_or(segment.1, |(header, _)| header.base_offset);
+                replayed.appends.push((*position..end, base));
+            }
         }
     }
 
-    /// Truncates each segment where its hole begins, and keeps what follows. `dirs` are the
+    /// Notes that these appends were durable, with all before them.
+    pub(crate) fn note_durable(&mut self, segment: Segment, appends: &Appends) {
+        let ends = appends.iter().map(|(position, batches)| position + batches.len() as u64);
+
+        if let Some(replayed) = self.replayed.get_mut(&segment) {
+            replayed.durable = ends.fold(replayed.durable, u64::max);
+        }
+    }
+
+    /// Returns the bytes of a segment that were durable, according to the recovery point or the journal.
+    pub(crate) fn durable_bytes(&self, segment: Segment) -> u64 {
+        let recorded = self.recorded.get(&segment).copied().unwrap_or(0);
+
+        self.replayed.get(&segment).map_or(recorded, |replayed| recorded.max(replayed.durable))
+    }
+
+    /// Returns whether an append above the recovery point was durable, and is missing.
+    pub(crate) fn lacks_durable_append(&mut self) -> bool {
+        self.replayed.iter_mut().any(|(segment, replayed)| {
+            let lacking = self.recorded.get(segment).copied().unwrap_or(0)..replayed.durable;
+            replayed.first_hole().is_some_and(|hole| lacking.contains(&hole.from))
+        })
+    }
+
+    /// Truncates each segment at a hole below the recovery point, and keeps what follows. `dirs` are the
     /// directories of the logs. Returns false if the disk had no room for some of that.
     pub(crate) fn truncate<D: Disk>(
         self,
@@ -65,7 +119,12 @@ impl Holes {
     ) -> DiskResult<bool> {
         let mut are_all_kept = true;
 
-        for ((log, base), hole) in self.found {
+        for ((log, base), mut replayed) in self.replayed {
+            let recorded = self.recorded.get(&(log, base)).copied().unwrap_or(0);
+            let Some(hole) = replayed.first_hole().filter(|hole| hole.from < recorded) else {
+                continue;
+            };
+
             let path = names::file(&dirs[&log], base, FileKind::Log);
             let file = disk.open(&path)?;
 

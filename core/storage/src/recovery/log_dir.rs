@@ -19,6 +19,7 @@ use crate::lanes::METADATA_DIR;
 use crate::locks::{read, write};
 use crate::ops::{Crash, Identity, Recovered};
 use crate::options::StoreOptions;
+use crate::recovery::journal_holes::Holes;
 use crate::recovery::log_files::FoundLog;
 use crate::recovery::outdated_dir::OutdatedDir;
 use crate::recovery::parallel::{RecoveredLogs, recover_logs};
@@ -96,8 +97,9 @@ fn recover<D: Disk>(
         point.ending = Ending::Killed;
     }
 
+    let holes = Holes::below(&point, &gone);
     let journal =
-        journal_replay::replay(&disk, &root.journals, &root.logs, &point, options.max_open_files)?;
+        journal_replay::replay(&disk, &root.journals, &root.logs, holes, options.max_open_files)?;
     let crash = crash_file::find(&disk, &point, journal.has_damage())?;
     let mut unsaved_crash = crash;
     crash_file::keep(&disk, &mut unsaved_crash)?;
@@ -115,7 +117,7 @@ fn recover<D: Disk>(
     root.kept.iter().for_each(|place| shared.note_kept(place));
 
     let mut store = Store::new(shared, options);
-    store.point = SharedPoint::new(removals, store.options.lanes);
+    store.point = SharedPoint::new(removals);
     store.lost_tail = lost_tail;
     store.is_copy = is_copy;
     store.unsaved_crash = unsaved_crash;
@@ -231,7 +233,7 @@ fn identify<D: Disk>(disk: &D, root: &Root, fresh: Identity) -> Result<Identity,
     // point, and disk space for election state.
     election::make(disk)?;
     let empty = RecoveryPoint { ending: Ending::InOrder, ..RecoveryPoint::default() };
-    recovery_point::save(disk, recovery_point::encode(&[&empty], 0, 1))?;
+    recovery_point::save(disk, recovery_point::encode(&[&empty], 0))?;
 
     meta_properties::save(disk, &fresh)?;
     Ok(fresh)
@@ -295,7 +297,7 @@ fn save_recovered_point<D: Disk>(store: &mut Store<D>) -> Result<bool, StorageEr
 
     // A full disk must not keep a broker from starting. The existing recovery point is still right,
     // except for how the run ended.
-    recovery_point::reopen_in_place(&store.shared.disk, store.ending(), store.options.lanes)?;
+    recovery_point::reopen_in_place(&store.shared.disk, store.ending())?;
     Ok(false)
 }
 

@@ -1,15 +1,16 @@
-//! The append journal: a round of small appends to many logs is synced with one file instead of one
-//! for each log.
+//! The append journal: a round of small appends is synced with one file instead of one for each log.
 //!
 //! The appends are written to their segments as always, but only the journal is synced: it has the
-//! same bytes, each with its place. The segments are synced beside the lane once a file of the
-//! journal is full. After a power loss, a start writes what the journal has to the segments again
-//! (`recovery/journal_replay.rs`), and recovers the logs as if they had been synced. A checkpoint
-//! therefore need not sync them.
+//! same bytes, each with its place. After a power loss, a start writes what the journal has to the
+//! segments again (`recovery/journal_replay.rs`), and recovers the logs as if they had been synced.
+//! A checkpoint therefore need not sync them.
 //!
-//! Appends of up to a page to one or two logs use the journal, too. A sync that must store a new
-//! length of its file costs the disk a second write, and the journal is overwritten in place. Zeros
-//! at the end of a segment would do the same, but `kafka-dump-log` fails on them.
+//! The journal has two halves. While one takes frames, the segments of the other are synced beside
+//! the lane, and it is emptied. A half has a file for each round that may be synced at the same time.
+//!
+//! Appends to a single log use the journal, too. A sync that must store a new length of its file
+//! costs the disk a second write, and the journal is overwritten in place. Zeros at the end of a
+//! segment would do the same, but `kafka-dump-log` fails on them.
 //!
 //! The journal must never bring back what has changed since. Before that can happen, everything is
 //! synced and the journal is emptied: before a log is truncated, restarted or removed, and before a
@@ -19,6 +20,7 @@
 //! The metadata log is synced directly, because the quorum relies on it.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset, WriteSequence};
@@ -26,305 +28,268 @@ use quipu_protocol::record::Batch;
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::remove_if_there;
-use crate::files::journal_frames::{SegmentWrite, encode};
+use crate::files::journal_frames::{SegmentWrite, most_frame_bytes};
 use crate::files::names;
 use crate::ops::StoreOp;
 use crate::options::StoreOptions;
 use crate::segment::file_cache::SegmentKey;
+use crate::writer::journal_file::{JournalFile, UnsyncedFrame};
 use crate::writer::round::Round;
+use crate::writer::sync_depth::MOST_SYNCS;
 use crate::writer::unsynced_segments::UnsyncedSegments;
 
 /// The most journaled bytes for each segment on the slowest disk. A sync of the segment writes a
 /// whole page, too.
 const PAGE_BYTES: usize = 4 << 10;
+/// The same on a fast disk. Writing more bytes a second time costs more than a sync.
+const BYTES_A_SEGMENT: usize = 32 << 10;
 /// A disk takes about as long for so many syncs as for the bytes of a full round.
-const SYNCS_A_ROUND: usize = 512;
+const SYNCS_A_ROUND: usize = 256;
+/// Fewer segments count as so many: a sync of theirs costs the disk more than one operation.
+const FEWEST_SEGMENTS: usize = 4;
 
-/// The most bytes for each segment in a frame. Writing more of them a second time costs more than a
-/// sync.
-const BYTES_A_SEGMENT: usize = 16 << 10;
+/// A half holds at most so many full rounds, because a truncation waits until they are on disk.
+const ROUNDS_A_HALF: u64 = 4;
+/// The halves of all lanes may have so many bytes on any disk, and otherwise this part of its free space.
+const SMALL_HALF_BYTES: u64 = 8 << 20;
+const FREE_PART: u64 = 64;
 
-/// The journal of a lane: two files, which are written in turns. One is emptied once all
-/// segments that its appends belong to are synced.
+/// The journal of a lane.
 pub(crate) struct AppendJournal<F> {
-    /// Its number among the journals of the directory.
-    number: u32,
-    files: [JournalFile<F>; 2],
-    /// Which of them takes the next frame.
-    current: usize,
-    /// The generation that was begun last.
-    generation: u64,
-    /// The most bytes for each segment with which a round uses the journal.
-    journaled_bytes: usize,
+    /// The number of its lane among those of the directory.
+    lane: u32,
+    /// The half that takes the next frame.
+    current: Half<F>,
+    /// The half that is empty, or waits for its segments to be synced.
+    previous: Half<F>,
+    /// The bytes that the disk stores in a full round.
+    round_bytes: usize,
+    free_bytes: u64,
 }
 
-/// One file of the journal.
-struct JournalFile<F> {
-    file: Option<F>,
-    /// Where the next frame goes.
-    end: u64,
-    /// The number of its frames' generation: the file gets a new one each time it is emptied.
-    generation: u64,
-    /// The segments with appends in the file.
+struct Half<F> {
+    files: Vec<JournalFile<F>>,
+    /// The bytes of its frames.
+    bytes: u64,
+    /// The segments with appends in it.
     segments: BTreeSet<(LogId, Offset)>,
 }
 
 impl<F: Clone> AppendJournal<F> {
-    pub(crate) fn new(number: u32) -> AppendJournal<F> {
-        let file =
-            |generation| JournalFile { file: None, end: 0, generation, segments: BTreeSet::new() };
+    pub(crate) fn new(lane: u32) -> AppendJournal<F> {
+        let numbers = (0..MOST_SYNCS as u32).map(|turn| lane * MOST_SYNCS as u32 + turn);
+        let (first, second) = numbers.map(|number| names::journal_files(number).into()).unzip();
 
         AppendJournal {
-            number,
-            files: [file(1), file(2)],
-            current: 0,
-            generation: 2,
-            journaled_bytes: BYTES_A_SEGMENT,
+            lane,
+            current: Half::new(first),
+            previous: Half::new(second),
+            round_bytes: BYTES_A_SEGMENT * SYNCS_A_ROUND,
+            free_bytes: 0,
         }
     }
 
-    /// Returns whether no append depends on the journal.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.files.iter().all(|file| file.segments.is_empty())
-    }
-
-    /// Returns whether the file that is not being written waits for its segments to be synced.
+    /// Returns whether the half that is not being written waits for its segments to be synced.
     pub(crate) fn awaits_segment_sync(&self) -> bool {
-        !self.files[1 - self.current].segments.is_empty()
+        !self.previous.segments.is_empty()
     }
 
     /// Returns whether an append to this segment depends on the journal.
     pub(crate) fn has(&self, log: LogId, base: Offset) -> bool {
-        self.files.iter().any(|file| file.segments.contains(&(log, base)))
+        self.halves().any(|half| half.segments.contains(&(log, base)))
     }
 
     /// Returns whether an append to this log depends on the journal.
     pub(crate) fn has_log(&self, log: LogId) -> bool {
         let all = (log, Offset(i64::MIN))..=(log, Offset(i64::MAX));
-        self.files.iter().any(|file| file.segments.range(all.clone()).next().is_some())
+        self.halves().any(|half| half.segments.range(all.clone()).next().is_some())
     }
 
-    /// Adapts the limit for each segment to the bytes that the disk stores in a full round.
+    fn halves(&self) -> impl Iterator<Item = &Half<F>> {
+        [&self.current, &self.previous].into_iter()
+    }
+
+    /// Adapts the journal to the bytes that the disk stores in a full round.
     pub(crate) fn set_round_bytes(&mut self, round_bytes: usize) {
-        self.journaled_bytes = (round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
+        self.round_bytes = round_bytes;
     }
 
-    /// Returns whether these operations are small appends to many logs.
+    /// Adapts it to the free space of the disk.
+    pub(crate) fn set_free_bytes(&mut self, free_bytes: u64) {
+        self.free_bytes = free_bytes;
+    }
+
+    /// Returns whether these operations are appends that would be synced through the journal.
     pub(crate) fn suits(&self, options: &StoreOptions, round: &[(WriteSequence, StoreOp)]) -> bool {
         let mut logs = BTreeSet::new();
         let mut bytes = 0;
 
         for (_, op) in round {
             let StoreOp::Append { log, batches, .. } = op else { return false };
-            logs.insert(*log);
-            bytes += batches.iter().map(Batch::size).sum::<usize>();
+            if *log != LogId::METADATA {
+                logs.insert(*log);
+                bytes += batches.iter().map(Batch::size).sum::<usize>();
+            }
         }
 
-        logs.len() >= options.journal_from_segments.max(1)
-            && bytes <= logs.len() * self.journaled_bytes
-            && bytes as u64 <= options.journal_bytes / 4
+        self.pays(options, logs.len(), bytes)
     }
 
-    /// Makes this round durable through the journal. Returns false, and has changed nothing, if the
-    /// round has other changes, or if syncing its segments costs less.
-    pub(crate) fn sync_round<D: Disk<File = F>>(
+    /// Returns whether writing so many bytes a second time costs less than syncing their segments.
+    fn pays(&self, options: &StoreOptions, segments: usize, bytes: usize) -> bool {
+        let fewest = if options.ahead_bytes == 0 { options.journal_from_segments } else { 1 };
+        let bytes_a_segment = (self.round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
+
+        options.synced
+            && segments >= fewest.max(1)
+            && bytes <= segments.max(FEWEST_SEGMENTS) * bytes_a_segment
+            && bytes as u64 <= self.most_half_bytes(options)
+    }
+
+    fn most_half_bytes(&self, options: &StoreOptions) -> u64 {
+        let of_space = SMALL_HALF_BYTES.max(self.free_bytes / FREE_PART) / u64::from(options.lanes);
+        let of_speed = SMALL_HALF_BYTES.max(self.round_bytes as u64 * ROUNDS_A_HALF);
+
+        of_space.min(of_speed).min(options.journal_bytes / 2)
+    }
+
+    /// Writes the appends of this round to the journal, so that the round syncs that instead of
+    /// their segments. Returns false if syncing these costs less.
+    pub(crate) fn write_round<D: Disk<File = F>>(
         &mut self,
         disk: &D,
         options: &StoreOptions,
         round: &mut Round<D>,
         unsynced: &mut UnsyncedSegments,
     ) -> DiskResult<bool> {
-        let mut writes = std::mem::take(&mut round.writes);
-        writes.retain(|write| write.key.log != LogId::METADATA);
+        // A segment whose directory has changed may be new. It is synced itself, with its name.
+        let is_settled = |key: &SegmentKey| {
+            round.segments_written.get(key).is_some_and(|(_, dir)| !round.dirs.contains(&**dir))
+        };
+
+        let mut writes = mem::take(&mut round.writes);
+        writes.retain(|write| write.key.log != LogId::METADATA && is_settled(&write.key));
         writes.sort_by_key(|write| write.key);
 
-        let is_journaled = self.sync_writes(disk, options, &writes, round, unsynced);
+        let segments = writes.chunk_by(|one, next| one.key == next.key).count();
+        let bytes = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
+        let mut is_journaled = false;
+
+        if self.pays(options, segments, bytes) {
+            is_journaled = self.write_frame(disk, options, &writes, round)?;
+            self.empty_previous(disk, round, unsynced)?;
+        }
+
+        for write in writes.drain(..).filter(|_| is_journaled) {
+            if let Some((_, dir)) = round.segments_written.remove(&write.key) {
+                unsynced.insert(write.key, dir);
+            }
+        }
 
         // The next round reuses the memory.
-        writes.clear();
         round.writes = writes;
-        is_journaled
+        Ok(is_journaled)
     }
 
-    /// Does the same with the round's writes to partitions, which are sorted by segment.
-    fn sync_writes<D: Disk<File = F>>(
-        &mut self,
-        disk: &D,
-        options: &StoreOptions,
-        writes: &[SegmentWrite],
-        round: &mut Round<D>,
-        unsynced: &mut UnsyncedSegments,
-    ) -> DiskResult<bool> {
-        let segments = writes.chunk_by(|one, next| one.key == next.key).count();
-        let is_few = segments < options.journal_from_segments;
-        if !options.synced || segments == 0 || is_few && options.ahead_bytes == 0 {
-            return Ok(false);
-        }
-
-        let bytes: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
-        let is_journaled = |key: &SegmentKey| {
-            key.log == LogId::METADATA || writes.binary_search_by_key(key, |it| it.key).is_ok()
-        };
-        let only_appends = round.dirs.is_empty()
-            && round.others.is_empty()
-            && round.segments_written.keys().all(is_journaled);
-        let bytes_a_segment = if is_few { PAGE_BYTES } else { self.journaled_bytes };
-        if !only_appends || bytes > segments * bytes_a_segment {
-            return Ok(false);
-        }
-
-        // A few segments are soon synced, so a short file does. It need not grow for long.
-        let mut room = options.journal_bytes / 2;
-        if is_few && self.files[self.current].segments.len() < options.journal_from_segments {
-            room = room.min(options.ahead_bytes);
-        }
-        if bytes as u64 > room {
-            return Ok(false);
-        }
-
-        let frame = match self.next_frame(writes, room) {
-            None if self.change_file(disk, unsynced)? => self.next_frame(writes, room),
-            frame => frame,
-        };
-        let Some(frame) = frame else { return Ok(false) };
-
-        self.write_frame(disk, frame, writes, round, unsynced)
-    }
-
-    /// Returns the next frame, or `None` if the current file would have more than `room` bytes.
-    fn next_frame(&self, writes: &[SegmentWrite], room: u64) -> Option<Bytes> {
-        let current = &self.files[self.current];
-
-        Some(encode(current.generation, writes))
-            .filter(|frame| current.end + frame.len() as u64 <= room)
-    }
-
-    /// Writes a frame and syncs it. Returns false if the disk has no room for it.
+    /// Writes a frame. Returns false if the journal or the disk has no room for it.
     fn write_frame<D: Disk<File = F>>(
         &mut self,
         disk: &D,
-        frame: Bytes,
+        options: &StoreOptions,
         writes: &[SegmentWrite],
         round: &mut Round<D>,
-        unsynced: &mut UnsyncedSegments,
     ) -> DiskResult<bool> {
-        let current = &mut self.files[self.current];
-        let mut dirs = Vec::new();
-        if current.file.is_none() {
-            match disk.create(&names::journal_files(self.number)[self.current]) {
-                Err(e) if e.is_shortage() => return Ok(false),
-                created => current.file = Some(created?),
-            }
-            dirs.push("");
+        let most_bytes = self.most_half_bytes(options);
+        let bytes = most_frame_bytes(writes) as u64;
+
+        // The half is left once each of its segments has enough bytes for a sync, on average. So
+        // the operations of the disk grow with the bytes, and not with the number of logs.
+        let enough = self.current.segments.len().max(FEWEST_SEGMENTS) as u64 * options.ahead_bytes;
+        let is_due =
+            self.current.bytes + bytes > most_bytes || enough > 0 && self.current.bytes >= enough;
+        if is_due && self.previous.segments.is_empty() {
+            mem::swap(&mut self.current, &mut self.previous);
         }
 
-        let length = frame.len() as u64;
-        let file = current.file.as_ref().expect("created just now");
-        match disk.write_at(file, current.end, &[frame]) {
-            Err(e) if e.is_shortage() => {
-                // The name of a new file may not be durable.
-                current.file.take_if(|_| !dirs.is_empty());
-                return Ok(false);
-            }
-            written => written?,
+        let half = &mut self.current;
+        let idle = half.files.iter_mut().find(|file| file.is_synced());
+        let Some(file) = idle.filter(|_| half.bytes + bytes <= most_bytes) else {
+            return Ok(false);
+        };
+
+        let growth = options.ahead_bytes / FEWEST_SEGMENTS as u64;
+        match file.append(disk, writes, growth, &mut round.dirs) {
+            Err(error) if error.is_shortage() => return Ok(false),
+            appended => round.frames.push(appended?),
         }
 
-        // The metadata log is synced with the journal. The other segments follow later.
-        let mut files = Vec::new();
-        while let Some((key, (file, dir))) = round.segments_written.pop_first() {
-            if key.log == LogId::METADATA {
-                files.push(file);
-            } else {
-                unsynced.insert(key, dir);
-            }
-        }
-
-        if files.is_empty() {
-            disk.sync(std::slice::from_ref(file), &dirs)?;
-        } else {
-            files.insert(0, file.clone());
-            disk.sync(&files, &dirs)?;
-        }
-
-        current.end += length;
-        current.segments.extend(writes.iter().map(|write| (write.key.log, write.key.base)));
+        half.bytes += bytes;
+        half.segments.extend(writes.iter().map(|write| (write.key.log, write.key.base)));
         Ok(true)
     }
 
-    /// Lets the other file take the next frames. Returns false if it still has appends whose
-    /// segments are not synced.
-    fn change_file<D: Disk<File = F>>(
+    /// Empties the half that is not being written, once its segments are synced. That becomes
+    /// durable with this round. Until then, a start would only write the same bytes again.
+    fn empty_previous<D: Disk<File = F>>(
         &mut self,
         disk: &D,
+        round: &mut Round<D>,
         unsynced: &mut UnsyncedSegments,
-    ) -> DiskResult<bool> {
-        // An empty file that was passed over would later get newer appends than the other one, under
-        // an earlier generation.
-        if self.files[self.current].segments.is_empty() {
-            return Ok(false);
-        }
+    ) -> DiskResult<()> {
+        let is_due = self.awaits_segment_sync()
+            && unsynced.is_early_sync_done()
+            && self.previous.files.iter().all(JournalFile::is_synced);
 
-        let other = 1 - self.current;
-        if !self.files[other].segments.is_empty() {
-            if !unsynced.is_early_sync_done() {
-                return Ok(false);
-            }
-            let emptied = self.write_empty_frame(disk, other)?;
-            disk.sync(emptied.as_slice(), &[])?;
-            self.files[other].segments.clear();
+        if is_due {
+            self.previous.empty(disk, &mut round.frames)?;
             unsynced.end_early_sync();
         }
-
-        self.current = other;
-        Ok(true)
-    }
-
-    /// Hides all frames of a file behind one without writes, which is of the next generation.
-    /// Returns the file, if there is one.
-    fn write_empty_frame<D: Disk<File = F>>(
-        &mut self,
-        disk: &D,
-        at: usize,
-    ) -> DiskResult<Option<F>> {
-        self.generation += 1;
-        let emptied = &mut self.files[at];
-        emptied.generation = self.generation;
-
-        let Some(file) = &emptied.file else { return Ok(None) };
-        let frame = encode(emptied.generation, &[]);
-        emptied.end = frame.len() as u64;
-        disk.write_at(file, 0, &[frame])?;
-        Ok(Some(file.clone()))
+        Ok(())
     }
 
     /// Empties the journal, durably. Everything in it must have been synced to the segments.
     pub(crate) fn clear<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
-        if self.is_empty() {
-            return Ok(());
+        let mut frames = Vec::new();
+        self.current.empty(disk, &mut frames)?;
+        self.previous.empty(disk, &mut frames)?;
+
+        if !frames.is_empty() {
+            disk.sync(&frames.iter().map(|frame| frame.file.clone()).collect::<Vec<_>>(), &[])?;
         }
-
-        // The file that is written next must have the later generation.
-        let mut files = Vec::new();
-        let current = self.current;
-
-        for at in [current, 1 - current] {
-            files.extend(self.write_empty_frame(disk, at)?);
-        }
-
-        disk.sync(&files, &[])?;
-        self.files.iter_mut().for_each(|file| file.segments.clear());
+        frames.into_iter().for_each(UnsyncedFrame::release);
         Ok(())
     }
 
     /// Removes the journal before an orderly stop, so that older releases can open the directory.
     /// The caller syncs that.
     pub(crate) fn remove<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
-        assert!(self.is_empty(), "its appends are synced");
-        *self = AppendJournal {
-            journaled_bytes: self.journaled_bytes,
-            ..AppendJournal::new(self.number)
-        };
+        assert!(self.halves().all(|half| half.segments.is_empty()), "its appends are synced");
+        let removed = mem::replace(self, AppendJournal::new(self.lane));
 
-        names::journal_files(self.number).iter().try_for_each(|name| remove_if_there(disk, name))
+        let mut files = removed.halves().flat_map(|half| &half.files).filter(|it| it.may_exist());
+        files.try_for_each(|file| remove_if_there(disk, file.name()))
+    }
+}
+
+impl<F: Clone> Half<F> {
+    fn new(names: Vec<String>) -> Half<F> {
+        let files = names.into_iter().map(JournalFile::new).collect();
+
+        Half { files, bytes: 0, segments: BTreeSet::new() }
+    }
+
+    /// Hides its frames, and adds the files that must be synced for that.
+    fn empty<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        frames: &mut Vec<UnsyncedFrame<F>>,
+    ) -> DiskResult<()> {
+        for file in &mut self.files {
+            frames.extend(file.empty(disk)?);
+        }
+
+        self.bytes = 0;
+        self.segments.clear();
+        Ok(())
     }
 }

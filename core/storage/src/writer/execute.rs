@@ -21,7 +21,7 @@ use crate::writer::diverged_tails::{save_diverged_tails, save_unsaved_tails};
 use crate::writer::pending_reset::NewStart;
 use crate::writer::round::Round;
 use crate::writer::store::{RunState, Store};
-use crate::writer::written_round::{Written, WrittenRound};
+use crate::writer::written_round::{SyncedRound, Written, WrittenRound};
 use crate::writer::{round_order, snapshots};
 
 /// The operations of a round, in order.
@@ -60,7 +60,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Writes a round of appends, and empties `round`. Nothing of it is durable before the result
-    /// was synced. The results must be synced in order.
+    /// was synced, and so were those of all earlier rounds.
     ///
     /// # Errors
     /// The disk failed, now or in an earlier call. The log directory is not used any more.
@@ -68,24 +68,33 @@ impl<D: Disk> Store<D> {
         assert_eq!(self.overlapping(round), round.len(), "only appends overlap with a sync");
         let done = round.last().expect("a round has an operation").0;
         let mut ends = Vec::new();
+        self.round.overlaps = true;
 
         self.attempt(round, |store, round| {
             store.run_ops(round)?;
             store.flush_all()?;
+            store.write_journal()?;
 
             ends = store.advance_synced_ends()?;
             Ok(())
         })?;
 
-        let Round { segments_written, others, dirs, .. } = &mut self.round;
-        let files =
-            mem::take(segments_written).into_iter().map(|(key, (file, _))| (key, file)).collect();
-        let others = mem::take(others);
-        let dirs = mem::take(dirs);
-        let disk = self.shared.disk.clone();
-        let failure = Arc::clone(&self.failure);
+        let Round { segments_written, frames, others, dirs, .. } = &mut self.round;
+        let segments = mem::take(segments_written).into_iter().map(|(key, (file, _))| (key, file));
 
-        Ok(WrittenRound { disk, files, others, dirs, ends, stored: self.stored(done), failure })
+        Ok(WrittenRound {
+            segments: segments.collect(),
+            others: mem::take(others),
+            dirs: mem::take(dirs),
+            is_journaled: self.was_journaled,
+            outcome: SyncedRound {
+                disk: self.shared.disk.clone(),
+                frames: mem::take(frames),
+                ends,
+                failure: Arc::clone(&self.failure),
+                stored: self.stored(done),
+            },
+        })
     }
 
     /// Does some work, unless the disk has failed before. If it fails now, remembers that.

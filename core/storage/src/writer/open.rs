@@ -48,7 +48,7 @@ impl<D: Disk> Store<D> {
     /// Splits the store of a directory that was just opened into one for each of its lanes.
     pub(crate) fn into_lanes(mut self, layout: LaneLayout, dir: LogDirId) -> Vec<Store<D>> {
         let lanes = layout.lanes_per_dir;
-        assert_eq!(lanes, self.options.lanes, "the recovery point was written for other lanes");
+        assert_eq!(lanes, self.options.lanes, "the store was opened for other lanes");
 
         // The lanes share the bounds of the directory.
         self.options.max_open_files = self.options.max_open_files.div_ceil(lanes as usize);
@@ -58,7 +58,7 @@ impl<D: Disk> Store<D> {
 
         let others = layout.of_dir(dir).zip(0..).skip(1);
         let mut stores: Vec<Store<D>> =
-            others.map(|(id, journal)| self.split_off(layout, id, journal)).collect();
+            others.map(|(id, number)| self.split_off(layout, id, number)).collect();
         stores.insert(0, self);
 
         if stores.len() > 1 {
@@ -69,7 +69,7 @@ impl<D: Disk> Store<D> {
         stores
     }
 
-    fn split_off(&mut self, layout: LaneLayout, id: LaneId, journal: u32) -> Store<D> {
+    fn split_off(&mut self, layout: LaneLayout, id: LaneId, number: u32) -> Store<D> {
         let is_its = |log: &LogId| layout.of_log(layout.dir_of(id), *log) == id;
         let has_metadata = layout.metadata() == id;
         let mut store = Store {
@@ -81,7 +81,7 @@ impl<D: Disk> Store<D> {
             election: self.election.take_if(|_| has_metadata),
             placements: self.placements.take_if(|_| has_metadata),
             failure: Arc::clone(&self.failure),
-            journal: AppendJournal::new(journal),
+            journal: AppendJournal::new(number),
             synced_ends: Arc::clone(&self.synced_ends),
             last_generation: self.last_generation,
             lost_tail: self.lost_tail,

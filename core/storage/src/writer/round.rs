@@ -13,6 +13,7 @@ use crate::files::journal_frames::SegmentWrite;
 use crate::ops::{CleanedSegment, LogFailure};
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::log_state::SegmentView;
+use crate::writer::journal_file::UnsyncedFrame;
 
 /// The changes of a round so far, which must still be made durable.
 pub(crate) struct Round<D: Disk> {
@@ -23,6 +24,10 @@ pub(crate) struct Round<D: Disk> {
     pub(crate) writes: Vec<SegmentWrite>,
     /// The logs whose ends may have moved.
     pub(crate) moved: Vec<LogId>,
+    /// The files of the append journal to sync.
+    pub(crate) frames: Vec<UnsyncedFrame<D::File>>,
+    /// Whether earlier rounds may still be under way.
+    pub(crate) overlaps: bool,
     /// The other files to sync.
     pub(crate) others: Vec<D::File>,
     /// The directories to sync.
@@ -59,6 +64,8 @@ impl<D: Disk> Round<D> {
             segments_written: BTreeMap::new(),
             writes: Vec::new(),
             moved: Vec::new(),
+            frames: Vec::new(),
+            overlaps: false,
             others: Vec::new(),
             dirs: BTreeSet::new(),
             failed: BTreeMap::new(),

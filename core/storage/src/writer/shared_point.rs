@@ -20,8 +20,6 @@ pub(crate) struct SharedPoint {
     parts: Arc<RwLock<Parts>>,
     /// The number of the last part that is on disk. It is locked while the file is written.
     saved: Arc<RwLock<u64>>,
-    /// The number of lanes that write partitions.
-    lanes: u32,
 }
 
 /// The contents of the next recovery point.
@@ -39,9 +37,9 @@ struct Parts {
 
 impl SharedPoint {
     /// Continues after the last removal of an earlier run.
-    pub(crate) fn new(last_removal: u64, lanes: u32) -> SharedPoint {
+    pub(crate) fn new(last_removal: u64) -> SharedPoint {
         let parts = Parts { last_removal, ..Parts::default() };
-        SharedPoint { parts: Arc::new(RwLock::new(parts)), saved: Arc::default(), lanes }
+        SharedPoint { parts: Arc::new(RwLock::new(parts)), saved: Arc::default() }
     }
 
     /// Adds one of several lanes, with the durable state of its logs.
@@ -75,7 +73,7 @@ impl SharedPoint {
         let (file, number, has_renames) = {
             let parts = read(&self.parts);
             let all: Vec<&RecoveryPoint> = parts.by_lane.values().collect();
-            let file = recovery_point::encode(&all, parts.last_removal, self.lanes);
+            let file = recovery_point::encode(&all, parts.last_removal);
             (file, parts.handed_in, !parts.renaming.is_empty())
         };
 

@@ -49,6 +49,8 @@ pub struct Store<D: Disk> {
     /// are not synced.
     pub(crate) unsynced: UnsyncedSegments,
     pub(crate) journal: AppendJournal<D::File>,
+    /// Whether the last round has used the journal.
+    pub(crate) was_journaled: bool,
     pub(crate) synced_ends: Arc<RwLock<SyncedEnds<D>>>,
     pub(crate) deletions: PendingDeletions,
     pub(crate) replacements: Replacements,
@@ -86,7 +88,7 @@ impl<D: Disk> Store<D> {
         Store {
             id: FIRST_LANE,
             is_first: true,
-            point: SharedPoint::new(0, options.lanes),
+            point: SharedPoint::new(0),
             synced_ends: Arc::new(RwLock::new(SyncedEnds::empty(shared.disk.clone()))),
             shared,
             options,
@@ -97,6 +99,7 @@ impl<D: Disk> Store<D> {
             round: Round::new(),
             unsynced: UnsyncedSegments::default(),
             journal: AppendJournal::new(0),
+            was_journaled: false,
             deletions: PendingDeletions::default(),
             replacements: Replacements::default(),
             lost_tail: false,

@@ -11,7 +11,11 @@ use crate::locks::{read, write};
 use crate::ops::{StoreOp, SyncedEnd};
 use crate::segment::file_cache::SegmentKey;
 use crate::writer::early_sync::EarlySync;
+use crate::writer::journal_file::UnsyncedFrame;
 use crate::writer::store::Store;
+
+/// A lane may overlap one sync for so many files that it may keep open.
+const OPEN_FILES_A_SYNC: usize = 8;
 
 /// A segment that a round has written to, with its file and directory.
 type Touched<D> = (SegmentKey, <D as Disk>::File, Arc<str>);
@@ -21,17 +25,34 @@ impl<D: Disk> Store<D> {
     /// once. A new segment's directory entry is then synced at the same time as its contents, and
     /// neither counts without the other.
     pub(crate) fn sync_round(&mut self) -> DiskResult<()> {
-        let is_journaled = self.journal.sync_round(
+        self.write_journal()?;
+        self.sync_files()
+    }
+
+    /// Writes the appends of this round to the journal, if they suit it.
+    pub(crate) fn write_journal(&mut self) -> DiskResult<()> {
+        self.journal.set_free_bytes(self.space.0);
+        self.was_journaled = self.journal.write_round(
             &self.shared.disk,
             &self.options,
             &mut self.round,
             &mut self.unsynced,
         )?;
-
-        if is_journaled { Ok(()) } else { self.sync_files() }
+        Ok(())
     }
 
-    /// Syncs them without the append journal.
+    /// Returns the most rounds that may be synced through the journal at once. Each needs two file
+    /// descriptors, which a process with a low limit must leave to its segments.
+    pub(crate) fn most_syncs(&self) -> usize {
+        (self.options.max_open_files / OPEN_FILES_A_SYNC).max(1)
+    }
+
+    /// Returns whether the last round was synced through the journal.
+    pub fn was_journaled(&self) -> bool {
+        self.was_journaled
+    }
+
+    /// Syncs what the round has written, and adds nothing to the journal.
     fn sync_files(&mut self) -> DiskResult<()> {
         self.round.writes.clear();
         let segments_written = std::mem::take(&mut self.round.segments_written);
@@ -67,10 +88,21 @@ impl<D: Disk> Store<D> {
     /// Syncs segments, together with the other files and the directories that the round has
     /// changed.
     fn sync_with_names(&mut self, segments: Vec<Touched<D>>) -> DiskResult<()> {
+        let frames = std::mem::take(&mut self.round.frames);
         let others = std::mem::take(&mut self.round.others);
         let dirs = std::mem::take(&mut self.round.dirs);
-        let files = segments.into_iter().map(|(_, file, _)| file).chain(others).collect();
-        self.sync(files, dirs.into_iter().collect())
+
+        let journal = frames.iter().map(|frame| frame.file.clone());
+        let segments = segments.into_iter().map(|(_, file, _)| file);
+        self.sync(journal.chain(segments).chain(others).collect(), dirs.into_iter().collect())?;
+
+        if self.round.overlaps {
+            // Earlier rounds may not be synced yet.
+            self.round.frames = frames;
+        } else {
+            frames.into_iter().for_each(UnsyncedFrame::release);
+        }
+        Ok(())
     }
 
     fn sync(&mut self, files: Vec<D::File>, dirs: Vec<String>) -> DiskResult<()> {
@@ -125,7 +157,7 @@ impl<D: Disk> Store<D> {
         self.deletions.remove_superseded(&self.shared.disk)
     }
 
-    /// Returns segments to sync beside the lane, if it is time: one file of the journal waits to be
+    /// Returns segments to sync beside the lane, if it is time: one half of the journal waits to be
     /// emptied, or, if rounds are not synced, enough was appended since the last time.
     pub fn early_sync(&mut self) -> Option<EarlySync<D>> {
         let is_running = self.unsynced.is_early_sync_running();
@@ -147,8 +179,8 @@ impl<D: Disk> Store<D> {
         self.journal.set_round_bytes(round_bytes);
     }
 
-    /// Returns whether these operations are small appends to many logs. [`Store::run`] may then
-    /// sync them through the journal, which [`Store::write`] never does.
+    /// Returns whether these operations are small appends, which are synced through the journal if
+    /// it has room.
     pub fn suits_journal(&self, round: &[(WriteSequence, StoreOp)]) -> bool {
         self.journal.suits(&self.options, round)
     }

@@ -92,7 +92,7 @@ impl UnsyncedSegments {
     }
 
     /// Returns whether the early sync has synced all of its segments. With synced rounds, those are
-    /// all that the other file of the journal has.
+    /// all that the other half of the journal has.
     pub(crate) fn is_early_sync_done(&self) -> bool {
         self.early.counts && self.early.done.get() == Some(&true)
     }

@@ -4,6 +4,7 @@
 mod parallel;
 mod removal;
 mod replaced_files;
+mod shared_sync;
 mod sync;
 
 use std::fs::{self, DirEntry, File, OpenOptions};
@@ -22,6 +23,7 @@ use rustix::io::{Errno, pread, pwritev};
 
 use crate::{descriptors, platform, test_mode};
 use replaced_files::ReplacedFiles;
+use shared_sync::SharedSync;
 use sync::{SyncPool, Target};
 
 /// The most parts of one vectored write: the limit of Linux and macOS (`IOV_MAX`).
@@ -49,6 +51,7 @@ pub struct RealFile(Arc<Open>);
 struct Open {
     file: File,
     path: PathBuf,
+    syncs: SharedSync,
 }
 
 impl RealDisk {
@@ -75,7 +78,7 @@ impl RealDisk {
     fn open_with(&self, path: &str, options: &OpenOptions, doing: &str) -> DiskResult<RealFile> {
         let path = self.at(path);
         match options.open(&path) {
-            Ok(file) => Ok(RealFile(Arc::new(Open { file, path }))),
+            Ok(file) => Ok(RealFile(Arc::new(Open { file, path, syncs: SharedSync::default() }))),
             Err(e) => Err(failed(doing, &path, &e)),
         }
     }
@@ -88,7 +91,7 @@ impl RealFile {
 
     /// Makes the contents and the length of the file durable.
     fn sync(&self) -> DiskResult<()> {
-        platform::sync_data(&self.0.file).map_err(|e| self.failed("sync", e))
+        self.0.syncs.run(|| platform::sync_data(&self.0.file).map_err(|e| self.failed("sync", e)))
     }
 }
 

@@ -17,7 +17,7 @@ fn disk() -> (tempfile::TempDir, RealDisk) {
 fn unsyncable() -> super::RealFile {
     let path = PathBuf::from("/dev/null");
     let file = std::fs::File::open(&path).unwrap();
-    super::RealFile(std::sync::Arc::new(super::Open { file, path }))
+    super::RealFile(std::sync::Arc::new(super::Open { file, path, syncs: Default::default() }))
 }
 
 fn bytes(text: &str) -> Bytes {
@@ -142,6 +142,7 @@ fn syncs_of_several_threads_do_not_interfere() {
 fn full_disk_and_missing_descriptors_are_separate_errors() {
     // `/dev/full` fails every write as a full volume does.
     let device = super::RealFile(std::sync::Arc::new(super::Open {
+        syncs: Default::default(),
         file: std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap(),
         path: PathBuf::from("/dev/full"),
     }));
@@ -171,6 +172,7 @@ fn failed_sync_of_one_file_fails_the_round() {
     // A pipe cannot be synced: EINVAL.
     let (reader, _writer) = std::io::pipe().unwrap();
     let pipe = super::RealFile(std::sync::Arc::new(super::Open {
+        syncs: Default::default(),
         file: std::fs::File::from(std::os::fd::OwnedFd::from(reader)),
         path: PathBuf::from("pipe"),
     }));

@@ -2,7 +2,7 @@
 //! elections wait for brokers that may never return.
 
 use quipu_core::ids::LogId;
-use quipu_core::storage::ops::Recovered;
+use quipu_core::storage::ops::{Recovered, RecoveredLog, TailKind};
 
 use crate::claims::{Claim, Verdict};
 use crate::coverage::sometimes;
@@ -34,9 +34,26 @@ impl Claim for NoFalseLosses {
         }
 
         if damaged {
-            Ok(())
-        } else {
-            found.lost_ends.keys().try_for_each(|log| was_damaged(before, *log))
+            return Ok(());
+        }
+
+        // A salvage calls every tail damaged.
+        let has_damaged_tail = |log: &&RecoveredLog| {
+            !log.is_salvaged
+                && log.truncated.as_ref().is_some_and(|it| it.kind == TailKind::Damaged)
+        };
+        let with_damaged_tails = found.logs.iter().filter(has_damaged_tail).map(|found| &found.log);
+
+        found
+            .lost_ends
+            .keys()
+            .chain(with_damaged_tails)
+            .try_for_each(|log| was_damaged(before, *log))?;
+        match &found.damaged_journal {
+            Some(file) if before.damaged.is_empty() => {
+                Err(format!("the journal is kept in {file}, but no file was damaged"))
+            }
+            _ => Ok(()),
         }
     }
 }

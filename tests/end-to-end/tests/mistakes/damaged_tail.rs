@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quipu_core::storage::sync_depth::MOST_SYNCS;
 use quipu_end_to_end::kafka::Admin;
 use quipu_end_to_end::manual_cluster::ManualCluster;
 
@@ -89,7 +90,8 @@ pub(crate) fn damage_second_record(home: &Path) -> PathBuf {
 
 /// Removes the append journal, from which a start would restore the newest records.
 pub(crate) fn forget_the_journal(home: &Path) {
-    let files = ["append-journal-1", "append-journal-2"].map(|name| home.join(name));
+    let files: Vec<_> =
+        (1..=2 * MOST_SYNCS).map(|n| home.join(format!("append-journal-{n}"))).collect();
 
     for file in files.iter().filter(|file| file.exists()) {
         fs::remove_file(file).expect("the journal can be removed");
