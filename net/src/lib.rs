@@ -44,6 +44,8 @@ pub use phase::Phase;
 pub use quipu_transport::chaos;
 pub use quipu_transport::{client, histogram, names, security};
 pub use remote::storage::RemoteStorage;
+pub use rt::TcpAcks;
 #[cfg(not(madsim))]
 pub use rt::listen;
+
 pub use stats::{Counts, Stats};

@@ -4,8 +4,9 @@ use std::future::Future;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
+use std::os::fd::BorrowedFd;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -426,14 +427,22 @@ impl AsyncRead for SharedReadHalf {
 #[derive(Default)]
 pub struct TcpAcks(Weak<Mutex<OwnedReadHalf>>);
 
+/// The system call that sends an acknowledgement, if the program has named one.
+static SEND_ACK: OnceLock<fn(BorrowedFd<'_>)> = OnceLock::new();
+
 impl TcpAcks {
-    /// Acknowledges the bytes that have arrived, now. Only Linux can do that.
+    /// Names the system call for all sockets of this process. It depends on the operating system.
+    pub fn send_with(send: fn(BorrowedFd<'_>)) {
+        SEND_ACK.get_or_init(|| send);
+    }
+
+    /// Acknowledges the bytes that have arrived, now.
     pub fn send(&self) {
+        let Some(_send) = SEND_ACK.get() else { return };
         let Some(_socket) = self.0.upgrade() else { return };
 
-        // If this fails, the connection only has a higher latency.
-        #[cfg(all(target_os = "linux", not(madsim)))]
-        let _ = _socket.lock().expect("no panic under this lock").as_ref().set_quickack(true);
+        #[cfg(not(madsim))]
+        _send(std::os::fd::AsFd::as_fd(_socket.lock().expect("no panic under this lock").as_ref()));
     }
 }
 

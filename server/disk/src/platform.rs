@@ -1,10 +1,11 @@
 //! The system calls that differ between Linux and macOS.
 //!
 //! This file uses only `std` and `rustix`, so that `cargo xtask test platforms` can compile it for
-//! other targets in seconds. Apart from one socket option in `quipu-transport`, nothing else in the
-//! server depends on the target.
+//! other targets in seconds. No other file of the server depends on the target.
 
-pub use system::{lower_thread_priority, max_open_files, socket_address, sync_all, sync_data};
+pub use system::{
+    lower_thread_priority, max_open_files, send_tcp_ack, socket_address, sync_all, sync_data,
+};
 
 /// Returns a number that a file keeps for its life, and that a copy of it does not have: the time of
 /// its birth. Inodes are used again, and change with each mount on some file systems. Only macOS,
@@ -22,7 +23,9 @@ mod system {
     use std::ffi::OsStr;
     use std::fs::File;
     use std::io;
-    use std::os::linux::net::SocketAddrExt;
+    use std::net::TcpStream;
+    use std::os::fd::BorrowedFd;
+    use std::os::linux::net::{SocketAddrExt, TcpStreamExt};
     use std::os::unix::net::SocketAddr;
 
     use rustix::process::{getpid, getpriority_process, setpriority_process};
@@ -50,6 +53,11 @@ mod system {
         }
     }
 
+    /// Acknowledges the bytes that a TCP socket has received, now. If that fails, they are acknowledged later.
+    pub fn send_tcp_ack(socket: BorrowedFd<'_>) {
+        let _ = socket.try_clone_to_owned().and_then(|own| TcpStream::from(own).set_quickack(true));
+    }
+
     /// Makes this thread nicer than its process by so much, if the system allows it.
     pub fn lower_thread_priority(niceness: i32) {
         if let Ok(usual) = getpriority_process(Some(getpid())) {
@@ -63,6 +71,7 @@ mod system {
     use std::ffi::OsStr;
     use std::fs::File;
     use std::io;
+    use std::os::fd::BorrowedFd;
     use std::os::unix::net::SocketAddr;
 
     use rustix::fs::{fcntl_fullfsync, fsync};
@@ -97,6 +106,9 @@ mod system {
     pub fn socket_address(name: &OsStr) -> io::Result<SocketAddr> {
         SocketAddr::from_pathname(name)
     }
+
+    /// Does nothing: here a program cannot ask for a single acknowledgement.
+    pub fn send_tcp_ack(_socket: BorrowedFd<'_>) {}
 
     /// Does nothing: here all threads of a process have the same niceness.
     pub fn lower_thread_priority(_niceness: i32) {}

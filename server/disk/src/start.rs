@@ -38,5 +38,7 @@ pub fn start_node(
     dirs: LogDirs<ServerDisk>,
     found: Recovered,
 ) -> Pin<Box<dyn Future<Output = io::Result<Node>>>> {
+    quipu_net::TcpAcks::send_with(crate::platform::send_tcp_ack);
+
     Box::pin(Node::start_at(ports, options, dirs, found))
 }
