@@ -34,6 +34,8 @@ pub(crate) struct Net {
     next_request_id: u64,
     /// The next broker in turn, for requests that any broker can answer.
     turn: usize,
+    /// The broker at which the last Metadata request was lost, until the next one is sent.
+    avoided: Option<Address>,
 }
 
 impl Net {
@@ -53,6 +55,7 @@ impl Net {
             next_conn: 0,
             next_request_id: 0,
             turn,
+            avoided: None,
         }
     }
 
@@ -109,6 +112,8 @@ impl Net {
     /// Sends a request, or keeps it until its connection is ready. Each request is answered by one
     /// [`Done`]. A Produce request with acks=0 is done once it has been handed to the connection.
     pub(crate) fn send_request(&mut self, outbound: OutboundRequest) -> RequestId {
+        self.avoided.take_if(|_| outbound.owner == Owner::Cluster);
+
         let id = RequestId(self.next_request_id);
         self.next_request_id += 1;
         match self.route(outbound.peer, outbound.line) {
@@ -192,7 +197,11 @@ impl Net {
 
     /// Returns any broker: preferably one with a ready connection, otherwise the next in turn.
     pub(crate) fn any(&self) -> Peer {
-        let ready = self.links.values().find(|l| {
+        // A broker that is cut off closes connections at Metadata requests. Other requests may
+        // reconnect to it first, and it would answer with its stale metadata again.
+        let mut links = self.links.values().filter(|l| self.avoided.as_ref() != Some(&l.addr));
+
+        let ready = links.find(|l| {
             l.is_ready() && l.line == Line::Main && self.address(l.peer) == Some(&l.addr)
         });
         if let Some(link) = ready {
@@ -387,6 +396,10 @@ impl Net {
         // stalled.
         if !link.is_ready() || !link.in_flight.is_empty() {
             self.turn = self.turn.wrapping_add(1);
+        }
+
+        if link.in_flight.iter().any(|sent| sent.owner == Owner::Cluster) {
+            self.avoided = Some(addr.clone());
         }
 
         let is_first_login =
