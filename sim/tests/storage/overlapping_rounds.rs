@@ -3,10 +3,12 @@
 use quipu_core::disk::Disk;
 use quipu_core::storage::early_sync::EarlySync;
 use quipu_core::storage::error::LogDirFailure;
+use quipu_core::storage::kept;
 use quipu_core::storage::ops::TailKind;
 use quipu_core::storage::round_pipeline::{NextRound, RoundPipeline, RoundSync};
 use quipu_core::storage::sync_depth::MOST_SYNCS;
 use quipu_core::storage::written_round::{SyncedRound, WrittenRound};
+use quipu_sim::batch::read_all;
 
 use super::*;
 
@@ -128,39 +130,125 @@ fn lane_with_few_descriptors_does_not_overlap() {
     assert_eq!(next, NextRound::Run(1));
 }
 
+/// Takes all but the first record from the segment, as a power loss may.
+fn lose_unsynced_records(disk: &SimDisk) {
+    disk.set_len(&disk.open(FIRST).unwrap(), batch(0, &[0], 100).size() as u64).unwrap();
+    disk.remove("synced-ends").unwrap();
+}
+
+/// Returns the offsets of the records in the files that are set aside beside the segment.
+fn kept_offsets(disk: &SimDisk) -> Vec<i64> {
+    let files = kept::find_all(disk).unwrap().into_iter().filter(|kept| kept.log.is_some());
+    let batches = files.flat_map(|kept| read_all(&disk.contents(&kept.path).unwrap()));
+
+    batches.map(|batch| batch.base).collect()
+}
+
 #[test]
 fn damage_in_the_last_frame_of_one_file_is_shown_by_the_others() {
     let disk = SimDisk::new(4);
     let mut lane = Lane::open(&disk);
 
-    // The second record is the only one in its file. Two more follow in the first file.
-    for records in [2, 1, 1] {
+    // The second record is the only one in its file. One more follows in the first file.
+    for records in [2, 1] {
         (0..records).for_each(|_| assert!(lane.write()));
         (0..records).for_each(|_| lane.end_sync(0).unwrap());
     }
 
     disk.flip("append-journal-3", 100, 0);
-    disk.set_len(&disk.open(FIRST).unwrap(), batch(0, &[0], 100).size() as u64).unwrap();
+    lose_unsynced_records(&disk);
+
+    let (_, found) = try_open(&disk, with_overlap).expect("starts");
+    assert_eq!(found.damaged_journal.as_deref(), Some("append-journal.1.damaged"));
+    assert_eq!(kept_offsets(&disk), [3]);
+}
+
+#[test]
+fn lost_file_of_the_journal_is_shown_by_the_appends_after_it() {
+    let disk = SimDisk::new(4);
+    let mut lane = Lane::open(&disk);
+
+    for records in [2, 1, 1] {
+        (0..records).for_each(|_| assert!(lane.write()));
+        (0..records).for_each(|_| lane.end_sync(0).unwrap());
+    }
+
+    disk.remove("append-journal-3").unwrap();
+    lose_unsynced_records(&disk);
 
     let (_, found) = try_open(&disk, with_overlap).expect("starts");
     assert!(found.damaged_journal.is_some(), "{found:?}");
 }
 
-#[test]
-fn append_that_has_overtaken_a_lost_one_leaves_no_tail() {
+/// Returns a disk on which the third of three rounds has overtaken the second, which is lost.
+fn after_overtaking() -> SimDisk {
     let disk = SimDisk::new(5);
     let mut lane = Lane::open(&disk);
     (0..3).for_each(|_| assert!(lane.write()));
     lane.end_sync(2).unwrap();
     lane.end_sync(0).unwrap();
 
-    // The power loss takes all that was not synced.
     disk.set_len(&disk.open("append-journal-3").unwrap(), 0).unwrap();
-    disk.set_len(&disk.open(FIRST).unwrap(), batch(0, &[0], 100).size() as u64).unwrap();
+    lose_unsynced_records(&disk);
+    disk
+}
 
-    let (_, found) = try_open(&disk, with_overlap).expect("starts");
+#[test]
+fn append_after_a_hole_is_kept_and_is_no_damage() {
+    let disk = after_overtaking();
+
+    let (mut store, found) = try_open(&disk, with_overlap).expect("starts");
     assert_eq!((found.logs[0].end, &found.logs[0].truncated), (Offset(2), &None));
     assert_eq!(found.damaged_journal, None);
+    assert_eq!(found.set_aside.values().flatten().count(), 1);
+
+    // The log now ends where the kept record begins.
+    run(&mut store, vec![append(2, 100)]);
+    assert_eq!(try_open(&disk, with_overlap).expect("starts").1.logs[0].truncated, None);
+    assert_eq!(kept_offsets(&disk), [3]);
+}
+
+#[test]
+fn journal_stays_if_an_append_after_a_hole_finds_no_room() {
+    let disk = after_overtaking();
+    disk.set_room(Some(disk.used() + batch(0, &[0], 100).size() as u64));
+
+    assert_eq!(try_open(&disk, with_overlap).expect("starts").1.logs[0].end, Offset(2));
+    assert!(disk.contents("append-journal.2.damaged").is_some(), "{:?}", disk.paths());
+}
+
+#[test]
+fn damaged_frame_and_power_loss_cost_no_record_of_another_frame() {
+    let mut kept = 0;
+
+    for seed in 0..2000 {
+        let mut rng = Rng::new(seed);
+        let disk = SimDisk::new(seed);
+        let mut lane = Lane::open(&disk);
+
+        disk.crash_after(10 + rng.below(100));
+        lane.work(&mut rng).expect_err("the machine stops");
+        disk.lose_power();
+
+        let files = disk.root_files("append-journal");
+        let Some(file) = files.get(rng.below(MOST_SYNCS as u64) as usize) else { continue };
+        let Some(bytes) = disk.contents(file).filter(|bytes| !bytes.is_empty()) else { continue };
+        disk.flip(file, rng.below(bytes.len() as u64), 0);
+
+        let (_, found) = try_open(&disk, with_overlap).expect("starts");
+        let files: Vec<_> = disk.paths().keys().filter_map(|path| disk.contents(path)).collect();
+        let is_gone = |offset: &i64| {
+            let StoreOp::Append { batches, .. } = append(*offset, 100) else { unreachable!() };
+            let record = batches[0].to_bytes();
+            !files.iter().any(|file| memchr::memmem::find(file, &record).is_some())
+        };
+
+        let gone: Vec<i64> = (0..lane.acknowledged).filter(is_gone).collect();
+        assert!(gone.len() <= 1, "seed {seed}: {gone:?} are gone");
+        kept += usize::from(found.logs[0].end.0 + 1 < lane.acknowledged);
+    }
+
+    assert!(kept > 20, "only {kept} logs ended before intact records: this proves nothing");
 }
 
 #[test]

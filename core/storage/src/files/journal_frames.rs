@@ -4,14 +4,20 @@ use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset};
 use serde::{Deserialize, Serialize};
 
+use crate::error::ChecksumError;
 use crate::files::checksummed_file::{self, FRAME_BYTES};
 use crate::segment::file_cache::SegmentKey;
 
 /// The version of the journal's frames.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
+/// The version whose heads name no synced parts.
+const FIRST_VERSION: u32 = 1;
 
 /// The most bytes of a [`WriteLocation`], and of the rest of a head: a topic id and four varints.
 const HEAD_BYTES_A_WRITE: usize = 16 + 5 + 3 * 10;
+
+/// The most bytes of a [`SyncedPart`]: three varints.
+const HEAD_BYTES_A_PART: usize = 3 * 10;
 
 /// A write to a segment, at the end of its batches.
 pub(crate) struct SegmentWrite {
@@ -25,6 +31,18 @@ pub(crate) struct SegmentWrite {
 pub(crate) struct Head {
     pub(crate) generation: u64,
     pub(crate) writes: Vec<WriteLocation>,
+    /// What the files of this lane had synced when the frame was written. Without it, a damaged
+    /// frame at the end of one file could not be told from an unfinished one.
+    pub(crate) synced: Vec<SyncedPart>,
+}
+
+/// The frames at the start of a file of the journal that are durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct SyncedPart {
+    /// The number of the file.
+    pub(crate) file: u64,
+    pub(crate) generation: u64,
+    pub(crate) bytes: u64,
 }
 
 /// Where a write belongs.
@@ -37,16 +55,18 @@ pub(crate) struct WriteLocation {
 }
 
 /// Returns an upper bound for the size of a frame.
-pub(crate) fn most_frame_bytes(writes: &[SegmentWrite]) -> usize {
-    head_room(writes) + writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum::<usize>()
+pub(crate) fn most_frame_bytes(writes: &[SegmentWrite], synced: &[SyncedPart]) -> usize {
+    let records: usize = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
+
+    head_room(writes, synced) + records
 }
 
-fn head_room(writes: &[SegmentWrite]) -> usize {
-    FRAME_BYTES + (writes.len() + 1) * HEAD_BYTES_A_WRITE
+fn head_room(writes: &[SegmentWrite], synced: &[SyncedPart]) -> usize {
+    FRAME_BYTES + (writes.len() + 1) * HEAD_BYTES_A_WRITE + synced.len() * HEAD_BYTES_A_PART
 }
 
 /// Returns the next frame.
-pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
+pub(crate) fn encode(generation: u64, writes: &[SegmentWrite], synced: &[SyncedPart]) -> Bytes {
     let place = |write: &SegmentWrite| WriteLocation {
         log: write.key.log,
         base: write.key.base,
@@ -54,11 +74,12 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
         bytes: write.parts.iter().map(|part| part.len() as u64).sum(),
     };
 
-    let head = Head { generation, writes: writes.iter().map(place).collect() };
+    let head =
+        Head { generation, writes: writes.iter().map(place).collect(), synced: synced.to_vec() };
 
     // One buffer, so that the records are copied once.
-    let mut frame = Vec::with_capacity(most_frame_bytes(writes));
-    frame.resize(head_room(writes), 0);
+    let mut frame = Vec::with_capacity(most_frame_bytes(writes, synced));
+    frame.resize(head_room(writes, synced), 0);
     let head = postcard::to_slice(&head, &mut frame[FRAME_BYTES..]).expect("there is room").len();
     frame.truncate(FRAME_BYTES + head);
 
@@ -74,23 +95,66 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite]) -> Bytes {
 pub(crate) fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
     let length = checksummed_file::length(journal)?;
     let end = FRAME_BYTES.checked_add(length).filter(|end| *end <= journal.len())?;
-    let contents = checksummed_file::unseal(VERSION, &journal.slice(..end)).ok()?;
-    let (head, rest): (Head, &[u8]) = postcard::take_from_bytes(&contents).ok()?;
-    let bytes = contents.slice(contents.len() - rest.len()..);
+    let (head, bytes) = split_head(&journal.slice(..end))?;
+
     let wanted = head.writes.iter().try_fold(0_u64, |sum, write| sum.checked_add(write.bytes));
     (wanted == Some(bytes.len() as u64)).then(|| (head, bytes, journal.slice(end..)))
 }
 
-#[test]
-fn head_with_the_largest_numbers_fits_its_room() {
-    let log = LogId { topic: quipu_protocol::ids::TopicId([255; 16]), partition: i32::MIN };
-    let key = SegmentKey { log, base: Offset(i64::MIN), generation: 0 };
-    let write = |_| SegmentWrite { key, position: u64::MAX, parts: vec![Bytes::from("ab")] };
+/// Returns the head of a valid frame of any version, and the bytes after it.
+fn split_head(frame: &Bytes) -> Option<(Head, Bytes)> {
+    match checksummed_file::unseal(VERSION, frame) {
+        Ok(contents) => {
+            let (head, rest) = postcard::take_from_bytes(&contents).ok()?;
 
-    for count in [0, 1, 300] {
-        let frame = encode(u64::MAX, &(0..count).map(write).collect::<Vec<_>>());
-        let (head, records, rest) = decode(&frame).unwrap();
+            Some((head, contents.slice_ref(rest)))
+        }
+        Err(ChecksumError::OtherVersion { found: FIRST_VERSION, .. }) => {
+            let contents = frame.slice(FRAME_BYTES..);
+            let ((generation, writes), rest) = postcard::take_from_bytes(&contents).ok()?;
 
-        assert_eq!((head.writes.len(), records.len(), rest.len()), (count, 2 * count, 0));
+            Some((Head { generation, writes, synced: Vec::new() }, contents.slice_ref(rest)))
+        }
+        Err(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_protocol::ids::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn head_with_the_largest_numbers_fits_its_room() {
+        let log = LogId { topic: TopicId([255; 16]), partition: i32::MIN };
+        let key = SegmentKey { log, base: Offset(i64::MIN), generation: 0 };
+        let write = |_| SegmentWrite { key, position: u64::MAX, parts: vec![Bytes::from("ab")] };
+        let synced = [SyncedPart { file: u64::MAX, generation: u64::MAX, bytes: u64::MAX }; 10];
+
+        for count in [0, 1, 300] {
+            let frame = encode(u64::MAX, &(0..count).map(write).collect::<Vec<_>>(), &synced);
+            let (head, records, rest) = decode(&frame).unwrap();
+
+            assert_eq!((head.writes.len(), records.len(), rest.len()), (count, 2 * count, 0));
+            assert_eq!(head.synced, synced);
+        }
+    }
+
+    #[test]
+    fn versions_have_these_bytes() {
+        let log = LogId { topic: TopicId([7; 16]), partition: 3 };
+        let key = SegmentKey { log, base: Offset(5), generation: 0 };
+        let writes = [SegmentWrite { key, position: 70, parts: vec![Bytes::from("ab")] }];
+        let synced = [SyncedPart { file: 3, generation: 8, bytes: 100 }];
+        let places = [&[9, 1][..], &[7; 16], &[6, 10, 70, 2]].concat();
+
+        let second = checksummed_file::seal(2, &[&places[..], &[1, 3, 8, 100], b"ab"].concat());
+        assert_eq!(encode(9, &writes, &synced), second);
+
+        let first = checksummed_file::seal(1, &[&places[..], b"ab"].concat());
+        let (head, records, _) = decode(&first).unwrap();
+        assert_eq!((head.generation, head.writes[0].position, &records[..]), (9, 70, &b"ab"[..]));
+        assert_eq!(head.synced, []);
     }
 }

@@ -52,10 +52,15 @@ const TOPIC_CHARS: usize = 200;
 /// The length of a topic id as text.
 const ID_CHARS: usize = 22;
 
-/// Returns the two files of an append journal. Each lane of a directory has a journal, and they
-/// count from zero.
-pub(crate) fn journal_files(journal: u32) -> [String; 2] {
-    [1, 2].map(|file| format!("{JOURNAL}{}", 2 * u64::from(journal) + file))
+/// Returns the numbers of the two files of an append journal. Each lane of a directory has a journal
+/// for each of its syncs at once, and they count from zero.
+pub(crate) fn journal_files(journal: u32) -> [u64; 2] {
+    [1, 2].map(|file| 2 * u64::from(journal) + file)
+}
+
+/// Returns the name of the journal's file with this number.
+pub(crate) fn journal_file(number: u64) -> String {
+    format!("{JOURNAL}{number}")
 }
 
 /// Returns the append journal that a file belongs to.
@@ -194,6 +199,12 @@ pub fn tail(dir: &str, from: Offset, to: Offset, kind: TailKind) -> String {
         TAILS.iter().find(|(known, _)| *known == kind).expect("every kind has a suffix");
 
     format!("{dir}/{:020}-{:020}{suffix}", from.0, to.0)
+}
+
+/// Returns the path of the journal's appends that followed a hole in their log. [`parse`] does not
+/// know it, so a log that grows to these offsets does not seem to be truncated there.
+pub(crate) fn appends_after_hole(dir: &str, from: Offset, to: Offset) -> String {
+    format!("{dir}/{:020}-{:020}.journal.holed", from.0, to.0)
 }
 
 /// Returns the path of the marker file of a compacted log.

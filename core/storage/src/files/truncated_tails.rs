@@ -76,9 +76,19 @@ pub(crate) fn save<D: Disk>(
     path: &str,
     ranges: &[FileRange],
 ) -> DiskResult<bool> {
+    save_with(disk, dir, path, |tmp| copy(disk, ranges, tmp))
+}
+
+/// Does the same with the file that `write` creates under the name that it is given.
+pub(crate) fn save_with<D: Disk>(
+    disk: &D,
+    dir: &str,
+    path: &str,
+    write: impl FnOnce(&str) -> DiskResult<D::File>,
+) -> DiskResult<bool> {
     let tmp = format!("{path}{}", names::TMP);
 
-    match copy(disk, ranges, &tmp).and_then(|file| disk.sync(&[file], &[])) {
+    match write(&tmp).and_then(|file| disk.sync(&[file], &[])) {
         Ok(()) => {
             kept::rename(disk, &tmp, path)?;
             disk.sync(&[], &[dir])?;

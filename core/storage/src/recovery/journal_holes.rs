@@ -1,9 +1,9 @@
-//! Segments that have lost bytes below the recovery point, before appends that the journal still
-//! has.
+//! Segments that have lost durable bytes before appends that the journal still has.
 //!
-//! Replaying those appends gives the file its recorded length again, with a hole that no start
-//! would read. So they are moved to a file of their own, and the segment stays as short as it was
-//! found: recovery then takes its log offline.
+//! Below the recovery point, replaying those appends gives the file its recorded length again, with
+//! a hole that no start would read. So they are moved to a file of their own, and the segment stays
+//! as short as it was found: recovery then takes its log offline. Above the recovery point, such a
+//! hole shows that the journal has lost a frame.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,22 +1,16 @@
 //! Writing what the append journals have to the segments again, at a start.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use bytes::Bytes;
-use quipu_protocol::ids::{LogId, Offset};
+use quipu_protocol::ids::LogId;
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use crate::files::journal_frames::{self, WriteLocation};
 use crate::files::names::{self, FileKind};
 use crate::files::{checksummed_file, kept};
 use crate::recovery::journal_holes::{Appends, Holes, Segment};
-use crate::segment::batch_scanner::{BatchScanner, ScanError};
-
-/// The most frames that are checked after an invalid one.
-const MAX_SEARCHED: usize = 16;
-/// The bytes of a segment that are read at once.
-const SCANNED_BYTES: usize = 256 << 10;
+use crate::recovery::journal_reader::{self, JournalAppends};
+use crate::recovery::overtaking_appends;
 
 /// The journals whose appends are in their segments.
 #[derive(Default)]
@@ -25,8 +19,7 @@ pub(crate) struct Replayed {
     files: Vec<(u32, String)>,
     /// Whether they have the only copy of some appends, which the disk had no room to set aside.
     has_only_copy: bool,
-    /// The files in which synced frames follow an invalid one, and were not replayed. All files, if
-    /// a synced frame is missing.
+    /// The files with synced frames that could not be replayed.
     damaged: BTreeSet<String>,
 }
 
@@ -76,12 +69,13 @@ pub(crate) fn replay<D: Disk>(
 
     let mut segments = Segments { disk, dirs, at_once, files: BTreeMap::new() };
     let mut of_last_frames: BTreeMap<Segment, Appends> = BTreeMap::new();
+    let mut surveys = BTreeMap::new();
 
     for &journal in journals {
-        for name in names::journal_files(journal) {
+        for number in names::journal_files(journal) {
+            let name = names::journal_file(number);
             let Some(file) = checksummed_file::read_whole(disk, &name)? else { continue };
-            let generation = generation_of(&file);
-            let (durable, rest) = read_frames(file, generation, &mut of_last_frames);
+            let (JournalAppends { durable, last }, survey) = journal_reader::read(&file);
 
             for (segment, appends) in durable {
                 let Some(file) = segments.open(segment)? else { continue };
@@ -90,114 +84,43 @@ pub(crate) fn replay<D: Disk>(
                 write_again(disk, &file, &appends)?;
             }
 
-            if has_later_frame(&rest, generation) {
-                replayed.damaged.insert(name.clone());
+            // A copy, so that the memory of the whole file is released.
+            for (segment, (position, batches)) in last {
+                let append = (position, Bytes::copy_from_slice(&batches));
+                of_last_frames.entry(segment).or_default().push(append);
             }
+
+            surveys.insert(number, survey);
             replayed.files.push((journal, name));
         }
     }
 
-    for (segment, appends) in of_last_frames {
+    let mut after_holes = Vec::new();
+    for (segment, mut appends) in of_last_frames {
         let Some(file) = segments.open(segment)? else { continue };
-        let appends = without_hole(disk, &file, holes.durable_bytes(segment), appends)?;
+        let intact = holes.durable_bytes(segment);
+        let after_hole = overtaking_appends::split_off(disk, &file, intact, &mut appends)?;
+        after_holes.push((segment, after_hole));
+
         holes.note(segment, disk.len(&file)?, &appends);
         write_again(disk, &file, &appends)?;
     }
     segments.sync()?;
 
+    // These come last, so that they take no room from the segments.
+    for ((log, _), appends) in after_holes {
+        replayed.has_only_copy |= !overtaking_appends::keep(disk, &dirs[&log], appends)?;
+    }
+
+    let damaged = surveys.iter().filter(|(number, it)| it.is_damaged(**number, surveys.values()));
+    replayed.damaged = damaged.map(|(number, _)| names::journal_file(*number)).collect();
+
     if replayed.damaged.is_empty() && holes.lacks_durable_append() {
-        // No file shows which one has lost its last frame, so all are kept.
+        // No frame shows which file has lost it, so all are kept.
         replayed.damaged = replayed.files.iter().map(|(_, name)| name.clone()).collect();
     }
-    replayed.has_only_copy = !holes.truncate(disk, dirs)?;
+    replayed.has_only_copy |= !holes.truncate(disk, dirs)?;
     Ok(replayed)
-}
-
-fn generation_of(file: &Bytes) -> Option<u64> {
-    journal_frames::decode(file).map(|(head, ..)| head.generation)
-}
-
-/// Returns whether a frame of this generation follows the invalid bytes that `rest` begins with.
-/// Each frame is synced before the next is written, so no crash leaves that. Such a frame is not
-/// replayed: it may be the value of a record.
-fn has_later_frame(rest: &Bytes, generation: Option<u64>) -> bool {
-    let starts = (1..rest.len()).filter(|at| checksummed_file::length(&rest[*at..]).is_some());
-    let mut frames =
-        starts.take(MAX_SEARCHED).filter_map(|at| journal_frames::decode(&rest.slice(at..)));
-
-    frames.any(|(head, ..)| generation.is_none_or(|generation| generation == head.generation))
-}
-
-/// Reads the valid frames at the start of a file, and adds the appends of the last one to
-/// `of_last_frames`. Returns the others, which were durable with all before them, and what follows the frames.
-fn read_frames(
-    mut rest: Bytes,
-    generation: Option<u64>,
-    of_last_frames: &mut BTreeMap<Segment, Appends>,
-) -> (BTreeMap<Segment, Appends>, Bytes) {
-    let mut durable: BTreeMap<Segment, Appends> = BTreeMap::new();
-    let mut last = Vec::new();
-
-    while let Some((head, mut bytes, next)) = journal_frames::decode(&rest)
-        && Some(head.generation) == generation
-    {
-        for (segment, append) in last.drain(..) {
-            durable.entry(segment).or_default().push(append);
-        }
-        for WriteLocation { log, base, position, bytes: length } in head.writes {
-            last.push(((log, base), (position, bytes.split_to(length as usize))));
-        }
-        rest = next;
-    }
-
-    // A copy, so that the memory of the whole file is released.
-    for (segment, (position, batches)) in last {
-        of_last_frames
-            .entry(segment)
-            .or_default()
-            .push((position, Bytes::copy_from_slice(&batches)));
-    }
-    (durable, rest)
-}
-
-/// Returns the appends of last frames that continue a segment, of which so many bytes were durable.
-///
-/// Syncs overlap, so a power loss may keep a later append without an earlier one. The later one was
-/// not acknowledged. After a hole, it would look like a record that the disk has lost.
-fn without_hole<D: Disk>(
-    disk: &D,
-    file: &D::File,
-    mut intact: u64,
-    mut appends: Appends,
-) -> DiskResult<Appends> {
-    appends.sort_by_key(|(position, _)| *position);
-    let mut continuing = 0;
-
-    for (position, batches) in &appends {
-        if *position > intact && !has_batches(disk, file, intact..*position)? {
-            break;
-        }
-        intact = intact.max(position + batches.len() as u64);
-        continuing += 1;
-    }
-
-    appends.truncate(continuing);
-    Ok(appends)
-}
-
-/// Returns whether these bytes of a segment are intact batches.
-fn has_batches<D: Disk>(disk: &D, file: &D::File, bytes: Range<u64>) -> DiskResult<bool> {
-    let scanner = BatchScanner::headers(disk, file.clone(), bytes.start, bytes.end);
-    let mut scanner = scanner.whole(SCANNED_BYTES).with_gaps_below(Some(Offset(i64::MAX)));
-
-    loop {
-        match scanner.next() {
-            Ok(Some(_)) => {}
-            Ok(None) => return Ok(true),
-            Err(ScanError::Bad { .. }) => return Ok(false),
-            Err(ScanError::Io(error)) => return Err(error),
-        }
-    }
 }
 
 /// Writes appends to their segment. Those that follow each other share a write.

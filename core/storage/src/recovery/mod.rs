@@ -3,11 +3,13 @@
 pub(crate) mod compaction;
 pub(crate) mod error;
 pub(crate) mod journal_holes;
+pub(crate) mod journal_reader;
 pub(crate) mod journal_replay;
 pub(crate) mod log;
 pub(crate) mod log_dir;
 pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
+pub(crate) mod overtaking_appends;
 pub(crate) mod parallel;
 pub(crate) mod producers;
 pub(crate) mod salvage;

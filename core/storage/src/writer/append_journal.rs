@@ -28,7 +28,7 @@ use quipu_protocol::record::Batch;
 
 use crate::disk::{Disk, DiskResult};
 use crate::files::checksummed_file::remove_if_there;
-use crate::files::journal_frames::{SegmentWrite, most_frame_bytes};
+use crate::files::journal_frames::{SegmentWrite, SyncedPart, most_frame_bytes};
 use crate::files::names;
 use crate::ops::StoreOp;
 use crate::options::StoreOptions;
@@ -77,8 +77,8 @@ struct Half<F> {
 
 impl<F: Clone> AppendJournal<F> {
     pub(crate) fn new(lane: u32) -> AppendJournal<F> {
-        let numbers = (0..MOST_SYNCS as u32).map(|turn| lane * MOST_SYNCS as u32 + turn);
-        let (first, second) = numbers.map(|number| names::journal_files(number).into()).unzip();
+        let journals = (0..MOST_SYNCS as u32).map(|turn| lane * MOST_SYNCS as u32 + turn);
+        let (first, second) = journals.map(|journal| names::journal_files(journal).into()).unzip();
 
         AppendJournal {
             lane,
@@ -200,7 +200,9 @@ impl<F: Clone> AppendJournal<F> {
         round: &mut Round<D>,
     ) -> DiskResult<bool> {
         let most_bytes = self.most_half_bytes(options);
-        let bytes = most_frame_bytes(writes) as u64;
+        let files = self.halves().flat_map(|half| &half.files);
+        let synced: Vec<SyncedPart> = files.filter_map(JournalFile::synced_part).collect();
+        let bytes = most_frame_bytes(writes, &synced) as u64;
 
         // The half is left once each of its segments has enough bytes for a sync, on average. So
         // the operations of the disk grow with the bytes, and not with the number of logs.
@@ -218,7 +220,7 @@ impl<F: Clone> AppendJournal<F> {
         };
 
         let growth = options.ahead_bytes / FEWEST_SEGMENTS as u64;
-        match file.append(disk, writes, growth, &mut round.dirs) {
+        match file.append(disk, writes, &synced, growth, &mut round.dirs) {
             Err(error) if error.is_shortage() => return Ok(false),
             appended => round.frames.push(appended?),
         }
@@ -267,13 +269,13 @@ impl<F: Clone> AppendJournal<F> {
         let removed = mem::replace(self, AppendJournal::new(self.lane));
 
         let mut files = removed.halves().flat_map(|half| &half.files).filter(|it| it.may_exist());
-        files.try_for_each(|file| remove_if_there(disk, file.name()))
+        files.try_for_each(|file| remove_if_there(disk, &file.name()))
     }
 }
 
 impl<F: Clone> Half<F> {
-    fn new(names: Vec<String>) -> Half<F> {
-        let files = names.into_iter().map(JournalFile::new).collect();
+    fn new(numbers: Vec<u64>) -> Half<F> {
+        let files = numbers.into_iter().map(JournalFile::new).collect();
 
         Half { files, bytes: 0, segments: BTreeSet::new() }
     }

@@ -8,11 +8,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::journal_frames::{SegmentWrite, encode};
+use crate::files::journal_frames::{SegmentWrite, SyncedPart, encode};
+use crate::files::names;
 
 /// A file of the journal. It is created with its first frame.
 pub(crate) struct JournalFile<F> {
-    name: String,
+    number: u64,
     /// `None` until it has had a frame. Its name is durable with that frame.
     file: Option<F>,
     may_exist: bool,
@@ -20,6 +21,8 @@ pub(crate) struct JournalFile<F> {
     length: u64,
     /// Where the next frame goes.
     end: u64,
+    /// Where the last frame begins.
+    last_frame: u64,
     /// The number in its frames. It rises when the file is emptied, which hides the earlier frames.
     generation: u64,
     has_appends: bool,
@@ -40,21 +43,22 @@ impl<F> UnsyncedFrame<F> {
 }
 
 impl<F: Clone> JournalFile<F> {
-    pub(crate) fn new(name: String) -> JournalFile<F> {
+    pub(crate) fn new(number: u64) -> JournalFile<F> {
         JournalFile {
-            name,
+            number,
             file: None,
             may_exist: false,
             length: 0,
             end: 0,
+            last_frame: 0,
             generation: 1,
             has_appends: false,
             is_synced: Arc::new(AtomicBool::new(true)),
         }
     }
 
-    pub(crate) fn name(&self) -> &str {
-        &self.name
+    pub(crate) fn name(&self) -> String {
+        names::journal_file(self.number)
     }
 
     pub(crate) fn may_exist(&self) -> bool {
@@ -66,21 +70,30 @@ impl<F: Clone> JournalFile<F> {
         self.is_synced.load(Acquire)
     }
 
+    /// Returns its durable frames, if it has any appends.
+    pub(crate) fn synced_part(&self) -> Option<SyncedPart> {
+        let bytes = if self.is_synced() { self.end } else { self.last_frame };
+        let part = SyncedPart { file: self.number, generation: self.generation, bytes };
+
+        (self.has_appends && bytes > 0).then_some(part)
+    }
+
     /// Writes a frame, which the round then syncs. The file grows in steps of `growth` bytes.
     pub(crate) fn append<D: Disk<File = F>>(
         &mut self,
         disk: &D,
         writes: &[SegmentWrite],
+        synced: &[SyncedPart],
         growth: u64,
         changed_dirs: &mut BTreeSet<String>,
     ) -> DiskResult<UnsyncedFrame<F>> {
-        assert!(self.is_synced(), "{} gets a frame while the last one is synced", self.name);
+        assert!(self.is_synced(), "{} gets a frame while the last one is synced", self.name());
 
         self.may_exist = true;
         let is_new = self.file.is_none();
-        let file = self.file.clone().map_or_else(|| disk.create(&self.name), Ok)?;
+        let file = self.file.clone().map_or_else(|| disk.create(&self.name()), Ok)?;
 
-        let frame = encode(self.generation, writes);
+        let frame = encode(self.generation, writes, synced);
         let end = self.end + frame.len() as u64;
         let length = self.length.max(end.next_multiple_of(growth.max(1)));
 
@@ -96,6 +109,7 @@ impl<F: Clone> JournalFile<F> {
 
         self.file = Some(file.clone());
         self.length = length;
+        self.last_frame = self.end;
         self.end = end;
         self.has_appends = true;
         Ok(self.unsynced(file))
@@ -107,11 +121,11 @@ impl<F: Clone> JournalFile<F> {
         &mut self,
         disk: &D,
     ) -> DiskResult<Option<UnsyncedFrame<F>>> {
-        assert!(self.is_synced(), "{} is emptied while its last frame is synced", self.name);
+        assert!(self.is_synced(), "{} is emptied while its last frame is synced", self.name());
         let Some(file) = self.file.clone().filter(|_| self.has_appends) else { return Ok(None) };
 
         self.generation += 1;
-        let frame = encode(self.generation, &[]);
+        let frame = encode(self.generation, &[], &[]);
         self.end = frame.len() as u64;
         self.has_appends = false;
 
