@@ -68,6 +68,10 @@ class Brokers(Layout):
             self.await_answer(n)
         self.ready_ms = (time.perf_counter() - begin) * 1000
 
+        library = pathlib.Path(self.environment.get("LD_PRELOAD", "")).name
+        if any(library not in maps.read_text() for maps in self.files("maps")):
+            sys.exit("bench: a static binary ignores the slow disk; use `cargo build --profile packaging -p quipu`")
+
     def restart(self, n):
         """Shuts one broker down with SIGTERM, starts it again, and waits until it answers."""
         self.processes[n].stop(60)
