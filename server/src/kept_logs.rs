@@ -40,6 +40,9 @@ pub(crate) enum LogCommand {
         /// Also print transactions that are aborted, or whose commit is not in these files
         #[arg(long)]
         uncommitted: bool,
+        /// Print an append journal, although its records are of any topic and do not name it
+        #[arg(long)]
+        any_topic: bool,
     },
     /// Delete records that are set aside, for good.
     Remove {
@@ -56,6 +59,12 @@ enum Failure {
     NoDataDir(PathBuf),
     #[error("nothing was removed: {0} is not set aside. `quipu log list DATA-DIR` shows what is")]
     NotKept(PathBuf),
+    #[error(
+        "{0} mixes the records of all topics, and most are still in their logs. Print the .holed \
+         files that `quipu log list` shows: they have what each partition lacks. --any-topic \
+         prints the journal all the same"
+    )]
+    Journal(PathBuf),
     #[error("{0}: {1}")]
     Io(PathBuf, io::Error),
     #[error(transparent)]
@@ -67,7 +76,12 @@ impl LogCommand {
     pub(crate) fn run(&self) -> ExitCode {
         let result = match self {
             LogCommand::List { dirs, format } => list(dirs, format),
-            LogCommand::Print { paths, uncommitted } => print_all(paths, *uncommitted),
+            LogCommand::Print { paths, uncommitted, any_topic } => {
+                match paths.iter().find(|path| is_journal(path) && !any_topic) {
+                    Some(journal) => Err(Failure::Journal(journal.clone())),
+                    None => print_all(paths, *uncommitted),
+                }
+            }
             LogCommand::Remove { paths } => remove(paths),
         };
 
@@ -98,6 +112,10 @@ fn list(dirs: &[PathBuf], format: &str) -> Result<ExitCode, Failure> {
     // A reader may close the pipe early.
     let _ = io::stdout().write_all(text.as_bytes());
     Ok(ExitCode::SUCCESS)
+}
+
+fn is_journal(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("append-journal"))
 }
 
 fn print_all(paths: &[PathBuf], with_uncommitted: bool) -> Result<ExitCode, Failure> {

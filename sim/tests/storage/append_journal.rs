@@ -5,7 +5,7 @@ use quipu_sim::disk::Loss;
 
 use super::*;
 
-const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-2"];
+const JOURNAL: [&str; 2] = ["append-journal-1", "append-journal-11"];
 const LOGS: [LogId; 3] = [
     LOG,
     LogId { topic: TopicId([5; 16]), partition: 4 },

@@ -144,6 +144,18 @@ fn kept_offsets(disk: &SimDisk) -> Vec<i64> {
     batches.map(|batch| batch.base).collect()
 }
 
+/// Returns those of these offsets whose records no file has.
+fn in_no_file(disk: &SimDisk, offsets: std::ops::Range<i64>) -> Vec<i64> {
+    let files: Vec<_> = disk.paths().keys().filter_map(|path| disk.contents(path)).collect();
+    let is_gone = |offset: &i64| {
+        let StoreOp::Append { batches, .. } = append(*offset, 100) else { unreachable!() };
+        let record = batches[0].to_bytes();
+        !files.iter().any(|file| memchr::memmem::find(file, &record).is_some())
+    };
+
+    offsets.filter(is_gone).collect()
+}
+
 #[test]
 fn damage_in_the_last_frame_of_one_file_is_shown_by_the_others() {
     let disk = SimDisk::new(4);
@@ -155,12 +167,12 @@ fn damage_in_the_last_frame_of_one_file_is_shown_by_the_others() {
         (0..records).for_each(|_| lane.end_sync(0).unwrap());
     }
 
-    disk.flip("append-journal-3", 100, 0);
+    disk.flip("append-journal-3", 200, 0);
     lose_unsynced_records(&disk);
 
     let (_, found) = try_open(&disk, with_overlap).expect("starts");
     assert_eq!(found.damaged_journal.as_deref(), Some("append-journal.1.damaged"));
-    assert_eq!(kept_offsets(&disk), [3]);
+    assert_eq!(kept::find_all(&disk).unwrap().len(), 2);
 }
 
 #[test]
@@ -236,14 +248,7 @@ fn damaged_frame_and_power_loss_cost_no_record_of_another_frame() {
         disk.flip(file, rng.below(bytes.len() as u64), 0);
 
         let (_, found) = try_open(&disk, with_overlap).expect("starts");
-        let files: Vec<_> = disk.paths().keys().filter_map(|path| disk.contents(path)).collect();
-        let is_gone = |offset: &i64| {
-            let StoreOp::Append { batches, .. } = append(*offset, 100) else { unreachable!() };
-            let record = batches[0].to_bytes();
-            !files.iter().any(|file| memchr::memmem::find(file, &record).is_some())
-        };
-
-        let gone: Vec<i64> = (0..lane.acknowledged).filter(is_gone).collect();
+        let gone = in_no_file(&disk, 0..lane.acknowledged);
         assert!(gone.len() <= 1, "seed {seed}: {gone:?} are gone");
         kept += usize::from(found.logs[0].end.0 + 1 < lane.acknowledged);
     }
@@ -289,4 +294,39 @@ fn power_loss_keeps_what_was_acknowledged_and_is_no_damage() {
     }
 
     assert!(lost > 100, "only {lost} records were lost: this proves nothing");
+}
+
+#[test]
+fn flipped_bit_in_the_last_frame_costs_no_other_batch() {
+    for at in 0..700 {
+        let disk = SimDisk::new(at);
+        let (mut store, _) = try_open(&disk, with_overlap).expect("starts");
+        run(&mut store, vec![create(LOG), append(0, 100)]);
+        run(&mut store, vec![append(1, 100), append(2, 100), append(3, 100)]);
+
+        let Some(_) = disk.contents("append-journal-1").unwrap().get(at as usize) else { break };
+        disk.flip("append-journal-1", at, (at % 8) as u8);
+        lose_unsynced_records(&disk);
+        try_open(&disk, with_overlap).expect("starts");
+
+        assert!(in_no_file(&disk, 1..4).len() <= 1, "byte {at}: {:?}", disk.paths());
+    }
+}
+
+#[test]
+fn frames_after_a_damaged_one_are_kept_beside_their_segment() {
+    let disk = SimDisk::new(8);
+    let (mut store, _) = try_open(&disk, with_overlap).expect("starts");
+    run(&mut store, vec![create(LOG), append(0, 100)]);
+    (1..5).for_each(|offset| drop(run(&mut store, vec![append(offset, 100)])));
+
+    // The magic of the second frame with a record.
+    let journal = disk.contents("append-journal-1").unwrap();
+    let frame = memchr::memmem::find_iter(&journal, b"QPFR").nth(3).unwrap();
+    disk.flip("append-journal-1", frame as u64, 0);
+    lose_unsynced_records(&disk);
+
+    let (_, found) = try_open(&disk, with_overlap).expect("starts");
+    assert_eq!((found.logs[0].end, found.damaged_journal.is_some()), (Offset(2), true));
+    assert_eq!(kept_offsets(&disk), [3, 4]);
 }

@@ -164,8 +164,9 @@ fn of_records(id: i32, problem: &Problem) -> Option<String> {
     Some(match problem {
         Problem::RecordsLost { report, .. } => format!(
             "broker {id} may have lost acknowledged records, and no running replica had them. \
-             {report}. Check its disk, and repeat the lost writes or changes. To clear this, move \
-             any file that is named here out of the data directory, and restart the broker"
+             {report}. Later ones may be lost too; `quipu log list` shows the files that keep any. \
+             Check its disk, and repeat the lost writes or changes. To clear this, remove those \
+             files with `quipu log remove`, and restart the broker"
         ),
         Problem::LeaderLacksRecords { report, .. } => {
             format!("the cluster has lost acknowledged records. On broker {id}, {report}")

@@ -3,7 +3,7 @@
 mod damage;
 mod refusal;
 
-use crate::disk::DiskError;
+use crate::disk::{DiskError, DiskErrorKind};
 use crate::files::names;
 use crate::ops::LogFailure;
 
@@ -18,7 +18,7 @@ pub enum StorageError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The disk failed.
-    #[error("the disk failed: {0}")]
+    #[error("the disk failed: {0}{remedy}", remedy = remedy(.0))]
     Disk(DiskError),
 }
 
@@ -65,5 +65,15 @@ impl From<LogDirFailure> for StoreError {
 impl From<DiskError> for StoreError {
     fn from(error: DiskError) -> StoreError {
         StoreError::LogDir(error.into())
+    }
+}
+
+fn remedy(error: &DiskError) -> &'static str {
+    match error.kind {
+        DiskErrorKind::Full => {
+            "; free some space and start again. Do not remove the files append-journal-*: they may \
+             have the only copy of acknowledged records"
+        }
+        _ => "",
     }
 }

@@ -36,6 +36,15 @@ pub(crate) fn seal_in_place(version: u32, frame: &mut [u8]) {
     frame[16..20].copy_from_slice(&crc.to_be_bytes());
 }
 
+/// Returns whether bytes begin like a header of this version, in which one field may be damaged.
+pub(crate) fn is_like_header(version: u32, bytes: &[u8]) -> bool {
+    let Some(header) = bytes.get(..FRAME_BYTES) else { return false };
+    let [magic, ours] = [&header[..4], MAGIC];
+    let wrong_bytes = magic.iter().zip(ours).filter(|(found, right)| found != right).count();
+
+    wrong_bytes == 0 || wrong_bytes == 1 && header[4..8] == version.to_be_bytes()
+}
+
 /// Returns the length of the contents, according to the header that `bytes` begin with.
 pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
     let header = bytes.get(..FRAME_BYTES).filter(|header| header.starts_with(MAGIC))?;

@@ -36,6 +36,12 @@ pub(crate) struct Head {
     pub(crate) synced: Vec<SyncedPart>,
 }
 
+impl Head {
+    fn written_bytes(&self) -> Option<u64> {
+        self.writes.iter().try_fold(0_u64, |sum, write| sum.checked_add(write.bytes))
+    }
+}
+
 /// The frames at the start of a file of the journal that are durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct SyncedPart {
@@ -91,14 +97,39 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite], synced: &[SyncedP
     Bytes::from(frame)
 }
 
+/// Returns what a file begins with: frames without writes, which hide those of earlier generations.
+///
+/// The second has version 1. An older release that is started with `--rescan` takes it for a frame
+/// after a damaged one, so it keeps the file and reports it.
+pub(crate) fn beginning(generation: u64) -> Bytes {
+    let no_writes: &[WriteLocation] = &[];
+    let head = postcard::to_stdvec(&(generation, no_writes)).expect("plain values always encode");
+
+    [encode(generation, &[], &[]), checksummed_file::seal(FIRST_VERSION, &head)].concat().into()
+}
+
+/// Returns whether bytes begin like a frame, which may be invalid.
+pub(crate) fn is_like_frame(bytes: &[u8]) -> bool {
+    checksummed_file::is_like_header(VERSION, bytes)
+}
+
+/// Returns the head of an invalid frame and the bytes after it, if its lengths agree with the header.
+pub(crate) fn guess(journal: &Bytes) -> Option<(Head, Bytes)> {
+    let length = checksummed_file::length(journal)?;
+    let contents = &journal[FRAME_BYTES..];
+    let (head, rest): (Head, &[u8]) = postcard::take_from_bytes(contents).ok()?;
+
+    let after_head = length.checked_sub(contents.len() - rest.len())?;
+    (head.written_bytes()? == after_head as u64).then(|| (head, journal.slice_ref(rest)))
+}
+
 /// Returns the first frame, and what follows it. `None` if there is no whole one.
 pub(crate) fn decode(journal: &Bytes) -> Option<(Head, Bytes, Bytes)> {
     let length = checksummed_file::length(journal)?;
     let end = FRAME_BYTES.checked_add(length).filter(|end| *end <= journal.len())?;
     let (head, bytes) = split_head(&journal.slice(..end))?;
 
-    let wanted = head.writes.iter().try_fold(0_u64, |sum, write| sum.checked_add(write.bytes));
-    (wanted == Some(bytes.len() as u64)).then(|| (head, bytes, journal.slice(end..)))
+    (head.written_bytes()? == bytes.len() as u64).then(|| (head, bytes, journal.slice(end..)))
 }
 
 /// Returns the head of a valid frame of any version, and the bytes after it.

@@ -52,8 +52,9 @@ const TOPIC_CHARS: usize = 200;
 /// The length of a topic id as text.
 const ID_CHARS: usize = 22;
 
-/// Returns the numbers of the two files of an append journal. Each lane of a directory has a journal
-/// for each of its syncs at once, and they count from zero.
+/// Returns the numbers of the two files of an append journal, which count from zero. Only older
+/// releases write the second. If one of them is started with `--rescan` after a crash, it keeps one
+/// file of each journal, so each file of a lane is the first of a journal.
 pub(crate) fn journal_files(journal: u32) -> [u64; 2] {
     [1, 2].map(|file| 2 * u64::from(journal) + file)
 }
@@ -201,9 +202,9 @@ pub fn tail(dir: &str, from: Offset, to: Offset, kind: TailKind) -> String {
     format!("{dir}/{:020}-{:020}{suffix}", from.0, to.0)
 }
 
-/// Returns the path of the journal's appends that followed a hole in their log. [`parse`] does not
-/// know it, so a log that grows to these offsets does not seem to be truncated there.
-pub(crate) fn appends_after_hole(dir: &str, from: Offset, to: Offset) -> String {
+/// Returns the path of the journal's appends that a start could not replay. [`parse`] does not know
+/// it, so a log that grows to these offsets does not seem to be truncated there.
+pub(crate) fn doubtful_appends(dir: &str, from: Offset, to: Offset) -> String {
     format!("{dir}/{:020}-{:020}.journal.holed", from.0, to.0)
 }
 

@@ -1,6 +1,7 @@
 //! Writing what the append journals have to the segments again, at a start.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 
 use bytes::Bytes;
 use quipu_protocol::ids::LogId;
@@ -8,16 +9,16 @@ use quipu_protocol::ids::LogId;
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::files::names::{self, FileKind};
 use crate::files::{checksummed_file, kept};
+use crate::recovery::doubtful_appends;
 use crate::recovery::journal_holes::{Appends, Holes, Segment};
 use crate::recovery::journal_reader::{self, JournalAppends};
-use crate::recovery::overtaking_appends;
 
 /// The journals whose appends are in their segments.
 #[derive(Default)]
 pub(crate) struct Replayed {
     /// Their files, each with the number of its journal.
     files: Vec<(u32, String)>,
-    /// Whether they have the only copy of some appends, which the disk had no room to set aside.
+    /// Whether they may have the only copy of some appends, which could not be set aside.
     has_only_copy: bool,
     /// The files with synced frames that could not be replayed.
     damaged: BTreeSet<String>,
@@ -59,7 +60,7 @@ pub(crate) fn replay<D: Disk>(
     disk: &D,
     journals: &BTreeSet<u32>,
     dirs: &BTreeMap<LogId, String>,
-    mut holes: Holes,
+    holes: Holes,
     at_once: usize,
 ) -> DiskResult<Replayed> {
     let mut replayed = Replayed::default();
@@ -67,60 +68,102 @@ pub(crate) fn replay<D: Disk>(
         return Ok(replayed);
     }
 
-    let mut segments = Segments { disk, dirs, at_once, files: BTreeMap::new() };
-    let mut of_last_frames: BTreeMap<Segment, Appends> = BTreeMap::new();
+    let segments = Segments { disk, dirs, at_once, files: BTreeMap::new() };
+    let mut replay =
+        Replay { segments, holes, of_last_frames: BTreeMap::new(), doubtful: BTreeMap::new() };
     let mut surveys = BTreeMap::new();
 
     for &journal in journals {
         for number in names::journal_files(journal) {
             let name = names::journal_file(number);
             let Some(file) = checksummed_file::read_whole(disk, &name)? else { continue };
-            let (JournalAppends { durable, last }, survey) = journal_reader::read(&file);
+            let (appends, survey) = journal_reader::read(&file);
 
-            for (segment, appends) in durable {
-                let Some(file) = segments.open(segment)? else { continue };
-                holes.note(segment, disk.len(&file)?, &appends);
-                holes.note_durable(segment, &appends);
-                write_again(disk, &file, &appends)?;
-            }
-
-            // A copy, so that the memory of the whole file is released.
-            for (segment, (position, batches)) in last {
-                let append = (position, Bytes::copy_from_slice(&batches));
-                of_last_frames.entry(segment).or_default().push(append);
-            }
-
+            replay.add_file(appends)?;
+            replayed.has_only_copy |= survey.has_unplaced_appends;
             surveys.insert(number, survey);
             replayed.files.push((journal, name));
         }
     }
 
-    let mut after_holes = Vec::new();
-    for (segment, mut appends) in of_last_frames {
-        let Some(file) = segments.open(segment)? else { continue };
-        let intact = holes.durable_bytes(segment);
-        let after_hole = overtaking_appends::split_off(disk, &file, intact, &mut appends)?;
-        after_holes.push((segment, after_hole));
-
-        holes.note(segment, disk.len(&file)?, &appends);
-        write_again(disk, &file, &appends)?;
-    }
-    segments.sync()?;
-
-    // These come last, so that they take no room from the segments.
-    for ((log, _), appends) in after_holes {
-        replayed.has_only_copy |= !overtaking_appends::keep(disk, &dirs[&log], appends)?;
-    }
+    // The doubtful appends come last, so that they take no room from the segments.
+    replay.write_last_frames()?;
+    replayed.has_only_copy |= !replay.keep_doubtful()?;
 
     let damaged = surveys.iter().filter(|(number, it)| it.is_damaged(**number, surveys.values()));
     replayed.damaged = damaged.map(|(number, _)| names::journal_file(*number)).collect();
 
-    if replayed.damaged.is_empty() && holes.lacks_durable_append() {
+    if replayed.damaged.is_empty() && replay.holes.lacks_durable_append() {
         // No frame shows which file has lost it, so all are kept.
         replayed.damaged = replayed.files.iter().map(|(_, name)| name.clone()).collect();
     }
-    replayed.has_only_copy |= !holes.truncate(disk, dirs)?;
+    replayed.has_only_copy |= !replay.holes.truncate(disk, dirs)?;
     Ok(replayed)
+}
+
+/// A replay under way.
+struct Replay<'a, D: Disk> {
+    segments: Segments<'a, D>,
+    holes: Holes,
+    /// The appends that are written once all others are, unless they follow a hole.
+    of_last_frames: BTreeMap<Segment, Appends>,
+    doubtful: BTreeMap<Segment, Appends>,
+}
+
+impl<D: Disk> Replay<'_, D> {
+    /// Writes the appends of a file that were durable, and remembers the others.
+    fn add_file(&mut self, appends: JournalAppends) -> DiskResult<()> {
+        let JournalAppends { durable, last, doubtful } = appends;
+        let disk = self.segments.disk;
+
+        for (segment, appends) in durable {
+            let Some(file) = self.segments.open(segment)? else { continue };
+            self.holes.note(segment, disk.len(&file)?, &appends);
+            self.holes.note_durable(segment, &appends);
+            write_again(disk, &file, &appends)?;
+        }
+
+        // Copies, so that the memory of the whole file is released.
+        for (all, appends) in [(&mut self.of_last_frames, last), (&mut self.doubtful, doubtful)] {
+            for (segment, (position, batches)) in appends {
+                all.entry(segment).or_default().push((position, Bytes::copy_from_slice(&batches)));
+            }
+        }
+        Ok(())
+    }
+
+    fn write_last_frames(&mut self) -> DiskResult<()> {
+        let disk = self.segments.disk;
+
+        for (segment, mut appends) in mem::take(&mut self.of_last_frames) {
+            let Some(file) = self.segments.open(segment)? else { continue };
+            let intact = self.holes.durable_bytes(segment);
+
+            let after_hole = doubtful_appends::split_at_hole(disk, &file, intact, &mut appends)?;
+            if !after_hole.is_empty() {
+                self.doubtful.entry(segment).or_default().extend(after_hole);
+            }
+
+            self.holes.note(segment, disk.len(&file)?, &appends);
+            write_again(disk, &file, &appends)?;
+        }
+        self.segments.sync()
+    }
+
+    /// Sets the doubtful appends aside. Returns false if some have no segment, since damage may have
+    /// changed its name, or no room.
+    fn keep_doubtful(&mut self) -> DiskResult<bool> {
+        let Segments { disk, dirs, .. } = self.segments;
+        let mut are_all_kept = true;
+
+        for ((log, base), appends) in mem::take(&mut self.doubtful) {
+            are_all_kept &= match self.segments.open((log, base))? {
+                Some(file) => doubtful_appends::keep(disk, &dirs[&log], base, &file, appends)?,
+                None => false,
+            };
+        }
+        Ok(are_all_kept)
+    }
 }
 
 /// Writes appends to their segment. Those that follow each other share a write.
@@ -161,7 +204,7 @@ impl<D: Disk> Segments<'_, D> {
     }
 
     fn sync(&mut self) -> DiskResult<()> {
-        let files: Vec<D::File> = std::mem::take(&mut self.files).into_values().collect();
+        let files: Vec<D::File> = mem::take(&mut self.files).into_values().collect();
         self.disk.sync(&files, &[])
     }
 }

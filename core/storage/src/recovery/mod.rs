@@ -1,6 +1,7 @@
 //! Recovery: what a start does to a log directory before it is used. It begins in `log_dir.rs`.
 
 pub(crate) mod compaction;
+pub(crate) mod doubtful_appends;
 pub(crate) mod error;
 pub(crate) mod journal_holes;
 pub(crate) mod journal_reader;
@@ -9,7 +10,6 @@ pub(crate) mod log;
 pub(crate) mod log_dir;
 pub(crate) mod log_files;
 pub(crate) mod outdated_dir;
-pub(crate) mod overtaking_appends;
 pub(crate) mod parallel;
 pub(crate) mod producers;
 pub(crate) mod salvage;

@@ -21,6 +21,7 @@
 
 use std::collections::BTreeSet;
 use std::mem;
+use std::ops::Range;
 
 use bytes::Bytes;
 use quipu_protocol::ids::{LogId, Offset, WriteSequence};
@@ -77,13 +78,13 @@ struct Half<F> {
 
 impl<F: Clone> AppendJournal<F> {
     pub(crate) fn new(lane: u32) -> AppendJournal<F> {
-        let journals = (0..MOST_SYNCS as u32).map(|turn| lane * MOST_SYNCS as u32 + turn);
-        let (first, second) = journals.map(|journal| names::journal_files(journal).into()).unzip();
+        let files = MOST_SYNCS as u32;
+        let half = |half: u32| Half::new(half * files..(half + 1) * files);
 
         AppendJournal {
             lane,
-            current: Half::new(first),
-            previous: Half::new(second),
+            current: half(2 * lane),
+            previous: half(2 * lane + 1),
             round_bytes: BYTES_A_SEGMENT * SYNCS_A_ROUND,
             free_bytes: 0,
         }
@@ -274,8 +275,9 @@ impl<F: Clone> AppendJournal<F> {
 }
 
 impl<F: Clone> Half<F> {
-    fn new(numbers: Vec<u64>) -> Half<F> {
-        let files = numbers.into_iter().map(JournalFile::new).collect();
+    fn new(journals: Range<u32>) -> Half<F> {
+        let numbers = journals.map(|journal| names::journal_files(journal)[0]);
+        let files = numbers.map(JournalFile::new).collect();
 
         Half { files, bytes: 0, segments: BTreeSet::new() }
     }

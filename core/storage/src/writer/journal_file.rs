@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
 
 use crate::disk::{Disk, DiskResult};
-use crate::files::journal_frames::{SegmentWrite, SyncedPart, encode};
+use crate::files::journal_frames::{SegmentWrite, SyncedPart, beginning, encode};
 use crate::files::names;
 
 /// A file of the journal. It is created with its first frame.
@@ -93,15 +93,17 @@ impl<F: Clone> JournalFile<F> {
         let is_new = self.file.is_none();
         let file = self.file.clone().map_or_else(|| disk.create(&self.name()), Ok)?;
 
-        let frame = encode(self.generation, writes, synced);
-        let end = self.end + frame.len() as u64;
+        let first = is_new.then(|| beginning(self.generation));
+        let frames =
+            Vec::from_iter(first.into_iter().chain([encode(self.generation, writes, synced)]));
+        let end = self.end + frames.iter().map(|frame| frame.len() as u64).sum::<u64>();
         let length = self.length.max(end.next_multiple_of(growth.max(1)));
 
         // Zeros come first. A full disk then refuses them, and leaves no part of a frame.
         if length > self.length {
             disk.write_at(&file, self.length, &[vec![0; (length - self.length) as usize].into()])?;
         }
-        disk.write_at(&file, self.end, &[frame])?;
+        disk.write_at(&file, self.end, &frames)?;
 
         if is_new {
             changed_dirs.insert(String::new());
@@ -115,7 +117,7 @@ impl<F: Clone> JournalFile<F> {
         Ok(self.unsynced(file))
     }
 
-    /// Hides all frames behind one without writes, which is of the next generation. Returns the
+    /// Hides all frames behind the beginning of the next generation. Returns the
     /// file if it must be synced.
     pub(crate) fn empty<D: Disk<File = F>>(
         &mut self,
@@ -125,11 +127,11 @@ impl<F: Clone> JournalFile<F> {
         let Some(file) = self.file.clone().filter(|_| self.has_appends) else { return Ok(None) };
 
         self.generation += 1;
-        let frame = encode(self.generation, &[], &[]);
-        self.end = frame.len() as u64;
+        let frames = beginning(self.generation);
+        self.end = frames.len() as u64;
         self.has_appends = false;
 
-        disk.write_at(&file, 0, &[frame])?;
+        disk.write_at(&file, 0, &[frames])?;
         Ok(Some(self.unsynced(file)))
     }
 

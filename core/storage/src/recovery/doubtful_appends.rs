@@ -1,8 +1,9 @@
-//! Appends in the last frames of the journal that follow a hole in their segment.
+//! Appends in the journal that a start must neither replay nor drop. They are kept in a file beside
+//! their segment.
 //!
-//! Syncs overlap, so a power loss may keep a later append without an earlier one. The later one was
-//! then not acknowledged, and in its segment it would look like a record that the disk has damaged.
-//! But damage leaves the same hole before acknowledged appends, so they are kept in a file.
+//! A power loss can leave a frame unfinished, or keep a later frame without an earlier one, because
+//! syncs overlap. Such appends were not acknowledged, and in their segments they would look like
+//! records that the disk has damaged. But damage leaves the same, with acknowledged appends.
 
 use std::ops::Range;
 
@@ -11,6 +12,7 @@ use quipu_protocol::ids::Offset;
 use quipu_protocol::record::Batch;
 
 use crate::disk::{Disk, DiskResult};
+use crate::files::zeros::are_zeros;
 use crate::files::{names, truncated_tails};
 use crate::recovery::journal_holes::Appends;
 use crate::segment::batch_scanner::{BatchScanner, ScanError};
@@ -20,7 +22,7 @@ const SCANNED_BYTES: usize = 256 << 10;
 
 /// Takes the appends after the first hole out of `appends`, and returns them. `intact` is the number
 /// of bytes of the segment that were durable.
-pub(crate) fn split_off<D: Disk>(
+pub(crate) fn split_at_hole<D: Disk>(
     disk: &D,
     segment: &D::File,
     mut intact: u64,
@@ -55,13 +57,30 @@ fn has_batches<D: Disk>(disk: &D, file: &D::File, bytes: Range<u64>) -> DiskResu
     }
 }
 
-/// Writes appends to a file in the directory of their log, durably. Returns false if the disk has no
-/// room for it.
-pub(crate) fn keep<D: Disk>(disk: &D, dir: &str, appends: Appends) -> DiskResult<bool> {
-    let parts: Vec<Bytes> = appends.into_iter().map(|(_, batches)| batches).collect();
-    let Some(offsets) = offsets_of(&parts) else { return Ok(true) };
-    let path = names::appends_after_hole(dir, offsets.start, offsets.end);
+/// Writes the appends that their segment lacks to a file in the directory of its log, durably.
+/// Returns false if the disk has no room for it.
+pub(crate) fn keep<D: Disk>(
+    disk: &D,
+    dir: &str,
+    base: Offset,
+    segment: &D::File,
+    mut appends: Appends,
+) -> DiskResult<bool> {
+    appends.sort_by_key(|(position, _)| *position);
+    let length = disk.len(segment)?;
+    let mut parts = Vec::new();
 
+    for (position, batches) in appends {
+        let is_there =
+            position < length && disk.read_at(segment, position, batches.len())? == batches;
+        parts.extend((!is_there && !are_zeros(&batches)).then_some(batches));
+    }
+    if parts.is_empty() {
+        return Ok(true);
+    }
+
+    let offsets = offsets_of(&parts).unwrap_or(base..base);
+    let path = names::doubtful_appends(dir, offsets.start, offsets.end);
     truncated_tails::save_with(disk, dir, &path, |tmp| {
         let file = disk.create(tmp)?;
         disk.write_at(&file, 0, &parts)?;
@@ -76,6 +95,8 @@ fn offsets_of(parts: &[Bytes]) -> Option<Range<Offset>> {
         std::iter::from_fn(move || Batch::take(&mut rest).ok())
     });
     let offsets = batches.map(|batch| batch.header().base_offset..batch.header().next_offset());
+    let offsets =
+        offsets.filter(|offsets| Offset(0) <= offsets.start && offsets.start < offsets.end);
 
     offsets.reduce(|first, last| first.start..last.end)
 }
