@@ -175,9 +175,9 @@ impl<D: Disk> Workers<D> {
         self.begin_early_sync(&mut writer.store);
         self.driver.report_round(&self.lane, result, bytes)?;
 
-        let is_journaled = writer.store.was_journaled();
+        let was_small = writer.store.was_small();
         let mut state = self.put_back(writer);
-        if is_journaled {
+        if was_small {
             state.jobs.depth.measure(took);
         }
         ControlFlow::Continue(state)

@@ -330,3 +330,20 @@ fn frames_after_a_damaged_one_are_kept_beside_their_segment() {
     assert_eq!((found.logs[0].end, found.damaged_journal.is_some()), (Offset(2), true));
     assert_eq!(kept_offsets(&disk), [3, 4]);
 }
+
+#[test]
+fn few_batches_for_one_log_are_written_twice_only_while_syncs_overlap() {
+    let disk = SimDisk::new(9);
+    let change = |options: &mut StoreOptions| {
+        with_overlap(options);
+        options.journal_bytes = 32 << 20;
+    };
+    let (mut store, _) = try_open(&disk, change).expect("starts");
+    run(&mut store, vec![create(LOG), append(0, 100)]);
+
+    run(&mut store, vec![append(1, 80_000)]);
+    assert!(store.was_small() && disk.root_files("append-journal").is_empty());
+
+    store.write(&mut vec![(WriteSequence(9), append(2, 80_000))]).unwrap().sync().unwrap();
+    assert_eq!(disk.root_files("append-journal").len(), 1);
+}

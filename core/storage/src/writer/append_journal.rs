@@ -46,7 +46,7 @@ const PAGE_BYTES: usize = 4 << 10;
 const BYTES_A_SEGMENT: usize = 32 << 10;
 /// A disk takes about as long for so many syncs as for the bytes of a full round.
 const SYNCS_A_ROUND: usize = 256;
-/// Fewer segments count as so many: a sync of theirs costs the disk more than one operation.
+/// While syncs overlap, fewer segments count as so many: only the journal has a file for each sync.
 const FEWEST_SEGMENTS: usize = 4;
 
 /// A half holds at most so many full rounds, because a truncation waits until they are on disk.
@@ -54,6 +54,16 @@ const ROUNDS_A_HALF: u64 = 4;
 /// The halves of all lanes may have so many bytes on any disk, and otherwise this part of its free space.
 const SMALL_HALF_BYTES: u64 = 8 << 20;
 const FREE_PART: u64 = 64;
+
+/// How the appends of a round are made durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RoundKind {
+    Journaled,
+    /// In their segments, although they are small enough for the journal if syncs overlap.
+    Small,
+    /// In their segments, or there are none.
+    Other,
+}
 
 /// The journal of a lane.
 pub(crate) struct AppendJournal<F> {
@@ -120,7 +130,8 @@ impl<F: Clone> AppendJournal<F> {
         self.free_bytes = free_bytes;
     }
 
-    /// Returns whether these operations are appends that would be synced through the journal.
+    /// Returns whether these operations are appends that an overlapping round would sync through
+    /// the journal.
     pub(crate) fn suits(&self, options: &StoreOptions, round: &[(WriteSequence, StoreOp)]) -> bool {
         let mut logs = BTreeSet::new();
         let mut bytes = 0;
@@ -133,17 +144,18 @@ impl<F: Clone> AppendJournal<F> {
             }
         }
 
-        self.pays(options, logs.len(), bytes)
+        self.pays(options, logs.len(), bytes, FEWEST_SEGMENTS)
     }
 
-    /// Returns whether writing so many bytes a second time costs less than syncing their segments.
-    fn pays(&self, options: &StoreOptions, segments: usize, bytes: usize) -> bool {
+    /// Returns whether writing so many bytes a second time costs less than syncing their segments,
+    /// which count as at least `counted`.
+    fn pays(&self, options: &StoreOptions, segments: usize, bytes: usize, counted: usize) -> bool {
         let fewest = if options.ahead_bytes == 0 { options.journal_from_segments } else { 1 };
         let bytes_a_segment = (self.round_bytes / SYNCS_A_ROUND).clamp(PAGE_BYTES, BYTES_A_SEGMENT);
 
         options.synced
             && segments >= fewest.max(1)
-            && bytes <= segments.max(FEWEST_SEGMENTS) * bytes_a_segment
+            && bytes <= segments.max(counted) * bytes_a_segment
             && bytes as u64 <= self.most_half_bytes(options)
     }
 
@@ -155,14 +167,14 @@ impl<F: Clone> AppendJournal<F> {
     }
 
     /// Writes the appends of this round to the journal, so that the round syncs that instead of
-    /// their segments. Returns false if syncing these costs less.
+    /// their segments, unless syncing these costs less.
     pub(crate) fn write_round<D: Disk<File = F>>(
         &mut self,
         disk: &D,
         options: &StoreOptions,
         round: &mut Round<D>,
         unsynced: &mut UnsyncedSegments,
-    ) -> DiskResult<bool> {
+    ) -> DiskResult<RoundKind> {
         // A segment whose directory has changed may be new. It is synced itself, with its name.
         let is_settled = |key: &SegmentKey| {
             round.segments_written.get(key).is_some_and(|(_, dir)| !round.dirs.contains(&**dir))
@@ -174,9 +186,10 @@ impl<F: Clone> AppendJournal<F> {
 
         let segments = writes.chunk_by(|one, next| one.key == next.key).count();
         let bytes = writes.iter().flat_map(|write| &write.parts).map(Bytes::len).sum();
+        let is_small = self.pays(options, segments, bytes, FEWEST_SEGMENTS);
         let mut is_journaled = false;
 
-        if self.pays(options, segments, bytes) {
+        if is_small && round.overlaps || self.pays(options, segments, bytes, 1) {
             is_journaled = self.write_frame(disk, options, &writes, round)?;
             self.empty_previous(disk, round, unsynced)?;
         }
@@ -189,7 +202,12 @@ impl<F: Clone> AppendJournal<F> {
 
         // The next round reuses the memory.
         round.writes = writes;
-        Ok(is_journaled)
+
+        Ok(match (is_journaled, is_small) {
+            (true, _) => RoundKind::Journaled,
+            (false, true) => RoundKind::Small,
+            (false, false) => RoundKind::Other,
+        })
     }
 
     /// Writes a frame. Returns false if the journal or the disk has no room for it.

@@ -17,6 +17,7 @@ use crate::files::{
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, Stored};
 use crate::placement::PlacementChanges;
+use crate::writer::append_journal::RoundKind;
 use crate::writer::diverged_tails::{save_diverged_tails, save_unsaved_tails};
 use crate::writer::pending_reset::NewStart;
 use crate::writer::round::Round;
@@ -86,7 +87,7 @@ impl<D: Disk> Store<D> {
             segments: segments.collect(),
             others: mem::take(others),
             dirs: mem::take(dirs),
-            is_journaled: self.was_journaled,
+            is_journaled: self.last_round == RoundKind::Journaled,
             outcome: SyncedRound {
                 disk: self.shared.disk.clone(),
                 frames: mem::take(frames),

@@ -18,7 +18,7 @@ use crate::locks::{read, write};
 use crate::ops::{Crash, LogFailure};
 use crate::reader::batches::Reader;
 use crate::segment::shared_logs::SharedLogs;
-use crate::writer::append_journal::AppendJournal;
+use crate::writer::append_journal::{AppendJournal, RoundKind};
 use crate::writer::log_writer::{LogWriter, writer_of};
 use crate::writer::outdated_log::OutdatedLog;
 use crate::writer::pending_deletions::PendingDeletions;
@@ -49,8 +49,7 @@ pub struct Store<D: Disk> {
     /// are not synced.
     pub(crate) unsynced: UnsyncedSegments,
     pub(crate) journal: AppendJournal<D::File>,
-    /// Whether the last round has used the journal.
-    pub(crate) was_journaled: bool,
+    pub(crate) last_round: RoundKind,
     pub(crate) synced_ends: Arc<RwLock<SyncedEnds<D>>>,
     pub(crate) deletions: PendingDeletions,
     pub(crate) replacements: Replacements,
@@ -99,7 +98,7 @@ impl<D: Disk> Store<D> {
             round: Round::new(),
             unsynced: UnsyncedSegments::default(),
             journal: AppendJournal::new(0),
-            was_journaled: false,
+            last_round: RoundKind::Other,
             deletions: PendingDeletions::default(),
             replacements: Replacements::default(),
             lost_tail: false,

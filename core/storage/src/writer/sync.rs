@@ -10,6 +10,7 @@ use crate::files::synced_ends::SlotWrite;
 use crate::locks::{read, write};
 use crate::ops::{StoreOp, SyncedEnd};
 use crate::segment::file_cache::SegmentKey;
+use crate::writer::append_journal::RoundKind;
 use crate::writer::early_sync::EarlySync;
 use crate::writer::journal_file::UnsyncedFrame;
 use crate::writer::store::Store;
@@ -32,7 +33,7 @@ impl<D: Disk> Store<D> {
     /// Writes the appends of this round to the journal, if they suit it.
     pub(crate) fn write_journal(&mut self) -> DiskResult<()> {
         self.journal.set_free_bytes(self.space.0);
-        self.was_journaled = self.journal.write_round(
+        self.last_round = self.journal.write_round(
             &self.shared.disk,
             &self.options,
             &mut self.round,
@@ -47,9 +48,9 @@ impl<D: Disk> Store<D> {
         (self.options.max_open_files / OPEN_FILES_A_SYNC).max(1)
     }
 
-    /// Returns whether the last round was synced through the journal.
-    pub fn was_journaled(&self) -> bool {
-        self.was_journaled
+    /// Returns whether the last round had small appends, so that its time is that of a sync.
+    pub fn was_small(&self) -> bool {
+        self.last_round != RoundKind::Other
     }
 
     /// Syncs what the round has written, and adds nothing to the journal.

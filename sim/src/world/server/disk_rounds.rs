@@ -166,7 +166,7 @@ impl Server {
         self.disk.set_clock(self.clock.at(now).wall);
 
         if let Some(result) = lane.finished.take() {
-            if lane.store.was_journaled() {
+            if lane.store.was_small() {
                 lane.timing.depth.measure(Duration::from_micros(now - lane.timing.last_begin));
             }
             return self.report_round(around, id, result);
