@@ -18,6 +18,8 @@ pub(crate) struct Banner<'a> {
     pub(crate) http: Option<String>,
     /// The URL of the console.
     pub(crate) console: Option<String>,
+    /// The URL of the schema registry.
+    pub(crate) registry: Option<String>,
     pub(crate) data_dirs: &'a [&'a Path],
     /// When records count as stored.
     pub(crate) durability: Durability,
@@ -51,6 +53,9 @@ impl Banner<'_> {
         }
         if let Some(console) = &self.console {
             line("console", console);
+        }
+        if let Some(registry) = &self.registry {
+            line("registry", registry);
         }
 
         for dir in self.data_dirs {
@@ -96,6 +101,7 @@ mod tests {
             peers: Some("127.0.0.1:19092".to_string()),
             http: None,
             console: None,
+            registry: None,
             data_dirs: &[Path::new("/data")],
             durability: Durability::Synced,
             is_in_container: false,

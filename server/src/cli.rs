@@ -4,6 +4,7 @@ mod console;
 mod doctor_local;
 pub(crate) mod local_broker;
 mod ready;
+mod registry;
 
 use std::path::PathBuf;
 
@@ -42,6 +43,8 @@ pub(crate) enum Command {
     Log(LogCommand),
     /// Serve the web console for a cluster of Quipu or of any other Kafka.
     Console(console::ConsoleArgs),
+    /// Serve the schema registry for a cluster of Quipu or of any other Kafka.
+    SchemaRegistry(registry::RegistryArgs),
     /// Ask the broker on this machine whether it is ready, as a container's health check.
     Ready(ready::ReadyArgs),
     /// Generate shell completion or man pages.
@@ -143,6 +146,10 @@ pub(crate) struct ServeArgs {
 
     #[command(flatten)]
     pub(crate) console_flags: ConsoleFlags,
+
+    /// The address of the schema registry [default: none] [env: QUIPU_SCHEMA_REGISTRY_LISTEN]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) schema_registry_listen: Option<String>,
 
     /// Start without a usable recovery point: read every log in full, and truncate it at an invalid
     /// batch in its last segment

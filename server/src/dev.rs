@@ -10,6 +10,7 @@ mod layout;
 mod ports;
 mod process;
 mod readiness;
+mod registry;
 mod supervisor;
 mod terminal;
 mod test_cluster;
@@ -48,9 +49,10 @@ pub(crate) fn run(args: &DevArgs) -> ExitCode {
 
 async fn start(args: &DevArgs) -> Result<(), DevError> {
     let layout = Layout::of(args)?;
-    // The console must not take the port of a broker.
+    // The console and the registry must not take the port of a broker.
     let held = layout.check_ports()?;
     let console = console::bind(args, &layout)?;
+    let registry = registry::bind(args, &layout)?;
     drop(held);
 
     // Signals are handled before the first broker starts, so that no broker is left behind.
@@ -58,9 +60,15 @@ async fn start(args: &DevArgs) -> Result<(), DevError> {
     let (mut supervisor, controls) = Supervisor::new(&layout.members, None);
 
     let started = supervisor.start_all().and_then(|()| {
-        let Some(mut console) = console else { return Ok(layout.summary()) };
-        console.controls(controls.processes);
-        Ok(format!("{}\nconsole     {}", layout.summary(), console.start()?))
+        let mut summary = layout.summary();
+        if let Some(registry) = registry {
+            summary += &format!("\nregistry    {}", registry.start()?);
+        }
+        if let Some(mut console) = console {
+            console.controls(controls.processes);
+            summary += &format!("\nconsole     {}", console.start()?);
+        }
+        Ok(summary)
     });
     match started {
         Ok(summary) => say(Stream::Output, &summary),

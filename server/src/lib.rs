@@ -19,6 +19,7 @@ mod logs;
 mod memory_limit;
 mod monitoring;
 mod plan;
+mod registry;
 mod remote_storage;
 mod resolver;
 mod restore;
@@ -65,6 +66,7 @@ pub fn run(linking: Linking) -> ExitCode {
         }
         Command::Local(LocalCommand::DevCleanup { name }) => dev::ephemeral::clean_up(&name),
         Command::Console(args) => args.run(),
+        Command::SchemaRegistry(args) => args.run(),
         Command::Ready(args) => args.run(),
         Command::Tool(tool) => {
             signals::end_as_process_1();

@@ -12,6 +12,7 @@ mod log_dirs;
 mod lone_broker;
 mod peers;
 mod protection;
+mod registry;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -29,6 +30,7 @@ use crate::console::error::ConsoleError;
 use crate::console::plan::ConsolePlan;
 use crate::endpoint::{Endpoint, is_bare};
 use crate::initial_users;
+use crate::registry::plan::RegistryPlan;
 use crate::voter_search::VoterSearch;
 use kraft::Quorum;
 use listeners::Listener;
@@ -69,6 +71,7 @@ pub(crate) struct Draft {
     pub(crate) warnings: Vec<String>,
     pub(crate) protection: Protection,
     pub(crate) console: Option<ConsolePlan>,
+    pub(crate) registry: Option<RegistryPlan>,
     start: StartOptions,
     in_container: bool,
 }
@@ -129,6 +132,11 @@ impl Draft {
             without_effect.extend(console::unused_settings(&settings));
         }
 
+        let registry = registry::plan(&settings, &layers)?;
+        if registry.is_none() {
+            without_effect.extend(registry::unused_settings(&settings));
+        }
+
         without_effect.retain(|name| !protection.acts_on(name));
         protection.warnings.extend(effect::unused_protections(&without_effect));
         Ok(Draft {
@@ -138,6 +146,7 @@ impl Draft {
             warnings,
             protection,
             console,
+            registry,
             start,
             in_container,
         })
@@ -348,6 +357,11 @@ fn flags(args: &ServeArgs) -> Result<Vec<Given>, PlanError> {
         ("--peer-advertise", "quipu.peer.advertised", args.peer_advertise.clone()),
         ("--http-listen", "quipu.http.listen", args.http_listen.clone()),
         ("--console", "quipu.console.listen", args.console.clone()),
+        (
+            "--schema-registry-listen",
+            "quipu.schema.registry.listen",
+            args.schema_registry_listen.clone(),
+        ),
         ("--voters", "quipu.voters", args.voters.clone()),
         ("--join", "quipu.join", args.join.clone()),
     ];

@@ -39,6 +39,7 @@ use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
 use crate::plan::listeners::Listener;
 use crate::plan::{CONTAINER, Draft, Plan};
+use crate::registry::plan::RegistryPlan;
 use crate::remote_storage::{Bucket, Use};
 use crate::systemd;
 use crate::voter_search::{self, VoterSearch};
@@ -90,6 +91,7 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let web = WebPorts {
         monitoring: Monitoring::start(&draft)?,
         console: draft.console.take().map(ConsolePlan::bind).transpose()?,
+        registry: draft.registry.take().map(RegistryPlan::bind).transpose()?,
     };
     let voters = match &draft.search {
         Some(search) => {
@@ -312,6 +314,7 @@ fn print_banner(plan: &Plan, held: &HeldDirs, node: &Node, web: &WebAddresses) {
         peers: node.peer_addr().map(|at| at.to_string()),
         http: web.http.map(|at| at.to_string()),
         console: web.console.clone(),
+        registry: web.registry.clone(),
         data_dirs: &held.iter().map(DataDir::path).collect::<Vec<_>>(),
         durability: plan.config.durability,
         is_in_container: std::env::var_os(CONTAINER).is_some(),

@@ -10,7 +10,7 @@ use quipu_launcher::process::Process;
 pub(crate) struct Broker {
     pub(crate) dir: PathBuf,
     pub(crate) bootstrap: String,
-    _process: Process,
+    process: Process,
     _parent: tempfile::TempDir,
 }
 
@@ -39,7 +39,11 @@ impl Broker {
 
         let process = Process::ready(command);
         let bootstrap = process.banner_value("listening");
-        Broker { dir, bootstrap, _process: process, _parent: parent }
+        Broker { dir, bootstrap, process, _parent: parent }
+    }
+
+    pub(crate) fn banner_value(&self, name: &str) -> String {
+        self.process.banner_value(name)
     }
 
     /// Runs a command with this standard input.

@@ -4,6 +4,7 @@ mod admin;
 mod broker;
 mod deployment;
 mod dev;
+mod registry;
 mod scripts;
 mod serve;
 mod tools;

@@ -1,7 +1,7 @@
 //! Checks whether an SPDX licence expression can be met with the licences that we accept.
 
 /// The licences that may reach a user of Quipu or a developer of it. All of them are permissive.
-const ACCEPTED: [&str; 11] = [
+const ACCEPTED: [&str; 12] = [
     "0BSD",
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
@@ -11,6 +11,7 @@ const ACCEPTED: [&str; 11] = [
     "CC0-1.0",
     "ISC",
     "MIT",
+    "MIT-0",
     "Unicode-3.0",
     "Zlib",
 ];

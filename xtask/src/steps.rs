@@ -79,7 +79,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("python3 tests/test-cluster/run.py --binary SERVER"),
     )
     .holds(&[Maven, Pytest])
-    .counts(72),
+    .counts(80),
     waits(
         "packages",
         "each package is installed, and a compose file runs",

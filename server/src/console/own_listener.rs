@@ -1,4 +1,5 @@
-//! How the console of a broker connects to its own cluster: through a listener, as any client does.
+//! How the console and the schema registry of a broker connect to their own cluster: through a
+//! listener, as any client does.
 
 use std::collections::BTreeMap;
 
@@ -41,17 +42,39 @@ pub(crate) fn plan(
         return Err(ConsoleError::NeedsCertificate(listener.name.clone()));
     }
 
-    let mut properties = properties_for_listener(&own, listener.protocol);
-    properties.retain(|name, _| !(name.starts_with("ssl.truststore.") && has("ssl.truststore.")));
-    properties.extend(file.properties.0);
-
-    let address = |at: &Endpoint| Address { host: at.host.clone(), port: at.port };
-    let bootstrap = listener.addresses.iter().map(address).collect();
-    let plan = ConsolePlan::new(settings, bootstrap, &Properties(properties), tls)?;
+    let properties = listener.client_properties(settings, file.properties);
+    let plan = ConsolePlan::new(settings, listener.bootstrap(), &properties, tls)?;
     Ok(plan.through(&listener.name))
 }
 
+impl OwnListener {
+    pub(crate) fn bootstrap(&self) -> Vec<Address> {
+        self.addresses.iter().map(|at| Address { host: at.host.clone(), port: at.port }).collect()
+    }
+
+    /// Completes the properties of a client with what the broker's settings say about this listener.
+    pub(crate) fn client_properties(
+        &self,
+        settings: &BTreeMap<String, String>,
+        given: Properties,
+    ) -> Properties {
+        let own = SecuritySettings::new(settings).of_listener(&self.name);
+        let is_trust = |name: &String| name.starts_with("ssl.truststore.");
+
+        let mut properties = properties_for_listener(&own, self.protocol);
+        if given.0.keys().any(is_trust) {
+            properties.retain(|name, _| !is_trust(name));
+        }
+        properties.extend(given.0);
+        Properties(properties)
+    }
+}
+
 /// Prefers a listener with logins: an open one may be meant for brokers alone, with all rights.
+pub(crate) fn preferred(listeners: &[OwnListener]) -> Option<&OwnListener> {
+    listeners.iter().find(|it| it.protocol.sasl).or(listeners.first())
+}
+
 fn choose<'a>(
     settings: &BTreeMap<String, String>,
     listeners: &'a [OwnListener],
@@ -61,9 +84,6 @@ fn choose<'a>(
             let named = listeners.iter().find(|it| it.name.eq_ignore_ascii_case(name));
             named.ok_or_else(|| ConsoleError::UnknownListener(name.to_owned()))
         }
-        None => {
-            let with_logins = listeners.iter().find(|it| it.protocol.sasl);
-            with_logins.or(listeners.first()).ok_or(ConsoleError::NoListener)
-        }
+        None => preferred(listeners).ok_or(ConsoleError::NoListener),
     }
 }

@@ -16,9 +16,10 @@ use crate::console::error::ConsoleError;
 use crate::console::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
 use crate::console::own_listener::{self, OwnListener};
 use crate::console::plan::{BoundConsole, is_true, value_of};
+use crate::registry::names::PREFIX as OF_REGISTRY;
 
-/// The address that turns the console off.
-const OFF: &str = "off";
+/// The address that turns the console or the registry off.
+pub(super) const OFF: &str = "off";
 
 /// Takes the console's port, unless it is turned off. A console that nobody has asked for does not
 /// keep the brokers from starting.
@@ -58,14 +59,15 @@ fn take_port(
     Ok(console)
 }
 
-/// Returns the settings of the environment and the flags. Those of the console are checked, since no
-/// broker gets them.
+/// Returns the settings of the environment and the flags. Those of the console and the registry are
+/// checked, since no broker gets them.
 pub(super) fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevError> {
     let mut given = from_environment(std::env::vars_os())?;
     given.extend(from_sets(&args.set)?);
     given.extend(args.console_flags.given());
 
-    let own = given.iter().filter(|given| given.name.starts_with(PREFIX)).cloned();
+    let is_own = |name: &str| name.starts_with(PREFIX) || name.starts_with(OF_REGISTRY);
+    let own = given.iter().filter(|given| is_own(&given.name)).cloned();
     if let Some(wrong) = merge(&[own.collect()]).err().into_iter().flatten().next() {
         return Err(wrong.into());
     }
@@ -77,7 +79,7 @@ pub(super) fn settings(args: &DevArgs) -> Result<BTreeMap<String, String>, DevEr
 }
 
 /// Returns the one listener that all brokers have.
-fn listener(
+pub(super) fn listener(
     settings: &BTreeMap<String, String>,
     layout: &Layout,
 ) -> Result<OwnListener, ConsoleError> {

@@ -13,6 +13,7 @@ use super::faults::error::FaultError;
 use crate::addresses::ResolveError;
 use crate::console::error::ConsoleError;
 use crate::endpoint::EndpointError;
+use crate::registry::error::RegistryError;
 
 /// The reason why the cluster does not start, or has not stopped cleanly.
 #[derive(Debug, thiserror::Error)]
@@ -21,6 +22,8 @@ pub(super) enum DevError {
     Runtime { cause: io::Error },
     #[error(transparent)]
     Console(#[from] ConsoleError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
     #[error(transparent)]
     Settings(#[from] SettingsError),
     #[error("broker {id} failed ({status}), see above")]

@@ -65,6 +65,11 @@ pub(crate) struct DevArgs {
     #[command(flatten)]
     pub(crate) console_flags: ConsoleFlags,
 
+    /// The address of the schema registry, or off; if its port is taken, another one is used [default:
+    /// 127.0.0.1:8081; any port with --ephemeral] [env: QUIPU_SCHEMA_REGISTRY_LISTEN]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) schema_registry_listen: Option<String>,
+
     /// Set one config of all brokers; may be given more than once. Topics have three replicas
     /// unless default.replication.factor is set
     #[arg(long, value_name = "NAME=VALUE")]

@@ -10,6 +10,7 @@ use super::ports::{BrokerRoutes, Port, Route};
 use crate::addresses;
 use crate::console::names::PREFIX as OF_CONSOLE;
 use crate::endpoint::{Endpoint, EndpointError};
+use crate::registry::names::PREFIX as OF_REGISTRY;
 
 /// The distance between a broker's port for clients and its port for other brokers.
 const PEERS_ABOVE: u16 = 10_000;
@@ -308,8 +309,8 @@ fn flags(
     let replicas = format!("default.replication.factor={}", args.nodes.min(REPLICAS));
 
     // If a config is set twice, the last value counts.
-    let is_shared =
-        |set: &&String| http_address(set).is_none() && !set.trim().starts_with(OF_CONSOLE);
+    let is_of_parent = |set: &str| set.starts_with(OF_CONSOLE) || set.starts_with(OF_REGISTRY);
+    let is_shared = |set: &&String| http_address(set).is_none() && !is_of_parent(set.trim());
     let shared = args.set.iter().filter(is_shared).map(String::as_str);
     let defaults = defaults.iter().copied().chain([replicas.as_str()]);
     let sets = defaults.chain(shared).map(|set| ["--set", set]);

@@ -55,8 +55,9 @@ impl Broker {
         command.args(&member.arguments).args(more).args(["--log-format", "text", "--stop-at-eof"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
-        // Kafka's variables describe one broker, not each of these. The console is this process's.
-        let is_foreign = |name: &str| name.starts_with(PREFIX) || name.starts_with("QUIPU_CONSOLE");
+        // Kafka's variables describe one broker, not each of these. The others are this process's.
+        let prefixes = [PREFIX, "QUIPU_CONSOLE", "QUIPU_SCHEMA_REGISTRY"];
+        let is_foreign = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
         for (name, _) in std::env::vars_os().filter(|(name, _)| is_foreign(&name.to_string_lossy()))
         {
             command.env_remove(name);

@@ -16,7 +16,6 @@ use quipu_cli::signals::Signals;
 use serde_json::json;
 use tokio::task::spawn_local;
 
-use super::console;
 use super::ephemeral::{self, TemporaryDir};
 use super::error::DevError;
 use super::faults::error::FaultError;
@@ -28,6 +27,8 @@ use super::journal::Journal;
 use super::layout::{self, Layout};
 use super::readiness::{AllBrokers, CLIENT_ID};
 use super::supervisor::Supervisor;
+use super::{console, registry};
+use crate::registry::plan::BoundRegistry;
 
 /// Runs the cluster until it is asked to stop, or fails.
 pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
@@ -47,6 +48,7 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
 
     let held = layout.check_ports()?;
     let console = console::bind(args, &layout)?;
+    let registry = registry::bind(args, &layout)?;
     let interface = Interface::bind().await?;
     drop(held);
 
@@ -71,7 +73,8 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
             console.start()
         });
 
-        let report = report(args.format, &layout, &interface, console.transpose()?);
+        let registry = registry.map(BoundRegistry::start).transpose()?;
+        let report = report(args.format, &layout, &interface, console.transpose()?, registry);
         if writeln!(io::stdout(), "{report}").is_ok() || !args.ephemeral {
             interface.serve(injector.clone()).await;
         }
@@ -161,12 +164,14 @@ fn report(
     layout: &Layout,
     interface: &Interface,
     console: Option<String>,
+    registry: Option<String>,
 ) -> String {
     let Interface { url, token, .. } = interface;
     if format == Format::Text {
         let console = console.map(|url| format!("\nconsole     {url}")).unwrap_or_default();
+        let registry = registry.map(|url| format!("\nregistry    {url}")).unwrap_or_default();
         let faults = format!("export QUIPU_FAULTS_URL={url} QUIPU_FAULTS_TOKEN={token}");
-        return format!("{}{console}\nfaults      {faults}", layout.summary());
+        return format!("{}{registry}{console}\nfaults      {faults}", layout.summary());
     }
 
     let members = layout.members.iter();
@@ -179,6 +184,7 @@ fn report(
         "faults_token": token,
         "data_dir": layout.data_dir,
         "console": console,
+        "schema_registry": registry,
     });
     line.to_string()
 }

@@ -46,7 +46,7 @@ pub(super) fn unused_settings(settings: &Settings) -> impl Iterator<Item = Strin
 }
 
 /// Returns the listeners, first the one that brokers use: its addresses work from this machine.
-fn own_listeners(settings: &Settings) -> Result<Vec<OwnListener>, PlanError> {
+pub(super) fn own_listeners(settings: &Settings) -> Result<Vec<OwnListener>, PlanError> {
     if BrokerConfig::new(settings.clone()).cluster.is_controller_only {
         return Ok(Vec::new());
     }

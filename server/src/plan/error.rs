@@ -10,6 +10,7 @@ use quipu_security::error::SecurityError;
 
 use crate::console::error::ConsoleError;
 use crate::endpoint::{Endpoint, EndpointError};
+use crate::registry::error::RegistryError;
 
 /// The reason why settings do not make a broker.
 #[derive(Debug, thiserror::Error)]
@@ -116,6 +117,8 @@ pub(crate) enum PlanError {
     SharedPort { clients: Endpoint, peers: Endpoint },
     #[error(transparent)]
     Console(#[from] ConsoleError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
     #[error("quipu.http.tls: {cause}")]
     HttpTls { cause: SecurityError },
     #[error("{setting} is for the HTTP endpoint, which has no TLS: set quipu.http.tls=true")]

@@ -14,6 +14,7 @@ use crate::data_dir::error::DataDirError;
 use crate::logs::LogError;
 use crate::monitoring::MonitoringError;
 use crate::plan::error::PlanError;
+use crate::registry::error::RegistryError;
 use crate::remote_storage::error::StoreError;
 
 /// The reason why a broker does not start, or has not stopped cleanly.
@@ -57,6 +58,8 @@ pub(super) enum ServeError {
     Refused { reason: String },
     #[error(transparent)]
     Console(#[from] ConsoleError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
     #[error(transparent)]
     RemoteStorage(#[from] StoreError),
     #[error(transparent)]

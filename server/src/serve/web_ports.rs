@@ -1,4 +1,5 @@
-//! The ports of a broker that speak HTTP: that for metrics and health, and that of the console.
+//! The ports of a broker that speak HTTP: those for metrics and health, the console and the
+//! schema registry.
 
 use std::net::SocketAddr;
 
@@ -8,11 +9,13 @@ use super::error::ServeError;
 use crate::console::plan::BoundConsole;
 use crate::monitoring::Monitoring;
 use crate::plan::Plan;
+use crate::registry::plan::BoundRegistry;
 
 /// The ports, before the broker has started.
 pub(super) struct WebPorts {
     pub(super) monitoring: Option<Monitoring>,
     pub(super) console: Option<BoundConsole>,
+    pub(super) registry: Option<BoundRegistry>,
 }
 
 /// Where they are, for the banner.
@@ -20,20 +23,22 @@ pub(super) struct WebAddresses {
     pub(super) http: Option<SocketAddr>,
     /// The URL of the console.
     pub(super) console: Option<String>,
+    /// The URL of the schema registry.
+    pub(super) registry: Option<String>,
 }
 
 impl WebPorts {
-    pub(super) fn start(self, plan: &Plan, node: &Node) -> Result<WebAddresses, ServeError> {
-        let console = self.console.map(|mut console| {
-            for (listener, local) in plan.listeners.iter().zip(node.local_addrs()) {
-                console.listener_is_at(&listener.listen.name, local.port());
-            }
-            console.start()
-        });
+    pub(super) fn start(mut self, plan: &Plan, node: &Node) -> Result<WebAddresses, ServeError> {
+        for (listener, local) in plan.listeners.iter().zip(node.local_addrs()) {
+            let name = &listener.listen.name;
+            self.console.iter_mut().for_each(|it| it.listener_is_at(name, local.port()));
+            self.registry.iter_mut().for_each(|it| it.listener_is_at(name, local.port()));
+        }
 
         Ok(WebAddresses {
+            console: self.console.map(BoundConsole::start).transpose()?,
+            registry: self.registry.map(BoundRegistry::start).transpose()?,
             http: self.monitoring.map(|monitoring| monitoring.watch(plan, node)).transpose()?,
-            console: console.transpose()?,
         })
     }
 }

@@ -49,6 +49,8 @@ export interface AuditOptions {
 export interface Cluster {
   /** The value for `bootstrap.servers`. */
   readonly bootstrap: string;
+  /** The URL of the schema registry, unless it is turned off. */
+  readonly schemaRegistry: string | null;
   /** The same addresses as a list, by the brokers' ids from 1. */
   readonly brokers: string[];
   /** Causes a fault. Resolves to what was done, once it is in effect. */

@@ -10,7 +10,7 @@ const { json } = require("node:stream/consumers");
 
 /** @typedef {import("./index").Cluster} Cluster */
 /** @typedef {import("./index").ClusterOptions} ClusterOptions */
-/** @typedef {{bootstrap: string, faults_url: string, faults_token: string}} Ready */
+/** @typedef {{bootstrap: string, schema_registry?: string | null, faults_url: string, faults_token: string}} Ready */
 
 const FAULT_TIMEOUT_MS = 120_000;
 const KEPT_LOG_CHARACTERS = 20_000;
@@ -52,6 +52,7 @@ async function startCluster({ brokers = 3, topics = {}, configs = {}, ...unknown
   const ready = JSON.parse(line);
   return {
     bootstrap: ready.bootstrap,
+    schemaRegistry: ready.schema_registry ?? null,
     brokers: ready.bootstrap.split(","),
     fault: async (fault) => (await call(ready, "POST", JSON.stringify(fault))).done,
     history: async () => (await call(ready, "GET")).history,

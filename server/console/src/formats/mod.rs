@@ -8,6 +8,5 @@ mod internal_topics;
 pub(crate) mod json;
 pub(crate) mod numbers;
 mod protobuf;
-mod protobuf_imports;
 mod protobuf_size;
 mod registry;

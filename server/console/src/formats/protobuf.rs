@@ -1,26 +1,18 @@
 //! Reads Protobuf messages in Confluent's framing, and writes JSON.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use base64ct::{Base64, Encoding};
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor, SerializeOptions,
 };
-use protox::Compiler;
-use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
-use protox::prost::Message as _;
 use protox::prost::encoding::decode_varint;
-use protox::prost_reflect::prost_types::FileDescriptorProto;
+use quipu_schemas::protobuf::{CompileError, MAIN};
 use serde_json::ser::Formatter;
 
 use crate::formats::json::{DECODED_BYTES, DECODED_DEPTH};
-use crate::formats::{protobuf_imports, protobuf_size};
+use crate::formats::protobuf_size;
 
-/// The name that the schema itself gets among those that it imports.
-const MAIN: &str = "registered-schema.proto";
-/// The most opening brackets in a schema. The parser recurses at each.
-const BRACKETS: usize = 10_000;
 const ANY: &str = "google.protobuf.Any";
 const PLAIN_ANY: &str = "google.protobuf.PlainAny";
 
@@ -37,10 +29,8 @@ pub(super) struct ProtobufSchema {
 /// The reason why a schema cannot be used, or bytes do not fit it.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProtobufError {
-    #[error("the schema does not compile: {0}")]
-    Schema(#[from] protox::Error),
-    #[error("the schema is too large")]
-    SchemaTooLarge,
+    #[error(transparent)]
+    Schema(#[from] CompileError),
     #[error("it is too large or nested too deeply to be shown")]
     TooLarge,
     #[error("it names a message that the schema lacks")]
@@ -50,9 +40,6 @@ pub(super) enum ProtobufError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
 }
-
-/// The texts of schemas, by the names under which they are imported. No file is ever read.
-struct Sources(BTreeMap<String, String>);
 
 /// JSON that is refused once it is too long.
 struct BoundedOutput(Vec<u8>);
@@ -64,20 +51,11 @@ pub(super) fn compile<'a>(
     text: &'a str,
     references: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Result<ProtobufSchema, ProtobufError> {
-    let all = references.chain([(MAIN, text)]);
-    let sources = Sources(all.map(|(name, text)| (name.into(), text.into())).collect());
-    if sources.0.values().any(|text| text.matches(['{', '[', '<']).count() > BRACKETS) {
-        return Err(ProtobufError::SchemaTooLarge);
-    }
+    let file = quipu_schemas::protobuf::compile(text, &Vec::from_iter(references))?;
 
-    let mut resolver = ChainFileResolver::new();
-    resolver.add(GoogleFileResolver::new());
-    resolver.add(sources);
-
-    let pool = Compiler::with_file_resolver(resolver).open_file(MAIN)?.descriptor_pool();
     Ok(ProtobufSchema {
-        file: pool.get_file_by_name(MAIN).ok_or(ProtobufError::UnknownMessage)?,
-        with_plain_any: with_plain_any(&pool),
+        with_plain_any: with_plain_any(file.parent_pool()),
+        file,
         text: Base64::decode_vec(text).is_err().then(|| text.to_owned()),
     })
 }
@@ -168,21 +146,6 @@ fn take_descriptor(
     message.ok_or(ProtobufError::UnknownMessage)
 }
 
-impl FileResolver for Sources {
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        let text = self.0.get(name).cloned().or_else(|| protobuf_imports::text_of(name));
-        let text = &text.ok_or_else(|| protox::Error::file_not_found(name))?;
-
-        // Clients register a compiled schema in base64, and some registries return it so.
-        let Ok(compiled) = Base64::decode_vec(text) else { return File::from_source(name, text) };
-        let file = FileDescriptorProto::decode(&*compiled).map_err(protox::Error::new)?;
-        Ok(File::from_file_descriptor_proto(FileDescriptorProto {
-            name: Some(name.into()),
-            ..file
-        }))
-    }
-}
-
 impl io::Write for BoundedOutput {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.0.len() > DECODED_BYTES {
@@ -213,6 +176,7 @@ impl Formatter for BoundedDepth {
 
 #[cfg(test)]
 mod tests {
+    use protox::prost::Message as _;
     use protox::prost_reflect::prost_types::Any;
 
     use super::*;

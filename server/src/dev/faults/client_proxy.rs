@@ -31,7 +31,7 @@ const FRAME_BYTES: u32 = 256 << 20;
 const RESERVED_BYTES: usize = 2 << 20;
 const PREFIX_BYTES: usize = 4;
 /// The clients that show, audit and control the cluster. No fault strikes them.
-const SPARED: [&str; 3] = [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console"];
+const SPARED: [&str; 4] = [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console", "quipu-schema-registry"];
 
 /// A frame with its length, and when it has arrived.
 type Frame = (Instant, Bytes);

@@ -69,6 +69,11 @@ impl Cluster {
         self.field("bootstrap")
     }
 
+    /// Returns the URL of the schema registry.
+    pub fn schema_registry(&self) -> &str {
+        self.field("schema_registry")
+    }
+
     /// Causes a fault. Returns what was done, once it is in effect.
     pub fn fault(&self, fault: Fault<'_>) -> io::Result<String> {
         self.run(Command::new(BINARY).args(["dev", "fault"]).args(fault.words()))

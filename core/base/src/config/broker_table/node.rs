@@ -157,6 +157,24 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
     unset("quipu.console.schema.registry", String)
         .at_start()
         .doc("The URL of the schema registry with which the console decodes records."),
+    unset("quipu.schema.registry.listen", String)
+        .at_start()
+        .doc("Where the schema registry is served, as host:port; nowhere."),
+    def("quipu.schema.registry.allow.anonymous", Boolean, "false")
+        .at_start()
+        .doc("Whether the schema registry, which has no logins, may listen beyond loopback."),
+    unset("quipu.schema.registry.client.config", String)
+        .at_start()
+        .doc("A file of client properties with which the schema registry connects."),
+    def("quipu.schema.registry.topic", String, "_schemas")
+        .at_start()
+        .doc("The topic in which the schema registry keeps the schemas."),
+    def("quipu.schema.registry.foreign.group", String, "schema-registry")
+        .at_start()
+        .doc("The group of a schema registry of another make, beside which this one only reads."),
+    def("quipu.schema.registry.compatibility", String, "BACKWARD")
+        .at_start()
+        .doc("The compatibility level of the schema registry, until one is set in its topic."),
     def("quipu.metrics.max.series", Int, "200000")
         .at_least(0)
         .at_start()

@@ -61,6 +61,7 @@ class Cluster:
 
         ready = json.loads(line)
         self.bootstrap: str = ready["bootstrap"]
+        self.schema_registry: str | None = ready.get("schema_registry")
         self.brokers: dict[int, str] = {broker["id"]: broker["address"] for broker in ready["brokers"]}
         self.faults_url: str = ready["faults_url"]
         self.faults_token: str = ready["faults_token"]

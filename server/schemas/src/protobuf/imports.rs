@@ -125,6 +125,6 @@ mod tests {
         let imports = FILES.map(|(path, _)| format!("import '{path}.proto';")).concat();
         let text = format!("syntax = 'proto3'; {imports} message A {{ google.type.Money m = 1; }}");
 
-        crate::formats::protobuf::compile(&text, std::iter::empty()).unwrap();
+        crate::protobuf::compile(&text, &[]).unwrap();
     }
 }

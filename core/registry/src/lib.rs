@@ -1,0 +1,26 @@
+//! A schema registry with Confluent's interface and topic format, without sockets, clock or
+//! randomness of its own.
+//!
+//! It is a Kafka client, and no part of a broker. All its state is the topic `_schemas`.
+//!
+//! ```text
+//! request ─► machine ─► api ─► an answer, and records ─► topic::writer ─► _schemas
+//!                        ▲                                                   │
+//!                        └──────── schemas ◄──────── topic::reader ◄─────────┘
+//! ```
+
+#![forbid(unsafe_code)]
+
+mod api;
+pub mod error;
+pub mod interface;
+pub mod languages;
+mod levels;
+pub mod machine;
+mod records;
+pub mod request;
+mod schema;
+mod schemas;
+#[cfg(test)]
+mod tests;
+mod topic;

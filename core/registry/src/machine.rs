@@ -1,0 +1,227 @@
+//! The registry's machine: when a request is decided, and on which state.
+//!
+//! A request waits until the topic was read to its end. The schema of an id never changes, so a known
+//! id is answered at once. While the topic cannot be read, so is any read that finds something.
+
+use std::collections::VecDeque;
+
+use quipu_protocol::time::{Instant, Now};
+
+use crate::api;
+use crate::api::view::{Decided, View};
+use crate::error::ApiError;
+use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
+use crate::languages::Languages;
+use crate::request::{Request, Route, SchemaPart};
+use crate::topic::calls::{Called, Step};
+use crate::topic::reader::TopicReader;
+use crate::topic::writer::ChangeWriter;
+
+/// The most requests that wait at once.
+const WAITING: usize = 1024;
+/// The longest wait for the end of the topic, if the state has an answer without it.
+const PATIENCE_MS: i64 = 2_000;
+/// The longest wait of a read, and of a change.
+const READ_MS: i64 = 8_000;
+const CHANGE_MS: i64 = 25_000;
+
+/// One instance of the registry.
+pub struct Registry {
+    settings: RegistrySettings,
+    last_tag: u64,
+    requests: Requests,
+}
+
+/// The requests in progress, and what they wait for.
+struct Requests {
+    languages: Box<dyn Languages>,
+    reader: TopicReader,
+    /// Those that wait for a run of the reader, in the order of their arrival.
+    patient: VecDeque<Waiting>,
+    /// The same, if they have no answer without it.
+    overdue: VecDeque<Waiting>,
+    changes: VecDeque<Waiting>,
+    /// The writer of the first change.
+    writer: Option<ChangeWriter>,
+}
+
+struct Waiting {
+    id: RequestId,
+    request: Request,
+    since: Instant,
+    /// The first run of the reader that begins after its arrival.
+    run: u64,
+}
+
+impl Registry {
+    /// Returns an instance that has read nothing yet.
+    pub fn new(settings: RegistrySettings, languages: Box<dyn Languages>) -> Registry {
+        let requests = Requests {
+            languages,
+            reader: TopicReader::default(),
+            patient: VecDeque::new(),
+            overdue: VecDeque::new(),
+            changes: VecDeque::new(),
+            writer: None,
+        };
+
+        Registry { settings, last_tag: 0, requests }
+    }
+
+    /// Takes one input, and appends its effects to `out`.
+    pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Effect>) {
+        let step = &mut Step { now, settings: &self.settings, last_tag: &mut self.last_tag, out };
+        let requests = &mut self.requests;
+
+        match input {
+            Input::Request(id, request) => requests.arrive(step, id, request),
+            Input::Answered { tag, result } => requests.answered(step, tag, result),
+            Input::Wake => {}
+        }
+
+        requests.decide_waiting(step);
+        requests.write_changes(step);
+        requests.reader.advance(step);
+    }
+
+    /// Returns when the machine wants [`Input::Wake`].
+    pub fn next_wake(&self) -> Option<Instant> {
+        let Requests { reader, patient, overdue, changes, writer, .. } = &self.requests;
+        let deadline = |queue: &VecDeque<Waiting>, ms| Some(queue.front()?.since.after_ms(ms));
+
+        let all = [
+            reader.next_wake(),
+            writer.as_ref().and_then(ChangeWriter::next_wake),
+            deadline(patient, PATIENCE_MS),
+            deadline(overdue, READ_MS),
+            deadline(changes, CHANGE_MS),
+        ];
+        all.into_iter().flatten().min()
+    }
+}
+
+impl Requests {
+    fn arrive(&mut self, step: &mut Step<'_>, id: RequestId, request: Request) {
+        let is_constant = matches!(
+            request.route,
+            Route::Constant(_) | Route::GetSchema(_, SchemaPart::Whole | SchemaPart::Text)
+        );
+
+        if is_constant && let Some(answer) = self.known_answer(step, &request) {
+            step.out.push(Effect::Reply(id, Ok(answer)));
+        } else if self.patient.len() + self.overdue.len() + self.changes.len() >= WAITING {
+            let why = format!("{WAITING} requests are waiting; send this one again later");
+            step.out.push(Effect::Reply(id, Err(ApiError::unavailable(why))));
+        } else {
+            let run = self.reader.run_within(step.now.mono, 0);
+            self.patient.push_back(Waiting { id, request, since: step.now.mono, run });
+        }
+    }
+
+    /// Returns an answer that is right even if the state is not the newest, or at worst outdated.
+    fn known_answer(&self, step: &Step<'_>, request: &Request) -> Option<String> {
+        match request.route {
+            Route::Constant(answer) => return Some(answer.into()),
+            Route::Ready | Route::CheckCompatibility(..) => return None,
+            _ if !self.reader.is_loaded() => return None,
+            _ => {}
+        }
+
+        let decision = decide(step, &*self.languages, &self.reader, request).ok()?;
+        decision.records.is_empty().then_some(decision.answer)
+    }
+
+    fn answered(&mut self, step: &mut Step<'_>, tag: u64, called: Called) {
+        let answer = if self.reader.awaits(tag) {
+            let producers = self.reader.answered(step, called);
+            self.writer.as_mut().and_then(|writer| writer.applied(step, &producers))
+        } else {
+            let writer = self.writer.as_mut().filter(|writer| writer.awaits(tag));
+            writer.and_then(|writer| writer.answered(step, &mut self.reader, called))
+        };
+
+        if let Some(answer) = answer {
+            self.finish_change(step, answer);
+        }
+    }
+
+    fn decide_waiting(&mut self, step: &mut Step<'_>) {
+        let now = step.now.mono;
+        let finished = self.reader.finished;
+        let is_served = |waiting: &mut Waiting| waiting.run <= finished;
+
+        while let Some(waiting) =
+            self.overdue.pop_front_if(is_served).or_else(|| self.patient.pop_front_if(is_served))
+        {
+            match decide(step, &*self.languages, &self.reader, &waiting.request) {
+                Ok(decision) if !decision.records.is_empty() => self.changes.push_back(waiting),
+                decided => step.out.push(Effect::Reply(waiting.id, decided.map(|it| it.answer))),
+            }
+        }
+
+        let is_failing = self.reader.failure.is_some();
+        let is_overdue = |it: &mut Waiting| is_failing || it.since.after_ms(PATIENCE_MS) <= now;
+        while let Some(waiting) = self.patient.pop_front_if(is_overdue) {
+            match self.known_answer(step, &waiting.request) {
+                Some(answer) => step.out.push(Effect::Reply(waiting.id, Ok(answer))),
+                None if matches!(waiting.request.route, Route::Ready) => {
+                    self.refuse(step, &waiting)
+                }
+                None => self.overdue.push_back(waiting),
+            }
+        }
+
+        while let Some(waiting) = self.overdue.pop_front_if(|it| it.since.after_ms(READ_MS) <= now)
+        {
+            self.refuse(step, &waiting);
+        }
+    }
+
+    fn refuse(&self, step: &mut Step<'_>, waiting: &Waiting) {
+        let why = self.reader.failure.as_deref().unwrap_or("it is still reading its topic");
+        let error = ApiError::unavailable(format!("The registry cannot serve: {why}"));
+
+        step.out.push(Effect::Reply(waiting.id, Err(error)));
+    }
+
+    fn write_changes(&mut self, step: &mut Step<'_>) {
+        let now = step.now.mono;
+
+        while let Some(change) = self.changes.front() {
+            let writer = self.writer.get_or_insert_with(|| ChangeWriter::new(now));
+
+            let answer = if change.since.after_ms(CHANGE_MS) <= now {
+                Some(Err(writer.time_out(step, &self.reader)))
+            } else {
+                let default_level = step.settings.default_level;
+                let languages = &*self.languages;
+
+                writer.advance(step, &mut self.reader, |reader| {
+                    let view = View { schemas: &reader.schemas, languages, default_level };
+                    api::decide(view, &change.request)
+                })
+            };
+
+            let Some(answer) = answer else { return };
+            self.finish_change(step, answer);
+        }
+    }
+
+    fn finish_change(&mut self, step: &mut Step<'_>, answer: Answer) {
+        let change = self.changes.pop_front().expect("the writer has a change");
+        self.writer = None;
+
+        step.out.push(Effect::Reply(change.id, answer));
+    }
+}
+
+fn decide(
+    step: &Step<'_>,
+    languages: &dyn Languages,
+    reader: &TopicReader,
+    request: &Request,
+) -> Decided {
+    let default_level = step.settings.default_level;
+
+    api::decide(View { schemas: &reader.schemas, languages, default_level }, request)
+}

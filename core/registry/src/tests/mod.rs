@@ -1,0 +1,7 @@
+//! Tests of whole instances against a model of the brokers.
+
+mod faults;
+mod model;
+mod requests;
+mod takeover;
+mod world;

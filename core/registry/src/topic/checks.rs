@@ -1,0 +1,164 @@
+//! What must hold before each change: no registry of another make runs, and the topic exists and
+//! keeps its records.
+
+use quipu_client::{Target, metadata_of};
+use quipu_protocol::wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use quipu_protocol::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use quipu_protocol::wire::messages::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse,
+};
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
+use quipu_protocol::wire::{ErrorCode, Response};
+
+use crate::error::ApiError;
+use crate::topic::calls::{self, Called, Failure, Step};
+
+/// The topic whose number of replicas the registry's gets.
+const CONSUMER_OFFSETS: &str = "__consumer_offsets";
+/// The number of replicas if that topic cannot be seen, and there are so many brokers.
+const REPLICAS: usize = 3;
+const CLEANUP_POLICY: &str = "cleanup.policy";
+/// The resource type of a topic in DescribeConfigs.
+const TOPIC: i8 = 2;
+
+/// The checks, in their order.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Check {
+    ForeignGroup,
+    Replicas,
+    Creation { replicas: usize },
+    Compaction,
+}
+
+impl Check {
+    /// Sends its request, and returns the tag.
+    pub(super) fn ask(self, step: &mut Step<'_>) -> u64 {
+        let topic = step.settings.topic.clone();
+
+        match self {
+            Check::ForeignGroup => {
+                let group = step.settings.foreign_group.clone();
+                let request =
+                    DescribeGroupsRequest { groups: vec![group.clone()], ..Default::default() };
+                step.call(Target::Group(group), request)
+            }
+            Check::Replicas => {
+                step.call(Target::Any, metadata_of(Some(&[CONSUMER_OFFSETS.into()])))
+            }
+            Check::Creation { replicas } => {
+                step.call(Target::Controller, creation(topic, replicas))
+            }
+            Check::Compaction => {
+                let resource = DescribeConfigsResource {
+                    resource_type: TOPIC,
+                    resource_name: topic,
+                    configuration_keys: Some(vec![CLEANUP_POLICY.into()]),
+                };
+                let request =
+                    DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+                step.call(Target::Any, request)
+            }
+        }
+    }
+
+    /// Judges its response. Returns the next check, if there is one.
+    pub(super) fn answered(
+        self,
+        step: &Step<'_>,
+        called: Called,
+        has_topic: bool,
+    ) -> Result<Option<Check>, Failure> {
+        let topic = &step.settings.topic;
+        let doing = match self {
+            Check::ForeignGroup => format!("describe group {}", step.settings.foreign_group),
+            Check::Replicas | Check::Creation { .. } => format!("create topic {topic}"),
+            Check::Compaction => format!("describe the configs of topic {topic}"),
+        };
+
+        match calls::response(called, &doing)? {
+            Response::DescribeGroups(groups) => {
+                check_alone(&groups, &doing)?;
+                Ok(Some(if has_topic { Check::Compaction } else { Check::Replicas }))
+            }
+            Response::Metadata(metadata) => {
+                Ok(Some(Check::Creation { replicas: replicas(&metadata) }))
+            }
+            Response::CreateTopics(created) => {
+                let code = created.topics.first().ok_or_else(Failure::incomplete)?.error_code;
+                if code != ErrorCode::TOPIC_ALREADY_EXISTS {
+                    calls::check(code, &doing)?;
+                }
+                Ok(Some(Check::Compaction))
+            }
+            Response::DescribeConfigs(configs) => check_compacted(&configs, &doing).map(|()| None),
+            _ => Err(Failure::incomplete()),
+        }
+    }
+}
+
+/// Registries of other makes elect one writer in a group, and would give out the same ids.
+fn check_alone(groups: &DescribeGroupsResponse, doing: &str) -> Result<(), Failure> {
+    let group = groups.groups.first().ok_or_else(Failure::incomplete)?;
+    if group.error_code != ErrorCode::GROUP_ID_NOT_FOUND {
+        calls::check(group.error_code, doing)?;
+    }
+
+    match group.members.first() {
+        Some(member) => Err(Failure::Final(ApiError::store(format!(
+            "another schema registry runs at {}, as a member of group {}. Both would give out the \
+             same ids, so this one only reads; stop the other one",
+            member.client_host.trim_start_matches('/'),
+            group.group_id
+        )))),
+        None => Ok(()),
+    }
+}
+
+fn replicas(metadata: &MetadataResponse) -> usize {
+    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let of_offsets = partitions.map(|partition| partition.replica_nodes.len()).min();
+
+    of_offsets.unwrap_or(REPLICAS.min(metadata.brokers.len()))
+}
+
+fn creation(name: String, replicas: usize) -> CreateTopicsRequest {
+    let mut configs =
+        vec![(CLEANUP_POLICY, "compact"), ("unclean.leader.election.enable", "false")];
+    configs.extend((replicas >= REPLICAS).then_some(("min.insync.replicas", "2")));
+    let config = |(name, value): (&str, &str)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+    };
+
+    let topic = CreatableTopic {
+        name,
+        num_partitions: 1,
+        replication_factor: replicas as i16,
+        configs: configs.into_iter().map(config).collect(),
+        ..Default::default()
+    };
+    CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: calls::CALL_MS as i32,
+        ..Default::default()
+    }
+}
+
+fn check_compacted(configs: &DescribeConfigsResponse, doing: &str) -> Result<(), Failure> {
+    let result = configs.results.first().ok_or_else(Failure::incomplete)?;
+    calls::check(result.error_code, doing)?;
+
+    let policy = result.configs.iter().find(|config| config.name == CLEANUP_POLICY);
+    match policy.and_then(|config| config.value.as_deref()).ok_or_else(Failure::incomplete)? {
+        "compact" => Ok(()),
+        other => Err(Failure::Final(ApiError::store(format!(
+            "topic {0} has {CLEANUP_POLICY}={other}, so retention would delete schemas; run \
+             `quipu topic alter {0} --config {CLEANUP_POLICY}=compact`",
+            result.resource_name
+        )))),
+    }
+}

@@ -1,0 +1,7 @@
+//! The topic with the schemas: reading it to its end, and writing to it in transactions.
+
+pub(crate) mod calls;
+mod checks;
+pub(crate) mod reader;
+mod transaction;
+pub(crate) mod writer;
