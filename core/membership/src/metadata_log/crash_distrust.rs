@@ -25,6 +25,7 @@ pub(crate) fn distrust_after_crash(
              metadata once with --recover-quorum",
         );
         quorum.know_cluster();
+        quorum.distrust_epoch();
         return quorum.distrust_log(None, BTreeSet::new());
     }
 
@@ -34,6 +35,7 @@ pub(crate) fn distrust_after_crash(
              compared with the other brokers, it is no witness in an election. Remove --restored \
              after that, if this start has it",
         );
+        quorum.distrust_epoch();
         return quorum.distrust_log(None, BTreeSet::new());
     }
 

@@ -31,9 +31,11 @@ impl Quorum {
         }
     }
 
-    /// Notes that this node has caught up with a leader.
+    /// Notes that this node has caught up with a leader, which has committed a record since this
+    /// node's start.
     pub fn trust_log(&mut self) {
         self.distrusted = None;
+        self.forgotten = None;
     }
 
     /// Returns the absent voters whose logs this node must see before it votes for one that is

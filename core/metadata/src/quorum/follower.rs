@@ -23,7 +23,9 @@ impl Quorum {
         let older =
             if let QuorumRole::Following(following) = &self.role { following.older } else { None };
         let log_end = older.unwrap_or_else(|| self.log_end(log));
-        Fetch { by: self.config.me, tip: log_end, flushed: log.flushed().min(log_end.end) }
+        let flushed = self.counted_offset(log).min(log_end.end);
+
+        Fetch { by: self.config.me, tip: log_end, flushed }
     }
 
     /// Sends the next fetch if none is in flight. Otherwise reports the flushed offset, if it has
@@ -31,7 +33,7 @@ impl Quorum {
     pub(super) fn follow_on(&mut self, now: Instant, log: &Log, out: &mut Vec<Output>) {
         let QuorumRole::Following(following) = &self.role else { return };
         let leader = following.leader;
-        let flushed = log.flushed();
+        let flushed = self.counted_offset(log);
         let waits = following.under_way.is_some_and(|(_, again)| now < again);
         let has_flushed_more = following.agrees && flushed > following.reported_flushed;
         let stores = following.gathering.as_ref().is_some_and(Gathering::is_whole);
@@ -44,6 +46,7 @@ impl Quorum {
             let correlation = self.ask(leader, request, out);
             let again = now + self.config.times.request;
 
+            self.ask_for_epochs(log, out);
             self.following(|f| {
                 f.under_way = Some((correlation, again));
                 f.reported_flushed = flushed;

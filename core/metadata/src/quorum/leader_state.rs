@@ -8,6 +8,7 @@ use quipu_protocol::ids::{BrokerId, Offset};
 use quipu_protocol::time::Instant;
 
 use crate::quorum::config::QuorumTimeouts;
+use crate::quorum::messages::Fetch;
 use crate::quorum::voter_set::{Voter, Voters};
 
 /// An observer that has not fetched for this long is forgotten (Kafka:
@@ -199,8 +200,12 @@ impl LeaderState {
         }
 
         // A voter that has returned with an empty disk has no vote, so its fetches do not count.
+        // Nor do those of a voter that helps with no commit.
         let heard = |id: &BrokerId| {
-            let votes = |p: &&NodeProgress| voters.holds(Voter { id: *id, directory: p.directory });
+            let votes = |p: &&NodeProgress| {
+                voters.holds(Voter { id: *id, directory: p.directory })
+                    && p.flushed != Fetch::NOT_COUNTED
+            };
             self.progress.get(id).filter(votes).map_or(self.since, |p| p.fetched.max(self.since))
         };
         let mut last: Vec<Instant> = voters.others(me.id).iter().map(heard).collect();

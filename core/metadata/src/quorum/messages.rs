@@ -69,8 +69,14 @@ pub struct Fetch {
     pub by: Voter,
     /// The end of its log. It fetches from there.
     pub tip: OffsetAndEpoch,
-    /// The offset up to which its log is flushed.
+    /// The offset up to which its log is flushed, or [`Fetch::NOT_COUNTED`].
     pub flushed: Offset,
+}
+
+impl Fetch {
+    /// The flushed offset of a node that must not be part of a majority yet. To a leader of an
+    /// earlier release, it is an offset that commits nothing.
+    pub const NOT_COUNTED: Offset = Offset(-1);
 }
 
 /// A request for a piece of a snapshot.

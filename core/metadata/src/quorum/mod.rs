@@ -19,6 +19,7 @@ mod distrusted_log;
 pub mod election_state;
 mod election_timeouts;
 mod follower;
+mod forgotten_epochs;
 mod jitter;
 mod leader;
 pub mod leader_state;
@@ -44,6 +45,7 @@ use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 use quipu_protocol::time::Instant;
 
 use crate::quorum::distrusted_log::DistrustedLog;
+use crate::quorum::forgotten_epochs::ForgottenEpochs;
 use crate::quorum::messages::{Body, Message, QuorumRefusal, QuorumRequest};
 use crate::quorum::outgoing::Outgoing;
 use crate::quorum::role::{FollowerState, QuorumRole};
@@ -92,6 +94,8 @@ pub struct Quorum {
     log_changes: bool,
     /// Set from a start that may have lost records until this node has caught up with a leader.
     distrusted: Option<DistrustedLog>,
+    /// Set from a start that may have lost epochs until this node has voted or caught up.
+    forgotten: Option<ForgottenEpochs>,
 }
 
 impl Quorum {
@@ -111,6 +115,7 @@ impl Quorum {
             knows_cluster: false,
             log_changes: false,
             distrusted: None,
+            forgotten: None,
             config,
             voters,
             election: found,
@@ -154,6 +159,10 @@ impl Quorum {
     ) {
         if message.epoch > self.election.epoch {
             self.adopt(now, message.epoch, out);
+        }
+
+        if matches!(message.body, Body::Answer(_)) {
+            self.saw_epoch(from, message.correlation);
         }
 
         let stale = message.epoch < self.election.epoch;

@@ -124,6 +124,9 @@ impl Quorum {
         if granted && !vote.pre {
             self.elect(ElectionState { voted: Some(vote.candidate), ..self.election }, out);
             self.role = self.unattached(now);
+
+            // A node that has forgotten epochs votes only after it has heard from all voters.
+            self.forgotten = None;
         }
         let by = self.config.me;
         let leader = self.election.leader;

@@ -22,6 +22,8 @@ struct Bounds {
     appends: u8,
     removals: u8,
     crashes: u8,
+    /// Starts on a copy from the beginning of the run.
+    restores: u8,
 }
 
 /// What a crash does to the last record of a log.
@@ -32,8 +34,10 @@ enum Loss {
     Hidden,
     /// It is lost, and a synced end or a partition shows that.
     Proven,
-    /// It is lost in a damaged tail, or the directory is a copy.
+    /// It is lost in a damaged tail.
     Damaged,
+    /// The directory is a copy, which has also lost the later epochs.
+    Copied,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +49,7 @@ enum Action {
     Append(usize),
     Remove { leader: usize, voter: usize },
     Crash(usize, Loss),
+    Restore(usize),
 }
 
 /// Tells a voter about its crash, given the end that its log had.
@@ -55,12 +60,15 @@ fn as_a_broker(quorum: &mut Quorum, loss: Loss, had: OffsetAndEpoch) {
     let patience = match loss {
         Loss::None | Loss::Proven => Some(Duration::ZERO),
         Loss::Hidden => Some(LONG),
-        Loss::Damaged => None,
+        Loss::Damaged | Loss::Copied => None,
     };
 
     quorum.distrust_log(patience, BTreeSet::new());
     if loss == Loss::Proven {
         quorum.lacks_committed(had);
+    }
+    if loss == Loss::Copied {
+        quorum.distrust_epoch();
     }
 }
 
@@ -74,6 +82,8 @@ struct State {
 
 struct Search {
     logs: Logs,
+    /// The state of which restores have copies.
+    first: Model,
     distrust: Distrust,
     seen: BTreeSet<u64>,
     path: Vec<Action>,
@@ -82,15 +92,17 @@ struct Search {
 impl Search {
     /// Returns the number of states, or a broken guarantee with the actions that lead to it.
     fn run(bounds: Bounds, distrust: Distrust) -> Result<usize, String> {
-        let mut search =
-            Search { logs: Logs::default(), distrust, seen: BTreeSet::new(), path: Vec::new() };
+        let logs = Logs::default();
         let mut model = Model::new();
 
-        model.time_out(&search.logs, 0)?;
+        model.time_out(&logs, 0)?;
         while !model.network.is_empty() {
-            model.deliver(&search.logs, 0)?;
+            model.deliver(&logs, 0)?;
         }
         assert!(model.nodes.iter().all(|node| node.high == 1), "the first epoch has not begun");
+
+        let first = model.clone();
+        let mut search = Search { logs, first, distrust, seen: BTreeSet::new(), path: Vec::new() };
 
         match search.visit(&State { model, left: bounds, crash: None }) {
             Ok(()) => Ok(search.seen.len()),
@@ -152,6 +164,13 @@ impl Search {
                     (self.distrust)(quorum, loss, had)
                 })
             }
+            Action::Restore(id) => {
+                let had = model.nodes[id].log_end();
+                left.restores -= 1;
+                model.restore(&self.logs, id, &self.first.nodes[id], |quorum| {
+                    (self.distrust)(quorum, Loss::Copied, had)
+                })
+            }
         }
     }
 }
@@ -184,6 +203,9 @@ fn actions(State { model, left, .. }: &State) -> Vec<Action> {
                     .map(|loss| Action::Crash(id, loss)),
             );
         }
+        if left.restores > 0 {
+            all.push(Action::Restore(id));
+        }
         if left.appends > 0 && node.quorum.is_leader() {
             all.push(Action::Append(id));
         }
@@ -199,8 +221,21 @@ fn actions(State { model, left, .. }: &State) -> Vec<Action> {
     all
 }
 
-const NONE: Bounds = Bounds { races: 0, timeouts: 0, cuts: 0, appends: 0, removals: 0, crashes: 0 };
+const NONE: Bounds = Bounds { races: 0, timeouts: 0, cuts: 0, appends: 0, removals: 0, crashes: 0, restores: 0 };
 const CRASH_AND_CUTS: Bounds = Bounds { timeouts: 2, cuts: 2, appends: 1, crashes: 1, ..NONE };
+const RESTORE_AND_CUTS: Bounds = Bounds { timeouts: 3, cuts: 2, appends: 1, restores: 1, ..NONE };
+
+#[test]
+fn restored_voter_does_not_help_a_deposed_leader() {
+    assert_eq!(Search::run(RESTORE_AND_CUTS, as_a_broker), Ok(93_902));
+}
+
+#[test]
+fn search_finds_a_restored_voter_that_trusts_its_epoch() {
+    let found = Search::run(RESTORE_AND_CUTS, |quorum, _, had| as_a_broker(quorum, Loss::Damaged, had));
+
+    assert!(found.is_err_and(|why| why.contains("commits another record")));
+}
 
 #[test]
 fn crash_while_voters_are_cut_off_loses_nothing() {

@@ -177,6 +177,18 @@ impl Model {
         self.drive(logs, id, &[], |_, _, _, _| {})
     }
 
+    /// Starts a node again as it was in an `earlier` state. `distrust` tells it that it is a copy.
+    pub(super) fn restore(
+        &mut self,
+        logs: &Logs,
+        id: usize,
+        earlier: &Node,
+        distrust: impl Fn(&mut Quorum),
+    ) -> Checked {
+        self.nodes[id] = Rc::new(earlier.clone());
+        self.restart(logs, id, 0, distrust)
+    }
+
     /// Tells a node something, and carries out its outputs as a broker does.
     fn drive(
         &mut self,
@@ -293,9 +305,10 @@ impl Model {
         (self.cut_off, &self.committed, &self.leaders).hash(hash);
 
         for (id, node) in self.nodes.iter().enumerate() {
-            let Quorum { election, role, distrusted, .. } = &node.quorum;
+            let Quorum { election, role, distrusted, forgotten, .. } = &node.quorum;
             (&node.records, node.high, election.epoch, election.voted, election.leader).hash(hash);
             std::mem::discriminant(role).hash(hash);
+            forgotten.as_ref().map(|it| &it.answered).hash(hash);
             distrusted
                 .iter()
                 .flat_map(|it| &it.log_ends)
