@@ -289,7 +289,9 @@ impl<'a> Comparison<'a> {
         }
 
         // Patterns are not matched, so the rules below would refuse even an equal schema.
-        for writer in writers.iter().filter(|_| reader.get("patternProperties").is_some()) {
+        let has_patterns =
+            writers.iter().chain([&reader]).any(|node| node.get("patternProperties").is_some());
+        for writer in writers.iter().filter(|_| has_patterns) {
             if self.are_equal(
                 reader,
                 *writer,

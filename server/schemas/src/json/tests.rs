@@ -74,6 +74,14 @@ fn recursive_schema_and_its_references_are_compared() {
     );
 }
 
+#[test]
+fn closed_object_beside_a_pattern_is_compatible_with_itself() {
+    let closed = json!({ "additionalProperties": false });
+    let both = json!({ "allOf": [closed, { "patternProperties": { "^a": { "type": "null" } } }] });
+
+    assert_eq!(reasons(&both, &both), [""; 0]);
+}
+
 fn schemas() -> impl Strategy<Value = Value> {
     let plain = prop::sample::select(vec![
         json!(true),
