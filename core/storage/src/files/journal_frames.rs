@@ -27,7 +27,7 @@ pub(crate) struct SegmentWrite {
 }
 
 /// The head of a frame. The bytes of all writes follow it.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 pub(crate) struct Head {
     pub(crate) generation: u64,
     pub(crate) writes: Vec<WriteLocation>,
@@ -80,8 +80,8 @@ pub(crate) fn encode(generation: u64, writes: &[SegmentWrite], synced: &[SyncedP
         bytes: write.parts.iter().map(|part| part.len() as u64).sum(),
     };
 
-    let head =
-        Head { generation, writes: writes.iter().map(place).collect(), synced: synced.to_vec() };
+    // The fields of a `Head`, which would need a copy of `synced`.
+    let head = (generation, Vec::from_iter(writes.iter().map(place)), synced);
 
     // One buffer, so that the records are copied once.
     let mut frame = Vec::with_capacity(most_frame_bytes(writes, synced));

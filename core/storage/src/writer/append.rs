@@ -280,11 +280,11 @@ fn end_of_last_gap(
 fn parts(batches: &[Batch]) -> Vec<Bytes> {
     let mut prefixes = Vec::with_capacity(batches.len() * PREFIX_BYTES);
     batches.iter().for_each(|batch| prefixes.extend_from_slice(&batch.prefix()));
-    let prefixes = Bytes::from(prefixes);
+    let mut prefixes = Bytes::from(prefixes);
     let mut parts = Vec::with_capacity(batches.len() * 2);
 
-    for (i, batch) in batches.iter().enumerate() {
-        parts.push(prefixes.slice(i * PREFIX_BYTES..(i + 1) * PREFIX_BYTES));
+    for batch in batches {
+        parts.push(prefixes.split_to(PREFIX_BYTES));
         parts.push(batch.rest());
     }
     parts

@@ -219,8 +219,10 @@ impl<F: Clone> AppendJournal<F> {
         round: &mut Round<D>,
     ) -> DiskResult<bool> {
         let most_bytes = self.most_half_bytes(options);
-        let files = self.halves().flat_map(|half| &half.files);
-        let synced: Vec<SyncedPart> = files.filter_map(JournalFile::synced_part).collect();
+        let mut synced: Vec<SyncedPart> = Vec::new();
+        for half in self.halves() {
+            synced.extend(half.files.iter().filter_map(JournalFile::synced_part));
+        }
         let bytes = most_frame_bytes(writes, &synced) as u64;
 
         // The half is left once each of its segments has enough bytes for a sync, on average. So

@@ -93,9 +93,8 @@ impl<F: Clone> JournalFile<F> {
         let is_new = self.file.is_none();
         let file = self.file.clone().map_or_else(|| disk.create(&self.name()), Ok)?;
 
-        let first = is_new.then(|| beginning(self.generation));
-        let frames =
-            Vec::from_iter(first.into_iter().chain([encode(self.generation, writes, synced)]));
+        let frame = encode(self.generation, writes, synced);
+        let frames: &[_] = if is_new { &[beginning(self.generation), frame] } else { &[frame] };
         let end = self.end + frames.iter().map(|frame| frame.len() as u64).sum::<u64>();
         let length = self.length.max(end.next_multiple_of(growth.max(1)));
 
@@ -103,7 +102,7 @@ impl<F: Clone> JournalFile<F> {
         if length > self.length {
             disk.write_at(&file, self.length, &[vec![0; (length - self.length) as usize].into()])?;
         }
-        disk.write_at(&file, self.end, &frames)?;
+        disk.write_at(&file, self.end, frames)?;
 
         if is_new {
             changed_dirs.insert(String::new());

@@ -93,6 +93,8 @@ impl<D: Disk> Round<D> {
         mem::swap(&mut self.writes, &mut ended.writes);
         ended.moved.clear();
         mem::swap(&mut self.moved, &mut ended.moved);
+        ended.frames.clear();
+        mem::swap(&mut self.frames, &mut ended.frames);
 
         ended
     }

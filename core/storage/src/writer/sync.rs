@@ -56,9 +56,11 @@ impl<D: Disk> Store<D> {
     /// Syncs what the round has written, and adds nothing to the journal.
     fn sync_files(&mut self) -> DiskResult<()> {
         self.round.writes.clear();
-        let segments_written = std::mem::take(&mut self.round.segments_written);
+
+        // The map keeps its memory for the next round.
+        let segments_written = std::iter::from_fn(|| self.round.segments_written.pop_first());
         let segments_written =
-            segments_written.into_iter().map(|(key, (file, dir))| (key, file, dir)).collect();
+            segments_written.map(|(key, (file, dir))| (key, file, dir)).collect();
         if !self.options.synced {
             return self.sync_metadata(segments_written);
         }
@@ -89,26 +91,22 @@ impl<D: Disk> Store<D> {
     /// Syncs segments, together with the other files and the directories that the round has
     /// changed.
     fn sync_with_names(&mut self, segments: Vec<Touched<D>>) -> DiskResult<()> {
-        let frames = std::mem::take(&mut self.round.frames);
-        let others = std::mem::take(&mut self.round.others);
-        let dirs = std::mem::take(&mut self.round.dirs);
+        let journal = self.round.frames.iter().map(|frame| frame.file.clone());
+        let mut files: Vec<D::File> = journal.collect();
+        files.extend(segments.into_iter().map(|(_, file, _)| file));
+        files.append(&mut self.round.others);
 
-        let journal = frames.iter().map(|frame| frame.file.clone());
-        let segments = segments.into_iter().map(|(_, file, _)| file);
-        self.sync(journal.chain(segments).chain(others).collect(), dirs.into_iter().collect())?;
+        let dirs: Vec<&str> = self.round.dirs.iter().map(String::as_str).collect();
+        self.shared.disk.sync(&files, &dirs)?;
+        if !dirs.is_empty() {
+            self.round.dirs.clear();
+        }
 
-        if self.round.overlaps {
-            // Earlier rounds may not be synced yet.
-            self.round.frames = frames;
-        } else {
-            frames.into_iter().for_each(UnsyncedFrame::release);
+        // If rounds overlap, earlier ones may not be synced yet.
+        if !self.round.overlaps {
+            self.round.frames.drain(..).for_each(UnsyncedFrame::release);
         }
         Ok(())
-    }
-
-    fn sync(&mut self, files: Vec<D::File>, dirs: Vec<String>) -> DiskResult<()> {
-        let dirs: Vec<&str> = dirs.iter().map(String::as_str).collect();
-        self.shared.disk.sync(&files, &dirs)
     }
 
     /// Syncs the changed directories and the files that are not in the cache, even if rounds are
