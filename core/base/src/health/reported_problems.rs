@@ -165,8 +165,9 @@ fn of_records(id: i32, problem: &Problem) -> Option<String> {
         Problem::RecordsLost { report, .. } => format!(
             "broker {id} may have lost acknowledged records, and no running replica had them. \
              {report}. Later ones may be lost too; `quipu log list` shows the files that keep any. \
-             Check its disk, and repeat the lost writes or changes. To clear this, remove those \
-             files with `quipu log remove`, and restart the broker"
+             Check its disk, and repeat the lost writes or changes. Save what those files have with \
+             `quipu log print`: they may be the only copy. To clear this, remove them with \
+             `quipu log remove` after that, and restart the broker"
         ),
         Problem::LeaderLacksRecords { report, .. } => {
             format!("the cluster has lost acknowledged records. On broker {id}, {report}")
