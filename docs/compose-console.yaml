@@ -1,5 +1,5 @@
-# Three brokers, and the web console at http://localhost:9080.
-# Clients on this machine use 127.0.0.1:9094, other containers quipu-1:9092.
+# Three brokers, the web console at http://localhost:9080, and a schema registry at http://localhost:8081.
+# Clients on this machine use 127.0.0.1:9094, other containers quipu-1:9092 and http://registry:8081.
 x-settings: &settings
   QUIPU_VOTERS: 1@quipu-1:9093,2@quipu-2:9093,3@quipu-3:9093
   QUIPU_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT
@@ -16,6 +16,7 @@ services:
       QUIPU_LISTEN: INSIDE://:9092,HOST://:9094
       QUIPU_ADVERTISE: INSIDE://quipu-1:9092,HOST://127.0.0.1:9094
       QUIPU_CONSOLE: ":9080"
+      QUIPU_CONSOLE_SCHEMA_REGISTRY: http://registry:8081
       # These brokers have no logins. The port above is published only on this machine's loopback.
       QUIPU_CONSOLE_ALLOW_ANONYMOUS: "true"
 
@@ -38,6 +39,13 @@ services:
       QUIPU_NODE_ID: "3"
       QUIPU_LISTEN: INSIDE://:9092,HOST://:9096
       QUIPU_ADVERTISE: INSIDE://quipu-3:9092,HOST://127.0.0.1:9096
+
+  # With the variables of Confluent's image, the same image is a schema registry. It has no logins either.
+  registry:
+    image: quipu
+    ports: ["127.0.0.1:8081:8081"]
+    environment:
+      SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS: quipu-1:9092,quipu-2:9092,quipu-3:9092
 
 volumes:
   quipu_1_data:

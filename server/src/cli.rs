@@ -4,7 +4,8 @@ mod console;
 mod doctor_local;
 pub(crate) mod local_broker;
 mod ready;
-mod registry;
+pub(crate) mod registry;
+mod web_service;
 
 use std::path::PathBuf;
 

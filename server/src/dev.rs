@@ -24,6 +24,7 @@ use self::flags::{DevArgs, DevCommand};
 use self::layout::Layout;
 use self::supervisor::Supervisor;
 use self::terminal::{Stream, say};
+use crate::registry::plan::BoundRegistry;
 
 /// Runs the brokers until the process is asked to stop, or one of them fails.
 pub(crate) fn run(args: &DevArgs) -> ExitCode {
@@ -61,10 +62,12 @@ async fn start(args: &DevArgs) -> Result<(), DevError> {
 
     let started = supervisor.start_all().and_then(|()| {
         let mut summary = layout.summary();
-        if let Some(registry) = registry {
-            summary += &format!("\nregistry    {}", registry.start()?);
+        let registry = registry.map(BoundRegistry::start).transpose()?;
+        if let Some(registry) = &registry {
+            summary += &format!("\nregistry    {}", registry.url);
         }
         if let Some(mut console) = console {
+            registry.iter().try_for_each(|registry| console.offer(registry))?;
             console.controls(controls.processes);
             summary += &format!("\nconsole     {}", console.start()?);
         }

@@ -34,6 +34,7 @@ use quipu_cli::{scripts, signals};
 
 use crate::cli::local_broker::ThisBroker;
 use crate::cli::{Cli, Command, LocalCommand};
+use crate::registry::image_variables;
 
 /// How the binary is linked with the C library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +56,7 @@ pub fn run(linking: Linking) -> ExitCode {
     }
 
     match Command::read() {
+        Command::Serve(_) if is_image_of_registry() => cli::registry::run_as_image(),
         Command::Serve(args) => serve::run(&args),
         Command::Restore(args) => args.run(),
         Command::Log(command) => command.run(),
@@ -74,4 +76,10 @@ pub fn run(linking: Linking) -> ExitCode {
         }
         Command::Kafka(args) => args.run(&ThisBroker),
     }
+}
+
+/// Returns whether this is the image's own command, with the variables of a schema registry.
+fn is_image_of_registry() -> bool {
+    std::env::args_os().len() == 2
+        && image_variables::ask_for_registry(&image_variables::of_process())
 }

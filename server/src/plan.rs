@@ -132,7 +132,7 @@ impl Draft {
             without_effect.extend(console::unused_settings(&settings));
         }
 
-        let registry = registry::plan(&settings, &layers)?;
+        let registry = registry::plan(&settings, &layers, &mut protection)?;
         if registry.is_none() {
             without_effect.extend(registry::unused_settings(&settings));
         }

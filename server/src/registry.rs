@@ -2,5 +2,8 @@
 //! `quipu schema-registry`. All three turn their flags into the configs `quipu.schema.registry.*`.
 
 pub(crate) mod error;
+pub(crate) mod image_variables;
+mod logins;
 pub(crate) mod names;
 pub(crate) mod plan;
+pub(crate) mod running;

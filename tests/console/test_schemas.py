@@ -5,14 +5,14 @@ import decimal
 import json
 
 import fixtures
-from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, header_schema_id_serializer
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format, timestamp_pb2
 from registry import Registry
-from visitor import MARKUP, SharedClusterTest
+from visitor import MARKUP, ConsoleTest, SharedClusterTest
 
 LARGEST = 9223372036854775807
 
@@ -125,3 +125,54 @@ class Schemas(SharedClusterTest):
             visitor = self.visit(fixtures.console(self.cluster.bootstrap, "--command-config", file).url)
             visitor.open("records", topic=topic)
             visitor.sees(expected)
+
+
+class OwnRegistry(ConsoleTest):
+    """The console of `quipu dev` uses its registry without being told."""
+
+    @classmethod
+    def setUpClass(cls):
+        process = fixtures.dev("--console=127.0.0.1:0", "--schema-registry-listen=127.0.0.1:0")
+        cls.addClassCleanup(process.stop)
+        cls.cluster = fixtures.Cluster(process.printed("brokers"), process.url)
+        cls.registry = SchemaRegistryClient({"url": process.printed("registry")})
+
+    def register(self, subject, *fields):
+        schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}, *fields]}
+        self.registry.register_schema(subject, Schema(json.dumps(schema), "AVRO"))
+
+    def test_subject_shows_the_differences_of_its_versions(self):
+        self.register(MARKUP)
+        self.register(MARKUP, {"name": "note", "type": "string", "default": MARKUP})
+        visitor = self.visit(self.cluster.url)
+
+        visitor.open("schemas")
+        visitor.follow(MARKUP)
+        visitor.sees("from version 1 to version 2")
+        self.assertIn('"name": "note"', visitor.card("Differences").locator("ins").all_inner_texts()[2])
+
+        visitor.follow("Version 1")
+        self.assertEqual(visitor.card("Differences").count(), 0)
+
+    def test_form_produces_with_a_schema(self):
+        topic = self.cluster.topic()
+        self.register(f"{topic}-value")
+        visitor = self.visit(self.cluster.url)
+        visitor.open("subject", subject=f"{topic}-value")
+        visitor.follow("Produce")
+
+        self.assertEqual(visitor.submit("Produce", {"Value": '{"id": "seven"}'}), 400)
+        visitor.sees("at id, it must be a whole number")
+        visitor.submit("Produce", {"Value": '{"id": 7}'})
+        visitor.sees("Avro, schema ")
+        self.assertEqual([value for *_, value in visitor.records()], ['{"id":7}'])
+
+    def test_id_in_a_header_is_read(self):
+        topic = self.cluster.topic()
+        serializer = AvroSerializer(self.registry, '"long"', conf={"schema.id.serializer": header_schema_id_serializer})
+        context = SerializationContext(topic, "value", [])
+        self.cluster.produce(topic, [{"value": serializer(LARGEST, context), "headers": context.headers}])
+
+        visitor = self.visit(self.cluster.url)
+        visitor.open("records", topic=topic, search=str(LARGEST))
+        self.assertEqual([value for *_, value in visitor.records()], [str(LARGEST)])

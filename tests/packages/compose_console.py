@@ -7,6 +7,8 @@ from commands import ROOT, Container, attempt, sh, until
 
 PROJECT = f"console{os.getpid()}"
 BROKERS = [Container(f"{PROJECT}_quipu-{n}_1") for n in (1, 2, 3)]
+REGISTRY = Container(f"{PROJECT}_registry_1")
+ORDER = '{"type": "record", "name": "Order", "fields": [{"name": "total", "type": "long"}]}'
 
 
 def page(path):
@@ -25,10 +27,17 @@ def compose_file_with_a_console_shows_a_record():
 
         sh("kcat", "-b", "127.0.0.1:9094", "-P", "-t", "orders", input="from the host\n")
         until("it shows the record", lambda: "from the host" in page("records?topic=orders"))
+
+        REGISTRY.wait_until_healthy()
+        registry = "--schema-registry=http://registry:8081"
+        BROKERS[1].sh(f"echo '{ORDER}' | quipu schema register orders-value - {registry}")
+        BROKERS[2].sh(f"""echo '{{"total": 4711}}' | quipu produce orders --encode {registry}""")
+        until("it decodes a record", lambda: "4711" in page("records?topic=orders"))
+        assert "orders-value" in page("schemas")
     except Exception:
-        print(*(f"--- {broker.name}\n{broker.log()[-4000:]}" for broker in BROKERS), sep="\n")
+        print(*(f"--- {broker.name}\n{broker.log()[-4000:]}" for broker in [*BROKERS, REGISTRY]), sep="\n")
         raise
     finally:
-        attempt("podman", "rm", "--force", "--volumes", "--time=0", *(broker.name for broker in BROKERS))
+        attempt("podman", "rm", "--force", "--volumes", "--time=0", REGISTRY.name, *(broker.name for broker in BROKERS))
         attempt("podman", "network", "rm", "--force", f"{PROJECT}_default")
         attempt("podman", "volume", "rm", "--force", *(f"{PROJECT}_quipu_{n}_data" for n in (1, 2, 3)))

@@ -1,4 +1,4 @@
-"""Tests `quipu dev --ephemeral`, its faults, `quipu audit`, and the packages and examples built on them.
+"""Tests `quipu dev --ephemeral`, its faults, its schema registry, `quipu audit`, and the packages and examples built on them.
 
 Needs Node, Go, Java and Maven. The Python packages are installed below target/test-cluster.
 With --from-git, the wheel and the crate build their own binaries from the last commit, and 500 clusters are started.
@@ -33,7 +33,8 @@ def main():
     parser.add_argument("--from-git", action="store_true")
     args, others = parser.parse_known_args()
 
-    environment = os.environ | {"QUIPU_BINARY": args.binary, "PYTHONPATH": str(ROOT / "server/testing/python/src")}
+    modules = [str(ROOT / path) for path in ("server/testing/python/src", "tests/clients", "tests/launcher")]
+    environment = os.environ | {"QUIPU_BINARY": args.binary, "PYTHONPATH": os.pathsep.join(modules)}
     pytest = [install(), "-B", "-m", "pytest", "-p", "quipu_test.plugin", "-p", "no:cacheprovider", "--quiet"]
     chosen = ["from_git.py"] if args.from_git else []
     sys.exit(subprocess.run([*pytest, *chosen, *others], cwd=HERE, env=environment, check=False).returncode)

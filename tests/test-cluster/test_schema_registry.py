@@ -1,6 +1,9 @@
-"""Confluent's serializers for Python, unmodified, with the schema registry of a test cluster."""
+"""Serializers for Python, JavaScript and Go, unmodified, with the schema registry of a test cluster."""
 
 import json
+import os
+import pathlib
+import shutil
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -17,7 +20,9 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
 from quipu_test import Cluster
+from tools import BINARY, attempt, sh
 
+SERIALIZERS = pathlib.Path(__file__).resolve().parent / "serializers"
 ORDER = {"id": 7_000_000, "price": {"cents": 2_500_000}}
 
 MONEY_PROTO = """
@@ -77,6 +82,12 @@ def protobuf(cluster, settings):
     return ProtobufSerializer(order, registry(cluster), conf=settings), reader, order(**ORDER)
 
 
+def quipu(cluster, *words, **more):
+    done = attempt(BINARY, *words, "-b", cluster.bootstrap, "--schema-registry", cluster.schema_registry, **more)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
 @pytest.mark.parametrize("place", ["value", "header"])
 @pytest.mark.parametrize("language", [avro, json_schema, protobuf])
 def test_record_with_a_reference_is_read_back(cluster, language, place):
@@ -89,12 +100,38 @@ def test_record_with_a_reference_is_read_back(cluster, language, place):
     producer.produce(topic, serialize(order, context), headers=context.headers, partition=0)
     assert producer.flush(30) == 0
 
+    # The command line decodes that record, and encodes it once more.
+    decoded = quipu(cluster, "consume", topic, "--decode", "--exit-at-end")
+    assert json.loads(decoded) == ORDER
+    quipu(cluster, "produce", topic, "--encode", *(["--message=Order"] if language is protobuf else []), input=decoded)
+
     with Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": topic}) as consumer:
         consumer.assign([TopicPartition(topic, 0, 0)])
-        message = consumer.poll(30)
+        messages = [consumer.poll(30), consumer.poll(30)]
 
-    assert bool(message.headers()) == (place == "header")
-    assert deserialize(message.value(), SerializationContext(topic, MessageField.VALUE, message.headers())) == order
+    assert bool(messages[0].headers()) == (place == "header")
+    for message in messages:
+        assert deserialize(message.value(), SerializationContext(topic, MessageField.VALUE, message.headers())) == order
+
+
+def run_serializers(cluster, prefix, *command, cwd):
+    """Runs a program that writes an order in each language to a topic, and reads it back."""
+    sh(*command, cwd=cwd, env=os.environ | {"BOOTSTRAP": cluster.bootstrap, "REGISTRY": cluster.schema_registry})
+
+    for language in "avro", "json", "protobuf":
+        decoded = quipu(cluster, "consume", f"{prefix}-{language}", "--decode", "--exit-at-end").splitlines()
+        assert decoded and all(json.loads(line) == ORDER for line in decoded)
+
+
+def test_confluents_serializers_for_javascript(cluster, tmp_path):
+    project = shutil.copytree(SERIALIZERS / "node", tmp_path / "node")
+    sh("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts", cwd=project)
+
+    run_serializers(cluster, "node", "node", "orders.js", cwd=project)
+
+
+def test_sr_of_franz_go(cluster):
+    run_serializers(cluster, "go", "go", "run", ".", cwd=SERIALIZERS / "go")
 
 
 def test_incompatible_schema_is_refused_with_its_field(cluster):

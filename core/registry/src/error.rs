@@ -12,12 +12,15 @@ pub struct ApiError {
     pub code: u32,
     /// The cause and the remedy.
     pub message: String,
+    /// If there are any, this is no answer yet: the request must be sent again, with the user's
+    /// [rights](crate::request::Request::with_all_rights) on these topics.
+    pub unknown_topics: Vec<String>,
 }
 
 impl ApiError {
     /// Returns an error with this code.
     pub fn new(code: u32, message: impl Into<String>) -> ApiError {
-        ApiError { code, message: message.into() }
+        ApiError { code, message: message.into(), unknown_topics: Vec::new() }
     }
 
     /// Returns the HTTP status.
@@ -33,6 +36,17 @@ impl ApiError {
     /// Returns the error of a request that may succeed if it is sent again.
     pub fn unavailable(why: impl Into<String>) -> ApiError {
         ApiError::new(50301, why)
+    }
+
+    pub(crate) fn lacks_rights(unknown_topics: Vec<String>) -> ApiError {
+        ApiError { unknown_topics, ..ApiError::unavailable("The user's rights are not known") }
+    }
+
+    pub(crate) fn denied(needed: impl Display) -> ApiError {
+        ApiError::new(
+            40301,
+            format!("The user is denied this request: it needs an ACL for {needed}"),
+        )
     }
 
     pub(crate) fn subject_not_found(subject: &str) -> ApiError {

@@ -7,6 +7,9 @@ use crate::error::ApiError;
 pub use crate::levels::Level;
 use crate::request::Request;
 
+/// The client id of the registry's requests to brokers.
+pub const CLIENT_ID: &str = "quipu-schema-registry";
+
 /// What a registry is started with. All instances of one topic need the same, but for the seed.
 #[derive(Clone, Debug)]
 pub struct RegistrySettings {
@@ -81,7 +84,7 @@ pub fn client_settings(bootstrap: Vec<Address>) -> ClientSettings {
     let versions = [(ApiKey::Produce, 11), (ApiKey::AddPartitionsToTxn, 3), (ApiKey::EndTxn, 4)];
 
     ClientSettings {
-        client_id: "quipu-schema-registry".into(),
+        client_id: CLIENT_ID.into(),
         auto_create_topics: false,
         retry_backoff_ms: 10,
         connect_timeout_ms: 2_500,

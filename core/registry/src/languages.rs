@@ -27,7 +27,7 @@ pub struct Resolved<'a> {
 }
 
 /// The parsers and the rules of the languages. Errors are sentences for the client.
-pub trait Languages {
+pub trait Languages: Send {
     /// Validates a new schema, and returns the text to store.
     fn validate(&self, schema: &Resolved<'_>) -> Result<String, String>;
 

@@ -19,8 +19,11 @@ mod levels;
 pub mod machine;
 mod records;
 pub mod request;
+pub mod rights;
 mod schema;
 mod schemas;
 #[cfg(test)]
 mod tests;
 mod topic;
+
+pub use crate::schema::Guid;

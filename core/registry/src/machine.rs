@@ -13,6 +13,7 @@ use crate::error::ApiError;
 use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
 use crate::languages::Languages;
 use crate::request::{Request, Route, SchemaPart};
+use crate::schemas::Schemas;
 use crate::topic::calls::{Called, Step};
 use crate::topic::reader::TopicReader;
 use crate::topic::writer::ChangeWriter;
@@ -123,11 +124,11 @@ impl Requests {
         match request.route {
             Route::Constant(answer) => return Some(answer.into()),
             Route::Ready | Route::CheckCompatibility(..) => return None,
-            _ if !self.reader.is_loaded() => return None,
             _ => {}
         }
 
-        let decision = decide(step, &*self.languages, &self.reader, request).ok()?;
+        let schemas = self.reader.last_complete()?;
+        let decision = decide(step.settings, &*self.languages, schemas, request).ok()?;
         decision.records.is_empty().then_some(decision.answer)
     }
 
@@ -153,7 +154,7 @@ impl Requests {
         while let Some(waiting) =
             self.overdue.pop_front_if(is_served).or_else(|| self.patient.pop_front_if(is_served))
         {
-            match decide(step, &*self.languages, &self.reader, &waiting.request) {
+            match decide(step.settings, &*self.languages, &self.reader.schemas, &waiting.request) {
                 Ok(decision) if !decision.records.is_empty() => self.changes.push_back(waiting),
                 decided => step.out.push(Effect::Reply(waiting.id, decided.map(|it| it.answer))),
             }
@@ -193,12 +194,10 @@ impl Requests {
             let answer = if change.since.after_ms(CHANGE_MS) <= now {
                 Some(Err(writer.time_out(step, &self.reader)))
             } else {
-                let default_level = step.settings.default_level;
-                let languages = &*self.languages;
+                let settings = step.settings;
 
                 writer.advance(step, &mut self.reader, |reader| {
-                    let view = View { schemas: &reader.schemas, languages, default_level };
-                    api::decide(view, &change.request)
+                    decide(settings, &*self.languages, &reader.schemas, &change.request)
                 })
             };
 
@@ -216,12 +215,18 @@ impl Requests {
 }
 
 fn decide(
-    step: &Step<'_>,
+    settings: &RegistrySettings,
     languages: &dyn Languages,
-    reader: &TopicReader,
+    schemas: &Schemas,
     request: &Request,
 ) -> Decided {
-    let default_level = step.settings.default_level;
+    let view = View {
+        schemas,
+        languages,
+        default_level: settings.default_level,
+        topic: &settings.topic,
+        rights: request.rights.as_deref(),
+    };
 
-    api::decide(View { schemas: &reader.schemas, languages, default_level }, request)
+    api::decide(view, request)
 }

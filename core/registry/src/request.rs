@@ -1,5 +1,7 @@
 //! The routes of Confluent's interface: from method, path, query and body to a request.
 
+use std::sync::Arc;
+
 use percent_encoding::percent_decode_str;
 use quipu_protocol::quoted::quoted;
 use serde::Deserialize;
@@ -10,6 +12,7 @@ use crate::error::ApiError;
 use crate::languages::SchemaType;
 use crate::levels::{Level, Mode};
 use crate::records::{Fields, is_in_context};
+use crate::rights::Rights;
 use crate::schema::{Guid, Reference, Schema};
 
 /// The most bytes of a subject.
@@ -24,6 +27,10 @@ const UNSUPPORTED_FIELDS: [&str; 4] =
 pub struct Request {
     pub(crate) route: Route,
     pub(crate) query: Query,
+    /// The rights of its user. Without them, it may do everything.
+    pub(crate) rights: Option<Arc<Rights>>,
+    /// Whether a topic that these lack counts as denied.
+    pub(crate) has_all_rights: bool,
 }
 
 /// What a request asks for. A setting without a subject is the global one.
@@ -101,6 +108,7 @@ pub(crate) struct Query {
     pub(crate) permanent: bool,
     pub(crate) normalize: bool,
     pub(crate) force: bool,
+    pub(crate) verbose: bool,
     pub(crate) default_to_global: bool,
     pub(crate) is_serialized: bool,
     pub(crate) subject_prefix: String,
@@ -120,7 +128,23 @@ impl Request {
             "GET" | "HEAD" => route_of_get(&parts)?,
             _ => route_of_other(method, &parts, body)?,
         };
-        Ok(Request { route, query: Query::parse(query)? })
+        Ok(Request { route, query: Query::parse(query)?, rights: None, has_all_rights: false })
+    }
+
+    /// Returns whether it only asks for the registry's health, which needs no login.
+    pub fn is_health_check(&self) -> bool {
+        matches!(self.route, Route::Ready | Route::Constant("{}"))
+    }
+
+    /// Limits it to the rights of a user, as far as they are known. The answer may name topics
+    /// that they lack.
+    pub fn with_known_rights(self, rights: Arc<Rights>) -> Request {
+        Request { rights: Some(rights), has_all_rights: false, ..self }
+    }
+
+    /// Limits it to rights that include those topics.
+    pub fn with_all_rights(self, rights: Arc<Rights>) -> Request {
+        Request { rights: Some(rights), has_all_rights: true, ..self }
     }
 }
 
@@ -296,7 +320,8 @@ impl NewSchema {
             )));
         }
 
-        let text = schema.filter(|text| !text.trim().is_empty());
+        let text = schema.ok_or_else(|| ApiError::new(422, "Empty schema: send `schema`"))?;
+        let text = Some(text).filter(|text| !text.trim().is_empty());
         let schema = Schema {
             kind: schema_type(kind.as_deref().unwrap_or_default())?,
             text: text.ok_or_else(|| ApiError::new(42201, "Empty schema"))?.into(),
@@ -313,7 +338,7 @@ fn schema_type(name: &str) -> Result<SchemaType, ApiError> {
 
     known.or(name.is_empty().then(SchemaType::default)).ok_or_else(|| {
         let name = quoted(name);
-        ApiError::invalid_schema(format_args!("the type '{name}' is not AVRO, JSON or PROTOBUF"))
+        ApiError::new(422, format!("The schemaType '{name}' is not AVRO, JSON or PROTOBUF"))
     })
 }
 
@@ -358,6 +383,7 @@ impl Query {
                 "permanent" => query.permanent = is_true,
                 "normalize" => query.normalize = is_true,
                 "force" => query.force = is_true,
+                "verbose" => query.verbose = is_true,
                 "defaultToGlobal" => query.default_to_global = is_true,
                 "format" => query.is_serialized = value == "serialized",
                 "offset" => query.offset = value.parse().unwrap_or(0),

@@ -25,7 +25,7 @@ pub(crate) struct Reference {
 
 /// The id of a schema that is the same in every registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Guid(u128);
+pub struct Guid(pub u128);
 
 impl Schema {
     /// Returns the MD5 of its text and its references. The second GUID also covers the language,

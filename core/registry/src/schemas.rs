@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::records::{Fields, Key, NewRecord, SchemaValue};
 use crate::schema::{Guid, Schema};
@@ -23,6 +23,8 @@ pub(crate) struct Schemas {
     /// The values of the keys of configs and modes.
     settings: BTreeMap<Key, Fields>,
     highest_id: i32,
+    /// Whether the beginning of the topic is deleted, and with it perhaps a higher id.
+    may_lack_ids: bool,
     /// The bytes of keys that another registry has spelt in another way.
     spellings: BTreeMap<Key, BTreeSet<Bytes>>,
     /// The versions whose records cannot be read.
@@ -106,6 +108,33 @@ impl Schemas {
         self.highest_id
     }
 
+    /// Returns whether ids may have been given out whose records were deleted from the topic.
+    pub(crate) fn may_lack_ids(&self) -> bool {
+        self.may_lack_ids
+    }
+
+    /// Notes that the topic lacks its first records.
+    pub(crate) fn lose_beginning(&mut self) {
+        self.may_lack_ids = true;
+    }
+
+    /// Returns the record that keeps all ids so far from being given out again.
+    pub(crate) fn highest_id_record(&self, is_sure: bool) -> NewRecord {
+        Key::HighestId.with(&json!({ "id": self.highest_id, "sure": is_sure }))
+    }
+
+    /// Returns an id of an `earlier` state that this one has given, or would give, to another schema.
+    pub(crate) fn forgotten_id(&self, earlier: &Schemas) -> Option<i32> {
+        let differs = |(id, then): &(&i32, &StoredSchema)| {
+            self.get(**id).is_some_and(|now| now.schema != then.schema)
+        };
+
+        match self.highest_id < earlier.highest_id {
+            true => Some(earlier.highest_id),
+            false => earlier.by_id.iter().find(differs).map(|(id, _)| *id),
+        }
+    }
+
     /// Returns a version of a subject whose record cannot be read.
     pub(crate) fn unreadable_version(&self, subject: &str) -> Option<i32> {
         let bound = |version| (subject.to_owned(), version);
@@ -138,7 +167,10 @@ impl Schemas {
             Key::Config(_) | Key::Mode(_) => drop(self.settings.insert(key, fields()?)),
             Key::DeleteSubject(subject) => self.delete_up_to(&subject, number(value, "version")?),
             Key::ClearSubject(subject) => self.clear(subject.as_deref()),
-            Key::HighestId => self.highest_id = self.highest_id.max(number(value, "id")?),
+            Key::HighestId => {
+                self.highest_id = self.highest_id.max(number(value, "id")?);
+                self.may_lack_ids &= fields()?.get("sure") != Some(&Value::Bool(true));
+            }
         }
         Ok(())
     }

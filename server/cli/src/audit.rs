@@ -21,6 +21,7 @@ use crate::error::CommandError;
 use crate::names::TopicName;
 use crate::remote::AUDIT_CLIENT_ID;
 use crate::remote::{Format, Remote, complain_once, put};
+use crate::schema::decoding::DecodeFlags;
 use crate::warning::tell;
 
 /// The exit code of an audit that has found something, as of `quipu cluster health`.
@@ -47,6 +48,8 @@ pub(crate) struct AuditArgs {
     /// each 128 bytes
     #[arg(long, value_name = "N", default_value_t = 10_000_000)]
     max_records: usize,
+    #[command(flatten)]
+    decoding: DecodeFlags,
     #[command(flatten)]
     remote: Remote,
 }
@@ -110,6 +113,7 @@ impl AuditArgs {
 
     /// Reads the ids of a topic, up to the ends that it has now.
     async fn read(&self, name: &str) -> Result<Records, CommandError> {
+        let mut decoding = self.decoding.open(&self.remote)?;
         let admin = self.remote.reach().await?;
         let mut ends = end_offsets::wait_for(&admin, name, self.remote.timeout).await?;
         ends.retain(|_, end| *end > 0);
@@ -139,7 +143,13 @@ impl AuditArgs {
             };
 
             match event.ok_or(CommandError::ClientEnded)? {
-                Event::Records { partition, records, next, end } => {
+                Event::Records { partition, mut records, next, end } => {
+                    if let Some(decoding) = &mut decoding {
+                        for fetched in &mut records {
+                            decoding.decode(&partition, fetched).await?;
+                        }
+                    }
+
                     if let Some(&last) = ends.get(&partition.partition) {
                         let piece = Piece { partition: partition.partition, records, next, end };
                         if self.take(&piece, last, &mut found) {

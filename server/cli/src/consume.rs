@@ -26,6 +26,7 @@ use crate::names::TopicName;
 use crate::output_format::{self, OutputFormat};
 use crate::reading::{Print, Reading, ReadingSettings};
 use crate::remote::{Format, Remote, complain_once};
+use crate::schema::decoding::DecodeFlags;
 use crate::share::Worker;
 use crate::warning::{warn, without_effect};
 
@@ -95,6 +96,8 @@ pub(crate) struct ConsumeArgs {
     #[arg(long)]
     committed: bool,
     #[command(flatten)]
+    decoding: DecodeFlags,
+    #[command(flatten)]
     remote: Remote,
 }
 
@@ -141,6 +144,7 @@ impl ConsumeArgs {
             return self.work(group).await;
         }
 
+        let decoding = self.decoding.open(&self.remote)?;
         let usual = self.remote.settings_for_responsive().await;
         let settings = ClientSettings { unknown_topic_timeout_ms: 3_000, ..usual };
         let (cluster, mut events) = self.remote.connect(settings);
@@ -168,6 +172,7 @@ impl ConsumeArgs {
         });
         let settings = ReadingSettings {
             print,
+            decoding,
             filter: self.filter.clone(),
             count: self.count,
             exit_at_end: self.exit_at_end || self.until.is_some(),
@@ -252,7 +257,7 @@ impl ConsumeArgs {
             exit_at_end: self.exit_at_end,
             has_start_flag: matches!(self.start(), Some(From::Start(_))),
         }
-        .run(from_beginning)
+        .run(from_beginning, self.decoding.open(&self.remote)?)
         .await
     }
 

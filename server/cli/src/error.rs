@@ -17,6 +17,7 @@ use quipu_security::error::SecurityError;
 use crate::client_file_error::ClientFileError;
 use crate::entropy::EntropyError;
 use crate::local_broker::LocalError;
+use crate::schema::error::SchemaError;
 use crate::scripts::error::ScriptError;
 use crate::settings::error::SettingsError;
 use crate::signals::SignalError;
@@ -119,6 +120,8 @@ pub enum LineError {
     MissingPayload,
     #[error("has an invalid {field}: expected {expected}")]
     InvalidField { field: String, expected: &'static str },
+    #[error("has a {part} that does not fit the schema: {why}")]
+    Misfit { part: &'static str, why: String },
 }
 
 /// The reason why a line of a file of offsets is wrong. The message continues "line 7 of FILE".
@@ -288,6 +291,8 @@ pub enum CommandError {
     Local(LocalError),
     #[error(transparent)]
     Entropy(#[from] EntropyError),
+    #[error(transparent)]
+    Schema(#[from] SchemaError),
     #[error(transparent)]
     Signals(#[from] SignalError),
     #[error("{}", self.lines().join("; "))]

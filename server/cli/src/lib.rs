@@ -45,6 +45,7 @@ mod reading;
 mod reassign;
 pub mod remote;
 mod reset;
+pub mod schema;
 pub mod scripts;
 pub mod settings;
 mod share;

@@ -29,6 +29,7 @@ use crate::names::TopicName;
 use crate::output_format::unescaped;
 use crate::progress_line::ProgressLine;
 use crate::remote::{Format, Remote, put};
+use crate::schema::encoding::EncodeFlags;
 use crate::table::printable;
 use crate::warning::{warn, without_effect};
 
@@ -100,6 +101,8 @@ pub(crate) struct ProduceArgs {
     #[arg(long)]
     round_robin: bool,
     #[command(flatten)]
+    encoding: EncodeFlags,
+    #[command(flatten)]
     remote: Remote,
 }
 
@@ -150,6 +153,7 @@ impl ProduceArgs {
     pub(crate) async fn run(self) -> Result<(), CommandError> {
         self.warn_of_flags();
         let input = self.input()?;
+        let encoders = self.encoding.open(&self.remote, &self.topic).await?;
         let usual = self.remote.settings_for_responsive().await;
         let cluster = self.remote.open_with(ClientSettings { auto_create_topics: true, ..usual });
         self.remote.greet(&cluster).await?;
@@ -159,7 +163,10 @@ impl ProduceArgs {
         let progress = ProgressLine::new("wrote").filter(|_| !is_typed);
         let cells = Cells { separator: self.key_separator.clone(), quoted: self.quoted };
         let ignored = RefCell::default();
-        let to_record = |line: &[u8]| self.record(&cells, &ignored, line);
+        let to_record = |line: &[u8]| {
+            let mut record = self.record(&cells, &ignored, line)?;
+            encoders.iter().try_for_each(|encoder| encoder.encode(&mut record)).map(|()| record)
+        };
         let report = send_lines(&cluster, self.settings(), input, to_record, progress).await;
 
         if self.acks == Acks::None {

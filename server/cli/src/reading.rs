@@ -17,6 +17,7 @@ use quipu_transport::client::{Events, Kafka};
 use crate::error::{CommandError, DeserializeError};
 use crate::progress_line::ProgressLine;
 use crate::remote::{self, complain_once};
+use crate::schema::decoding::Decoding;
 use crate::signals::Signals;
 use crate::stdout_closed::unread;
 use crate::table::printable;
@@ -38,6 +39,8 @@ pub(crate) type Print =
 /// What a consumer writes, and when it stops.
 pub(crate) struct ReadingSettings {
     pub(crate) print: Print,
+    /// Records are decoded before the filter sees them.
+    pub(crate) decoding: Option<Decoding>,
     /// Other records count as processed, but are not written.
     pub(crate) filter: Option<Filter>,
     pub(crate) count: Option<u64>,
@@ -235,7 +238,7 @@ impl Reading {
     async fn records(
         &mut self,
         of: TopicPartition,
-        records: Vec<Fetched>,
+        mut records: Vec<Fetched>,
         next: Offset,
         end: Option<Offset>,
     ) -> Then {
@@ -247,11 +250,11 @@ impl Reading {
         let is_late = |fetched: &Fetched| {
             self.settings.until.is_some_and(|until| fetched.record.timestamp >= until)
         };
-        let (wanted, late) =
-            records.split_at(records.iter().position(is_late).unwrap_or(records.len()));
+        let in_time = records.iter().position(is_late).unwrap_or(records.len());
+        let (wanted, late) = records.split_at_mut(in_time);
         let first_late = late.first().map(|fetched| fetched.record.offset);
 
-        let stopped_at = self.print(&of, wanted);
+        let stopped_at = self.print(&of, wanted).await;
         let processed = stopped_at.or(first_late).unwrap_or(next);
         if let Err(error) = self.flush() {
             self.wrong.extend(remote::unwritten(error));
@@ -286,10 +289,16 @@ impl Reading {
 
     /// Formats records. Returns the offset of the first one that is beyond the count or cannot be
     /// formatted.
-    fn print(&mut self, of: &TopicPartition, records: &[Fetched]) -> Option<Offset> {
+    async fn print(&mut self, of: &TopicPartition, records: &mut [Fetched]) -> Option<Offset> {
         for fetched in records {
             let offset = fetched.record.offset;
             if self.settings.count == Some(self.written) {
+                return Some(offset);
+            }
+            if let Some(decoding) = &mut self.settings.decoding
+                && let Err(why) = decoding.decode(of, fetched).await
+            {
+                self.wrong.push(why.into());
                 return Some(offset);
             }
             if !self.is_wanted(of, fetched) {

@@ -11,12 +11,15 @@ use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, ValueHint};
 use quipu_admin::brokers::api_versions;
 use quipu_admin::connection::{Connection, responsive};
 use quipu_client::{Address, ClientSettings, Event, Target};
+use quipu_registry_client::requests::RegistryClient;
 use quipu_transport::client::{ConnectError, Events, dial};
 use quipu_transport::security::Security;
 
 use crate::arguments::seconds;
 use crate::client_file::ClientFile;
 use crate::error::CommandError;
+use crate::schema::error::SchemaError;
+use crate::schema::location::RegistryFlag;
 use crate::table::printable_lines;
 use crate::warning::{warn, without_effect};
 
@@ -197,6 +200,11 @@ impl Remote {
     ) -> Remote {
         let file = ClientFile { security, ..ClientFile::default() };
         Remote { bootstrap, format: Format::Text, timeout, has_own_timeout: true, file }
+    }
+
+    /// Returns a client of the cluster's schema registry.
+    pub(crate) fn registry(&self, flag: &RegistryFlag) -> Result<RegistryClient, SchemaError> {
+        flag.client(&self.bootstrap, &self.file, self.timeout)
     }
 
     /// Warns of properties in the file for which the command has a flag instead.

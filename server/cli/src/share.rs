@@ -19,6 +19,7 @@ use quipu_protocol::wire::{ErrorCode, Request};
 use crate::error::CommandError;
 use crate::output_format::OutputFormat;
 use crate::remote::unwritten;
+use crate::schema::decoding::Decoding;
 use crate::signals::Signals;
 use crate::stdout_closed::unread;
 use crate::table::printable;
@@ -45,7 +46,11 @@ pub(crate) struct Worker {
 impl Worker {
     /// Works until there is a reason to stop. A group that is new to the topic begins at its start
     /// if `from_beginning`.
-    pub(crate) async fn run(self, from_beginning: bool) -> Result<(), CommandError> {
+    pub(crate) async fn run(
+        self,
+        from_beginning: bool,
+        decoding: Option<Decoding>,
+    ) -> Result<(), CommandError> {
         let metadata = self.cluster.metadata(Some(std::slice::from_ref(&self.topic))).await?;
         let partitions = &topic_of(&metadata, &self.topic)?.partitions;
         let offsets = share_offsets(&self.cluster, &self.group).await?;
@@ -82,7 +87,7 @@ impl Worker {
             [0, 1].map(|half| u128::from(std::hash::RandomState::new().hash_one(half)));
         let id = TopicId((high << 64 | low).to_be_bytes()).to_string();
         let mut member = ShareConsumer::new(self.group.clone(), id, vec![self.topic.clone()]);
-        let ended = self.work(&mut member).await;
+        let ended = self.work(&mut member, decoding).await;
 
         while let Some((target, request)) = member.next_farewell() {
             if self.exchange(&mut member, Instant::default(), target, request).await.is_err() {
@@ -93,7 +98,11 @@ impl Worker {
         ended
     }
 
-    async fn work(&self, member: &mut ShareConsumer) -> Result<(), CommandError> {
+    async fn work(
+        &self,
+        member: &mut ShareConsumer,
+        mut decoding: Option<Decoding>,
+    ) -> Result<(), CommandError> {
         // A request is not interrupted: the records in its response would count as delivered.
         let mut signals = Signals::listen()?;
         let stop = tokio::spawn(async move {
@@ -120,8 +129,13 @@ impl Worker {
             }
 
             for one in &held {
+                let mut fetched = one.fetched.clone();
+                if let Some(decoding) = &mut decoding {
+                    decoding.decode(&one.partition, &mut fetched).await?;
+                }
+
                 written += 1;
-                self.output_format.write(&mut out, &one.partition, &one.fetched, written);
+                self.output_format.write(&mut out, &one.partition, &fetched, written);
             }
 
             if let Err(error) =

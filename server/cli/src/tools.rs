@@ -16,6 +16,7 @@ use crate::group::GroupCommand;
 use crate::local_broker::LocalBroker;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
+use crate::schema::commands::SchemaCommand;
 use crate::topic::TopicCommand;
 use crate::txn::TxnCommand;
 use crate::user::UserCommand;
@@ -33,6 +34,9 @@ pub enum Tool {
     Consume(ConsumeArgs),
     /// Find duplicates, gaps and reordering in a topic, or what a pipeline has lost or doubled
     Audit(AuditArgs),
+    /// List, show, register, compare and check the schemas of a schema registry
+    #[command(subcommand)]
+    Schema(SchemaCommand),
     /// Show and change consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
@@ -78,6 +82,7 @@ impl Tool {
             Tool::Doctor(args) => args.run(broker).await?,
             // Only these commands have exit codes other than success and failure.
             Tool::Audit(args) => return args.run().await,
+            Tool::Schema(command) => return Ok(command.run().await?),
             Tool::Cluster(command) => return command.run().await,
         }
 

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use hyper::StatusCode;
 use quipu_admin::error::AdminError;
+use quipu_registry_client::error::RegistryError;
 
 /// What a visitor is told instead of a result.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -21,6 +22,21 @@ pub(crate) enum ConsoleError {
     /// The cluster has not done it, or may not have.
     #[error("{0}")]
     Failed(String),
+}
+
+impl From<RegistryError> for ConsoleError {
+    fn from(error: RegistryError) -> ConsoleError {
+        match error.status() {
+            Some(401) => ConsoleError::Forbidden(
+                "The schema registry has refused the console's login (basic.auth.user.info).",
+            ),
+            Some(403) => ConsoleError::Forbidden(
+                "The schema registry denies this. The ACLs of a topic govern its subjects.",
+            ),
+            Some(400..500) => ConsoleError::NotFound(error.to_string()),
+            _ => ConsoleError::Failed(error.to_string()),
+        }
+    }
 }
 
 impl ConsoleError {

@@ -28,30 +28,47 @@ mod visit;
 
 use std::io;
 use std::net::TcpListener;
+use std::rc::Rc;
 use std::thread::JoinHandle;
 
-use tokio::task::LocalSet;
+use hyper::body::Incoming;
+use hyper::{Request, StatusCode};
+use quipu_http::server::{Service, WebServer};
+use tokio::task::spawn_local;
 
+use crate::http::responses::{self, Body, Response};
 use crate::options::ConsoleOptions;
 use crate::routes::Console;
 
-/// The stack of the console's thread. Protobuf's parser and decoder are recursive.
-const STACK_BYTES: usize = 64 << 20;
+/// The most open connections.
+const CONNECTIONS: usize = 128;
+
+#[derive(Clone)]
+struct ConsoleService(Rc<Console>);
 
 /// Serves the console on a thread of its own, until the process ends. The listeners must not block.
 pub fn start(listeners: Vec<TcpListener>, options: ConsoleOptions) -> io::Result<JoinHandle<()>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let port = listeners.first().ok_or(io::ErrorKind::NotConnected)?.local_addr()?.port();
-    let listeners: Vec<tokio::net::TcpListener> = {
-        let _entered = runtime.enter();
-        listeners.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<_, _>>()?
+    let server = WebServer {
+        name: "console",
+        listeners,
+        tls: options.tls.clone(),
+        connections: CONNECTIONS,
+        stack_bytes: quipu_schemas::STACK_BYTES,
     };
 
-    let serve = move || {
-        LocalSet::new().block_on(&runtime, async {
-            let tls = options.tls.clone();
-            http::connections::serve(listeners, tls, Console::new(options, port)).await;
-        });
-    };
-    std::thread::Builder::new().name("quipu-console".into()).stack_size(STACK_BYTES).spawn(serve)
+    server.start(move || ConsoleService(Console::new(options, port)))
+}
+
+impl Service for ConsoleService {
+    type Body = Body;
+
+    /// A request has a task of its own, so that a change is not left half done when the browser
+    /// goes away.
+    async fn respond(self, request: Request<Incoming>) -> Response {
+        spawn_local(self.0.answer(request)).await.unwrap_or_else(|_| {
+            let text = "The console has failed on this request. Its log says why.";
+            responses::text(StatusCode::INTERNAL_SERVER_ERROR, text)
+        })
+    }
 }

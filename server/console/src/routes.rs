@@ -60,7 +60,7 @@ pub(crate) struct Console {
     cookie: String,
     /// The secret in the login form.
     login_token: String,
-    decoder: Decoder,
+    decoder: Rc<Decoder>,
     requests: Semaphore,
     readers: Semaphore,
     exports: Arc<Semaphore>,
@@ -75,16 +75,17 @@ struct Asked<'a> {
 }
 
 impl Console {
-    pub(crate) fn new(mut options: ConsoleOptions, port: u16) -> Rc<Console> {
+    pub(crate) fn new(options: ConsoleOptions, port: u16) -> Rc<Console> {
         let shared = match &options.access {
             Access::Shared(security) => Some(Client::open(settings(&options), security.clone())),
             Access::Personal(_) => None,
         };
+        let decoder = Rc::new(Decoder::new(options.schema_registry.clone()));
         let console = Rc::new(Console {
-            decoder: Decoder::new(options.schema_registry.take()),
             options,
             sessions: Sessions::new(),
-            shared: shared.map(|client| Session::begin(client, None)),
+            shared: shared.map(|client| Session::begin(client, None, decoder.clone())),
+            decoder,
             cookie: format!("quipu_session_{port}"),
             login_token: secret(),
             requests: Semaphore::new(REQUESTS_AT_ONCE),
@@ -197,8 +198,14 @@ impl Console {
     ) -> Result<Rc<Session>, ConsoleError> {
         check_token(params, &self.login_token)?;
         let (user, security) = login::read(logins, params)?;
+        let decoder = match self.options.schema_registry.clone() {
+            Some(registry) if registry.takes_cluster_logins => {
+                Rc::new(Decoder::new(Some(login::at_registry(registry, params))))
+            }
+            _ => self.decoder.clone(),
+        };
 
-        self.sessions.log_in(settings(&self.options), security, user).await
+        self.sessions.log_in(settings(&self.options), security, user, decoder).await
     }
 
     /// Returns a redirect that sets the cookie. Without a path, the browser keeps it for the
@@ -217,7 +224,7 @@ impl Console {
             zone,
             token: &session.token,
             is_read_only: self.options.is_read_only,
-            decoder: &self.decoder,
+            decoder: &session.decoder,
             readers: &self.readers,
             processes: self.options.processes.as_ref(),
         }

@@ -18,6 +18,7 @@ use crate::cluster::client::Client;
 use crate::cluster::sampler;
 use crate::cluster::state::Cluster;
 use crate::error::ConsoleError;
+use crate::formats::decoder::Decoder;
 
 /// The most sessions. One more ends that which was used longest ago.
 const SESSIONS: usize = 32;
@@ -37,6 +38,8 @@ pub(crate) struct Session {
     pub(crate) token: String,
     pub(crate) user: Option<String>,
     pub(crate) cluster: Rc<Cluster>,
+    /// Its own, if it has its own login at the schema registry.
+    pub(crate) decoder: Rc<Decoder>,
     began: Instant,
     last_used: Cell<Instant>,
     /// What its last forms have done, each with the id that the next page's URL has. No text of a
@@ -65,7 +68,7 @@ pub(crate) fn is_same(sent: &str, secret: &str) -> bool {
 
 impl Session {
     /// Begins a session, and its samples.
-    pub(crate) fn begin(client: Client, user: Option<String>) -> Rc<Session> {
+    pub(crate) fn begin(client: Client, user: Option<String>, decoder: Rc<Decoder>) -> Rc<Session> {
         let cluster = Cluster::new(client);
         spawn_local(sampler::run(Rc::downgrade(&cluster)));
 
@@ -74,6 +77,7 @@ impl Session {
             token: secret(),
             user,
             cluster,
+            decoder,
             began: Instant::now(),
             last_used: Cell::new(Instant::now()),
             notices: RefCell::default(),
@@ -111,6 +115,7 @@ impl Sessions {
         settings: ClientSettings,
         security: Security,
         user: &str,
+        decoder: Rc<Decoder>,
     ) -> Result<Rc<Session>, ConsoleError> {
         let busy = |_| ConsoleError::Failed("Many logins are under way. Try again.".into());
         let _trying = self.logins.try_acquire().map_err(busy)?;
@@ -126,7 +131,7 @@ impl Sessions {
             Err(error) => return Err(error.into()),
         }
 
-        let session = Session::begin(client, Some(user.to_owned()));
+        let session = Session::begin(client, Some(user.to_owned()), decoder);
         let mut open = self.open.borrow_mut();
         open.sort_by_key(|session| session.last_used.get().elapsed());
         open.truncate(SESSIONS - 1);

@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use quipu_registry_client::requests::RegistryClient;
 use tokio::sync::Semaphore;
 
 use crate::cluster::state::Cluster;
+use crate::error::ConsoleError;
 use crate::formats::decoder::Decoder;
 use crate::http::params::{Params, url};
 use crate::processes::Processes;
@@ -29,6 +31,13 @@ impl Visit<'_> {
     /// Returns a link to a form, unless the console is read-only.
     pub(crate) fn change(&self, text: &str, route: &str, params: &[(&str, &str)]) -> Option<Link> {
         (!self.is_read_only).then(|| Link::new(text, url(route, params)))
+    }
+
+    /// Returns the schema registry. Fails if there is none.
+    pub(crate) fn registry(&self) -> Result<&RegistryClient, ConsoleError> {
+        let text = "No schema registry was named at the start (--schema-registry).";
+
+        self.decoder.registry.as_ref().ok_or_else(|| ConsoleError::NotFound(text.into()))
     }
 
     /// Returns whether a name has the text of the page's filter, in upper or lower case.

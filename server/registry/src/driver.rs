@@ -33,7 +33,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn start(options: RegistryOptions) -> Rc<Driver> {
-        let RegistryOptions { bootstrap, security, settings, is_lazy } = options;
+        let RegistryOptions { bootstrap, security, settings, is_lazy, .. } = options;
         let client = ClientSettings { seed: settings.seed, ..client_settings(bootstrap) };
         let (kafka, mut events) = Kafka::open_secured(client, security);
 

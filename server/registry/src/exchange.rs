@@ -1,49 +1,89 @@
-//! One HTTP request: its headers, its body, and the response with the machine's answer.
+//! One HTTP request: its headers, its body, its user, and the response with the machine's answer.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, ORIGIN, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{
+    ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderName, ORIGIN, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
+};
 use hyper::http::request::Parts;
-use hyper::{Method, Response};
+use hyper::{Method, Response, StatusCode};
+use quipu_http::server::Service;
 use quipu_registry::error::ApiError;
 use quipu_registry::interface::Answer;
 use quipu_registry::request::Request;
 use tokio::time::timeout;
 
 use crate::driver::Driver;
+use crate::logins::Users;
 use crate::media_types;
 
 /// The size limit of a body, and the time in which it must arrive.
 const BODY_BYTES: usize = 1 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn respond(
-    driver: &Rc<Driver>,
-    request: hyper::Request<Incoming>,
-) -> Response<Full<Bytes>> {
-    let (head, body) = request.into_parts();
-    let media_type = media_types::negotiate(header(&head, ACCEPT));
-
-    let answer = match media_type {
-        Some(_) => answer(driver, &head, body).await,
-        None => Err(ApiError::new(406, "HTTP 406 Not Acceptable")),
-    };
-    let (status, body) =
-        answer.map_or_else(|error| (error.status(), error.body()), |json| (200, json));
-
-    Response::builder()
-        .status(status)
-        .header(CONTENT_TYPE, media_type.unwrap_or(media_types::DEFAULT))
-        .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
-        .body(Full::new(body.into()))
-        .expect("the status and the headers are valid")
+/// The registry, as its connections use it.
+#[derive(Clone)]
+pub(crate) struct RegistryService {
+    pub(crate) driver: Rc<Driver>,
+    /// `None` if clients do not log in.
+    pub(crate) users: Option<Rc<Users>>,
 }
 
-async fn answer(driver: &Rc<Driver>, head: &Parts, body: Incoming) -> Answer {
+impl Service for RegistryService {
+    type Body = Full<Bytes>;
+
+    async fn respond(self, request: hyper::Request<Incoming>) -> Response<Full<Bytes>> {
+        let (head, body) = request.into_parts();
+        let media_type = media_types::negotiate(header(&head, ACCEPT));
+
+        let answer = match media_type {
+            Some(_) => self.answer(&head, body).await,
+            None => Err(ApiError::new(406, "HTTP 406 Not Acceptable")),
+        };
+        let (status, body) =
+            answer.map_or_else(|error| (error.status(), error.body()), |json| (200, json));
+
+        let mut response = Response::builder()
+            .status(status)
+            .header(CONTENT_TYPE, media_type.unwrap_or(media_types::DEFAULT))
+            .header(X_CONTENT_TYPE_OPTIONS, "nosniff");
+        if status == StatusCode::UNAUTHORIZED {
+            response = response.header(WWW_AUTHENTICATE, r#"Basic realm="schema registry""#);
+        }
+        response.body(Full::new(body.into())).expect("the status and the headers are valid")
+    }
+}
+
+impl RegistryService {
+    async fn answer(&self, head: &Parts, body: Incoming) -> Answer {
+        let request = parse(head, body).await?;
+        let Some(users) = self.users.as_ref().filter(|_| !request.is_health_check()) else {
+            return self.driver.answer(request).await;
+        };
+
+        let authorization = header(head, AUTHORIZATION);
+        let rights = match users.known_rights(authorization) {
+            Some(rights) => rights,
+            None => users.ask(authorization, Arc::default(), &[]).await?,
+        };
+
+        match self.driver.answer(request.clone().with_known_rights(rights.clone())).await {
+            Err(lack) if !lack.unknown_topics.is_empty() => {
+                let rights = users.ask(authorization, rights, &lack.unknown_topics).await?;
+                self.driver.answer(request.with_all_rights(rights)).await
+            }
+            answer => answer,
+        }
+    }
+}
+
+async fn parse(head: &Parts, body: Incoming) -> Result<Request, ApiError> {
     let body = match head.method {
         Method::GET | Method::HEAD => Bytes::new(),
         // Otherwise any site that an operator visits could change a registry on loopback.
@@ -60,7 +100,7 @@ async fn answer(driver: &Rc<Driver>, head: &Parts, body: Incoming) -> Answer {
     }
 
     let query = head.uri.query().unwrap_or_default();
-    driver.answer(Request::parse(head.method.as_str(), head.uri.path(), query, &body)?).await
+    Request::parse(head.method.as_str(), head.uri.path(), query, &body)
 }
 
 async fn read(body: Incoming) -> Result<Bytes, ApiError> {

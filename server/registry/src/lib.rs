@@ -2,34 +2,40 @@
 //!
 //! Everything runs on one thread, so the state needs no locks.
 
-mod connections;
 mod driver;
 mod exchange;
+mod logins;
 mod media_types;
 mod options;
 
 use std::io;
 use std::net::TcpListener;
+use std::rc::Rc;
 
-pub use quipu_registry::interface::{Level, RegistrySettings};
-use tokio::task::LocalSet;
+use quipu_http::server::WebServer;
+pub use quipu_registry::interface::{CLIENT_ID, Level, RegistrySettings};
 
 use crate::driver::Driver;
-pub use crate::options::RegistryOptions;
+use crate::exchange::RegistryService;
+use crate::logins::Users;
+pub use crate::options::{ClusterLogins, RegistryOptions};
+
+/// The most open connections.
+const CONNECTIONS: usize = 512;
 
 /// Serves the registry on a thread of its own, until the process ends. The listeners must not block.
-pub fn start(listeners: Vec<TcpListener>, options: RegistryOptions) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let listeners: Vec<tokio::net::TcpListener> = {
-        let _entered = runtime.enter();
-        listeners.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<_, _>>()?
+pub fn start(listeners: Vec<TcpListener>, mut options: RegistryOptions) -> io::Result<()> {
+    let server = WebServer {
+        name: "registry",
+        listeners,
+        tls: options.tls.take(),
+        connections: CONNECTIONS,
+        stack_bytes: quipu_schemas::STACK_BYTES,
     };
 
-    let serve = move || {
-        LocalSet::new().block_on(&runtime, async {
-            connections::serve(listeners, Driver::start(options)).await
-        });
+    let begin = move || {
+        let users = options.logins.take().map(|it| Users::new(it, options.bootstrap.clone()));
+        RegistryService { users: users.map(Rc::new), driver: Driver::start(options) }
     };
-    let thread = std::thread::Builder::new().name("quipu-registry".into());
-    thread.stack_size(quipu_schemas::STACK_BYTES).spawn(serve).map(drop)
+    server.start(begin).map(drop)
 }

@@ -1,8 +1,10 @@
 //! What a registry is started with.
 
+use std::sync::Arc;
+
 use quipu_client::Address;
 use quipu_registry::interface::RegistrySettings;
-use quipu_transport::security::Security;
+use quipu_transport::security::{Acceptor, Security};
 
 /// The settings of a registry.
 pub struct RegistryOptions {
@@ -14,4 +16,15 @@ pub struct RegistryOptions {
     pub settings: RegistrySettings,
     /// Whether it leaves the brokers alone until its first request, as beside a cluster for tests.
     pub is_lazy: bool,
+    /// Its own TLS.
+    pub tls: Option<Arc<dyn Acceptor>>,
+    /// How its clients log in. Without that, each may do everything.
+    pub logins: Option<Box<dyn ClusterLogins>>,
+}
+
+/// Turns the credentials of an HTTP request into the login of a Kafka client.
+pub trait ClusterLogins: Send {
+    /// Returns the security of a client for each SASL mechanism that takes a user's password, or,
+    /// without a user, a token.
+    fn securities(&self, user: Option<&str>, secret: &str) -> Vec<Security>;
 }

@@ -1,14 +1,19 @@
-//! The three languages of schemas. No schema makes this package read a file or a URL.
+//! The three languages of schemas, and records in them. No schema makes this package read a file or a URL.
 //!
 //! The parsers recurse, within bounds. They need a thread with a stack of [`STACK_BYTES`].
 
 mod avro;
+pub mod codec;
+pub mod differences;
+pub mod framing;
 mod json;
-pub mod protobuf;
+pub mod json_text;
+mod protobuf;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quipu_registry::languages::{Languages, Resolved, SchemaType};
+use quipu_registry::languages::Languages;
+pub use quipu_registry::languages::{Resolved, SchemaType};
 
 /// The stack that the deepest schema needs, with room to spare.
 pub const STACK_BYTES: usize = 64 << 20;
@@ -60,8 +65,8 @@ impl Languages for AllLanguages {
 }
 
 /// The registry may run inside a broker, so a parser that fails on an odd schema only refuses it.
-fn guarded<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    let failed = |_| Err("the parser has failed on it; the registry's log says where".into());
+pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let failed = |_| Err("the parser has failed on it; the log says where".into());
 
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(failed).map_err(|why| shortened(&why))
 }

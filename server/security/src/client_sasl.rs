@@ -70,6 +70,13 @@ impl Credentials {
         Ok(Credentials { is_token, ..Credentials::entered(mechanism, &user, &secret) })
     }
 
+    /// Returns the user, unless the login is a token, and the password or the token.
+    pub(crate) fn into_parts(self) -> std::io::Result<(Option<String>, String)> {
+        let secret = self.token_file.map_or(Ok(self.secret), std::fs::read_to_string)?;
+
+        Ok(((self.mechanism != Mechanism::Bearer).then_some(self.user), secret))
+    }
+
     pub(crate) async fn log_in(&self, socket: &mut Box<dyn Socket>) -> Result<(), LoginError> {
         let Credentials { mechanism, user, secret, .. } = self;
         call(socket, SaslHandshakeRequest { mechanism: mechanism.name().into() }.into()).await?;

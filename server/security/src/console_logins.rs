@@ -1,4 +1,5 @@
-//! The security of the console's Kafka clients: one for all visitors, or one with each visitor's login.
+//! The security of the Kafka clients of the console and the schema registry: one for all visitors,
+//! or one with each visitor's login.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,12 +40,30 @@ pub struct VisitorLogins {
 /// Returns the logins of a console with these client properties. Visitors log in only if the
 /// properties have SASL, and no login.
 pub fn visitor_logins(settings: &SecuritySettings) -> Result<Option<VisitorLogins>, SecurityError> {
-    let protocol = Protocol::parse(settings.get("security.protocol").unwrap_or("PLAINTEXT"))?;
-    if !protocol.sasl || OWN_LOGIN.iter().any(|name| settings.get(name).is_some()) {
+    if OWN_LOGIN.iter().any(|name| settings.get(name).is_some()) {
         return Ok(None);
     }
 
-    let mechanisms = words(settings.get("sasl.mechanism").unwrap_or(OFFERED)).map(Mechanism::parse);
+    cluster_logins(settings, settings.get("sasl.mechanism"))
+}
+
+/// Returns the user and the password of a client with these properties, or its token without a user.
+pub fn own_login(settings: &SecuritySettings) -> Option<(Option<String>, String)> {
+    Credentials::read(settings).ok()?.into_parts().ok()
+}
+
+/// Returns the logins with these mechanisms, or with all, where a client with these properties
+/// connects. There are none if it does not use SASL.
+pub fn cluster_logins(
+    settings: &SecuritySettings,
+    mechanisms: Option<&str>,
+) -> Result<Option<VisitorLogins>, SecurityError> {
+    let protocol = Protocol::parse(settings.get("security.protocol").unwrap_or("PLAINTEXT"))?;
+    if !protocol.sasl {
+        return Ok(None);
+    }
+
+    let mechanisms = words(mechanisms.unwrap_or(OFFERED)).map(Mechanism::parse);
     let mechanisms: Result<Vec<Mechanism>, _> = mechanisms.collect();
     Ok(Some(VisitorLogins {
         tls: protocol.tls.then(|| tls::client(settings).map(Arc::new)).transpose()?,

@@ -33,5 +33,7 @@ pub mod web_client;
 mod x509_fields;
 
 pub use client::of_client;
-pub use listener::{CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener};
+pub use listener::{
+    CONSOLE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, admits_anyone, of_http, of_listener,
+};
 pub use peers::of_peers;

@@ -25,6 +25,8 @@ use crate::x509_fields::Role;
 pub const HTTP_LISTENER: &str = "http";
 /// The same for the console.
 pub const CONSOLE_LISTENER: &str = "console";
+/// The same for the schema registry.
+pub const REGISTRY_LISTENER: &str = "registry";
 
 /// Returns the security of a listener. Fails if its settings ask for anything that would not be
 /// enforced.

@@ -2,57 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{ArgMatches, Args, FromArgMatches, ValueHint};
-use quipu_cli::client_file::ClientFile;
-use quipu_cli::remote::{choose_bootstrap, put};
+use clap::Args;
+use quipu_cli::remote::put;
 use quipu_cli::settings::is_of_a_service;
-use quipu_cli::signals::Signals;
-use quipu_client::Address;
-use quipu_net::security::Security;
 use quipu_security::dynamic_stores::DynamicStores;
 use quipu_security::settings::SecuritySettings;
 use quipu_security::{CONSOLE_LISTENER, of_http};
 
+use super::web_service::{Brokers, TlsFlags, run_until_signal};
 use crate::console::error::ConsoleError;
 use crate::console::flags::ConsoleFlags;
 use crate::console::names::{ALLOW_ANONYMOUS, DEFAULT_ADDRESS, LISTEN, PREFIX, URL};
 use crate::console::plan::ConsolePlan;
 
-/// The flags, and the brokers that they or the file name.
-#[derive(Debug)]
-pub(crate) struct ConsoleArgs {
-    flags: Flags,
-    bootstrap: Vec<Address>,
-}
-
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Debug)]
-struct Flags {
-    /// The brokers to connect to first. Overrides bootstrap.servers of --command-config
-    #[arg(
-        short = 'b',
-        long,
-        visible_alias = "bootstrap-server",
-        value_name = "HOST[:PORT],...",
-        env = "QUIPU_BOOTSTRAP",
-        default_value = "127.0.0.1:9092",
-        value_delimiter = ','
-    )]
-    bootstrap: Vec<Address>,
-
-    /// A file with properties of Kafka's Java client or of kcat. If it has SASL and no password,
-    /// each visitor logs in
-    #[arg(
-        long,
-        value_name = "FILE",
-        value_hint = ValueHint::AnyPath,
-        env = "QUIPU_COMMAND_CONFIG",
-        value_parser = ClientFile::read_properties
-    )]
-    command_config: Option<ClientFile>,
+#[command(
+    mut_arg("read_only", |flag| flag.env("QUIPU_CONSOLE_READ_ONLY")),
+    mut_arg("schema_registry", |flag| flag.env("QUIPU_CONSOLE_SCHEMA_REGISTRY"))
+)]
+pub(crate) struct ConsoleArgs {
+    #[command(flatten)]
+    brokers: Brokers,
 
     /// The address of the console
     #[arg(long, value_name = "HOST:PORT", env = "QUIPU_CONSOLE", default_value = DEFAULT_ADDRESS)]
@@ -67,45 +40,11 @@ struct Flags {
     #[arg(long, env = "QUIPU_CONSOLE_ALLOW_ANONYMOUS")]
     allow_anonymous: bool,
 
-    /// Serve with TLS: a PEM file with the certificate and its chain
-    #[arg(long, value_name = "FILE")]
-    tls_certificate: Option<PathBuf>,
-
-    /// A PEM file with the key, unless it is in the file of the certificate
-    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
-    tls_key: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsFlags,
 
     #[command(flatten)]
     console_flags: ConsoleFlags,
-}
-
-impl Args for ConsoleArgs {
-    fn augment_args(command: clap::Command) -> clap::Command {
-        Flags::augment_args(command)
-            .mut_arg("read_only", |flag| flag.env("QUIPU_CONSOLE_READ_ONLY"))
-            .mut_arg("schema_registry", |flag| flag.env("QUIPU_CONSOLE_SCHEMA_REGISTRY"))
-    }
-
-    fn augment_args_for_update(command: clap::Command) -> clap::Command {
-        ConsoleArgs::augment_args(command)
-    }
-}
-
-impl FromArgMatches for ConsoleArgs {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<ConsoleArgs, clap::Error> {
-        let flags = Flags::from_arg_matches(matches)?;
-        let file = flags.command_config.clone().unwrap_or_default();
-
-        Ok(ConsoleArgs {
-            bootstrap: choose_bootstrap(matches, flags.bootstrap.clone(), &file)?,
-            flags,
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = ConsoleArgs::from_arg_matches(matches)?;
-        Ok(())
-    }
 }
 
 impl ConsoleArgs {
@@ -121,58 +60,30 @@ impl ConsoleArgs {
     }
 
     fn serve(self) -> Result<(), ConsoleError> {
-        let ConsoleArgs { flags, bootstrap } = self;
+        let Brokers { bootstrap, properties } = self.brokers;
         crate::logs::start("info", None)?;
 
         let mut settings = BTreeMap::from([
-            (LISTEN.to_owned(), flags.listen.clone()),
-            (URL.to_owned(), flags.url.join(",")),
-            (ALLOW_ANONYMOUS.to_owned(), flags.allow_anonymous.to_string()),
+            (LISTEN.to_owned(), self.listen),
+            (URL.to_owned(), self.url.join(",")),
+            (ALLOW_ANONYMOUS.to_owned(), self.allow_anonymous.to_string()),
         ]);
-        settings.extend(flags.console_flags.given().map(|given| (given.name, given.value)));
+        settings.extend(self.console_flags.given().map(|given| (given.name, given.value)));
 
-        let tls = flags.tls()?;
-        let properties = flags.command_config.unwrap_or_default().properties;
-        check_variables(std::env::vars_os(), flags.tls_certificate.is_some())?;
+        let tls = self.tls.stores()?.map(|stores| {
+            of_http(CONSOLE_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
+        });
+        let tls = tls.transpose().map_err(ConsoleError::Tls)?;
+        check_variables(std::env::vars_os(), tls.is_some())?;
         if let Some(name) = properties.0.keys().find(|name| name.starts_with(PREFIX)) {
             return Err(ConsoleError::OnlyOfBrokers(name.clone()));
         }
 
-        let console = ConsolePlan::new(&settings, bootstrap, &properties, tls)?.bind()?;
+        let plan = ConsolePlan::new(&settings, bootstrap, &properties, tls.unwrap_or_default())?;
+        let console = plan.bind()?;
+        let start = || console.start().map(|url| put(format_args!("console     {url}")));
 
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(ConsoleError::Thread)?.block_on(async {
-            let mut signals = Signals::listen()?;
-            put(format_args!("console     {}", console.start()?));
-
-            signals.next().await;
-            Ok(())
-        })
-    }
-}
-
-impl Flags {
-    fn tls(&self) -> Result<Security, ConsoleError> {
-        let Some(certificate) = &self.tls_certificate else { return Ok(Security::default()) };
-        let read = |path: &PathBuf| {
-            let bytes = std::fs::read(path)
-                .map_err(|cause| ConsoleError::Read { path: path.clone(), cause })?;
-            String::from_utf8(bytes).map_err(|_| ConsoleError::NotPem(path.clone()))
-        };
-
-        // A file with both is read again when it changes, as the keystore of a listener is.
-        let stores = match &self.tls_key {
-            None => vec![("ssl.keystore.location", certificate.display().to_string())],
-            Some(key) => vec![
-                ("ssl.keystore.certificate.chain", read(certificate)?),
-                ("ssl.keystore.key", read(key)?),
-            ],
-        };
-        let stores: BTreeMap<String, String> =
-            stores.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-
-        of_http(CONSOLE_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
-            .map_err(ConsoleError::Tls)
+        run_until_signal(start, ConsoleError::Thread)
     }
 }
 

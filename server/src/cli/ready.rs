@@ -1,4 +1,4 @@
-//! `quipu ready`: the health check of a container, which asks its broker for `/health/ready`.
+//! `quipu ready`: the health check of a container, which asks its broker or its schema registry for `/health/ready`.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -13,6 +13,7 @@ use quipu_security::own_endpoint;
 use quipu_security::settings::SecuritySettings;
 
 use crate::plan::http_settings;
+use crate::registry::{image_variables, names};
 
 /// How long each step of a request may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,8 +46,9 @@ impl ReadyArgs {
     }
 
     fn ask(self) -> Result<String, String> {
+        let address = self.http_listen.or_else(address_of_registry);
         let (given, endpoint) =
-            http_settings(self.config, self.http_listen).map_err(|all| messages(all).join("; "))?;
+            http_settings(self.config, address).map_err(|all| messages(all).join("; "))?;
         let endpoint = endpoint.ok_or("name the broker's HTTP endpoint with --http-listen")?;
         let host = if endpoint.is_wildcard() { "127.0.0.1" } else { &endpoint.host };
 
@@ -67,6 +69,14 @@ impl ReadyArgs {
         let answer = get(expects_tls).or_else(|why| get(!expects_tls).map_err(|_| why));
         answer.map_err(|why| format!("{host}:{} does not answer: {why}", endpoint.port))
     }
+}
+
+/// Returns the address of the schema registry, if the container is one.
+fn address_of_registry() -> Option<String> {
+    let variables =
+        Some(image_variables::of_process()).filter(image_variables::ask_for_registry)?;
+
+    image_variables::read(&variables).ok()?.0.settings.remove(names::LISTEN)
 }
 
 fn connect(host: &str, port: u16) -> io::Result<TcpStream> {

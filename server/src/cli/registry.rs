@@ -4,153 +4,118 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{ArgMatches, Args, FromArgMatches, ValueHint};
-use quipu_cli::client_file::ClientFile;
-use quipu_cli::remote::{choose_bootstrap, put};
+use clap::Args;
+use quipu_cli::remote::put;
 use quipu_cli::settings::is_of_a_service;
-use quipu_cli::signals::Signals;
-use quipu_client::Address;
+use quipu_security::dynamic_stores::DynamicStores;
+use quipu_security::settings::SecuritySettings;
+use quipu_security::{REGISTRY_LISTENER, of_http};
 
+use super::web_service::{Brokers, TlsFlags, run_until_signal};
 use crate::registry::error::RegistryError;
+use crate::registry::image_variables::{self, OwnProcess};
 use crate::registry::names::{
     ALLOW_ANONYMOUS, COMPATIBILITY, DEFAULT_ADDRESS, FOREIGN_GROUP, LISTEN, TOPIC,
 };
 use crate::registry::plan::RegistryPlan;
 
-/// The flags, and the brokers that they or the file name.
-#[derive(Debug)]
-pub(crate) struct RegistryArgs {
-    flags: Flags,
-    bootstrap: Vec<Address>,
-}
-
 // No doc comment: clap would show it as the description of the command.
 #[derive(Args, Debug)]
-struct Flags {
-    /// The brokers to connect to first. Overrides bootstrap.servers of --command-config
-    #[arg(
-        short = 'b',
-        long,
-        visible_alias = "bootstrap-server",
-        value_name = "HOST[:PORT],...",
-        env = "QUIPU_BOOTSTRAP",
-        default_value = "127.0.0.1:9092",
-        value_delimiter = ','
-    )]
-    bootstrap: Vec<Address>,
-
-    /// A file with properties of Kafka's Java client or of kcat: the registry's TLS and login
-    #[arg(
-        long,
-        value_name = "FILE",
-        value_hint = ValueHint::AnyPath,
-        env = "QUIPU_COMMAND_CONFIG",
-        value_parser = ClientFile::read_properties
-    )]
-    command_config: Option<ClientFile>,
+pub(crate) struct RegistryArgs {
+    #[command(flatten)]
+    brokers: Brokers,
 
     /// The address of the registry
     #[arg(long, value_name = "HOST:PORT", env = "QUIPU_SCHEMA_REGISTRY_LISTEN", default_value = DEFAULT_ADDRESS)]
     listen: String,
 
-    /// Listen beyond loopback although clients do not log in
+    /// Ask for no login, also beyond loopback
     #[arg(long, env = "QUIPU_SCHEMA_REGISTRY_ALLOW_ANONYMOUS")]
     allow_anonymous: bool,
 
-    /// The topic with the schemas
-    #[arg(long, env = "QUIPU_SCHEMA_REGISTRY_TOPIC", default_value = "_schemas")]
-    topic: String,
+    #[command(flatten)]
+    tls: TlsFlags,
+
+    /// The topic with the schemas [default: _schemas]
+    #[arg(long, env = "QUIPU_SCHEMA_REGISTRY_TOPIC")]
+    topic: Option<String>,
 
     /// The group of Confluent's registry or Karapace. Changes are refused while it has members
-    #[arg(
-        long,
-        value_name = "GROUP",
-        env = "QUIPU_SCHEMA_REGISTRY_FOREIGN_GROUP",
-        default_value = "schema-registry"
-    )]
-    foreign_group: String,
+    /// [default: schema-registry]
+    #[arg(long, value_name = "GROUP", env = "QUIPU_SCHEMA_REGISTRY_FOREIGN_GROUP")]
+    foreign_group: Option<String>,
 
-    /// The compatibility level, until one is set with PUT /config
-    #[arg(
-        long,
-        value_name = "LEVEL",
-        env = "QUIPU_SCHEMA_REGISTRY_COMPATIBILITY",
-        default_value = "BACKWARD"
-    )]
-    compatibility: String,
-}
-
-impl Args for RegistryArgs {
-    fn augment_args(command: clap::Command) -> clap::Command {
-        Flags::augment_args(command)
-    }
-
-    fn augment_args_for_update(command: clap::Command) -> clap::Command {
-        Flags::augment_args(command)
-    }
-}
-
-impl FromArgMatches for RegistryArgs {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<RegistryArgs, clap::Error> {
-        let flags = Flags::from_arg_matches(matches)?;
-        let file = flags.command_config.clone().unwrap_or_default();
-
-        Ok(RegistryArgs {
-            bootstrap: choose_bootstrap(matches, flags.bootstrap.clone(), &file)?,
-            flags,
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = RegistryArgs::from_arg_matches(matches)?;
-        Ok(())
-    }
+    /// The compatibility level, until one is set with PUT /config [default: BACKWARD]
+    #[arg(long, value_name = "LEVEL", env = "QUIPU_SCHEMA_REGISTRY_COMPATIBILITY")]
+    compatibility: Option<String>,
 }
 
 impl RegistryArgs {
     /// Serves the registry until the process is asked to stop.
     pub(crate) fn run(self) -> ExitCode {
-        self.serve().map_or_else(
-            |error| {
-                eprintln!("error: {error}");
-                ExitCode::FAILURE
-            },
-            |()| ExitCode::SUCCESS,
-        )
+        run(|| self.into_process())
     }
 
-    fn serve(self) -> Result<(), RegistryError> {
-        let RegistryArgs { flags, bootstrap } = self;
-        crate::logs::start("info", None)?;
+    fn into_process(self) -> Result<OwnProcess, RegistryError> {
         check_variables(std::env::vars_os())?;
 
         let settings = [
-            (LISTEN, flags.listen),
-            (ALLOW_ANONYMOUS, flags.allow_anonymous.to_string()),
-            (TOPIC, flags.topic),
-            (FOREIGN_GROUP, flags.foreign_group),
-            (COMPATIBILITY, flags.compatibility),
+            (LISTEN, Some(self.listen)),
+            (ALLOW_ANONYMOUS, Some(self.allow_anonymous.to_string())),
+            (TOPIC, self.topic),
+            (FOREIGN_GROUP, self.foreign_group),
+            (COMPATIBILITY, self.compatibility),
         ];
-        let settings = BTreeMap::from(settings.map(|(name, value)| (name.to_owned(), value)));
-        let properties = flags.command_config.unwrap_or_default().properties;
-        let registry = RegistryPlan::new(&settings, bootstrap, &properties)?.bind()?;
+        let given = settings.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
 
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(RegistryError::Thread)?.block_on(async {
-            let mut signals = Signals::listen()?;
-            put(format_args!("registry    {}", registry.start()?));
-
-            signals.next().await;
-            Ok(())
+        Ok(OwnProcess {
+            settings: BTreeMap::from_iter(given),
+            bootstrap: self.brokers.bootstrap,
+            properties: self.brokers.properties,
+            tls: self.tls.stores()?,
         })
     }
+}
+
+/// Serves the registry with the variables of Confluent's or Bitnami's image.
+pub(crate) fn run_as_image() -> ExitCode {
+    run(|| {
+        let (process, warnings) = image_variables::read(&image_variables::of_process())?;
+
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(process)
+    })
+}
+
+fn run(read: impl FnOnce() -> Result<OwnProcess, RegistryError>) -> ExitCode {
+    let started = crate::logs::start("info", None).map_err(RegistryError::from);
+
+    match started.and_then(|_| serve(read()?)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn serve(process: OwnProcess) -> Result<(), RegistryError> {
+    let OwnProcess { settings, bootstrap, properties, tls } = process;
+    let tls = tls.map(|stores| {
+        of_http(REGISTRY_LISTENER, &SecuritySettings::new(&stores), &DynamicStores::default())
+    });
+    let tls = tls.transpose().map_err(RegistryError::Tls)?.unwrap_or_default();
+
+    let registry = RegistryPlan::new(&settings, bootstrap, &properties, tls)?.bind()?;
+    let start = || registry.start().map(|it| put(format_args!("registry    {}", it.url)));
+    run_until_signal(start, RegistryError::Thread)
 }
 
 /// Refuses a variable that would have no effect. It may be a protection, or name another topic.
 fn check_variables(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<(), RegistryError> {
-    let own = ["LISTEN", "ALLOW_ANONYMOUS", "TOPIC", "FOREIGN_GROUP", "COMPATIBILITY"];
+    let own = ["LISTEN", "ALLOW_ANONYMOUS", "TOPIC", "FOREIGN_GROUP", "COMPATIBILITY", "URL"];
 
     for (name, value) in variables {
         let name = name.to_string_lossy();

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use quipu_cli::schema::error::SchemaError;
 use quipu_cli::signals::SignalError;
 use quipu_console::options::UrlError;
 use quipu_security::error::SecurityError;
@@ -53,12 +54,10 @@ pub(crate) enum ConsoleError {
     Client(#[from] SecurityError),
     #[error("the console's TLS: {0}")]
     Tls(SecurityError),
-    #[error("TLS with the schema registry (schema.registry.ssl.*): {0}")]
-    RegistryTls(SecurityError),
-    #[error("{}: {cause}", .path.display())]
-    Read { path: PathBuf, cause: io::Error },
-    #[error("{} is not in PEM format; `openssl x509` and `openssl pkey` convert it with -inform DER", .0.display())]
-    NotPem(PathBuf),
+    #[error(transparent)]
+    Registry(#[from] SchemaError),
+    #[error(transparent)]
+    Pem(#[from] PemError),
     #[error("cannot start the console's thread: {0}")]
     Thread(io::Error),
     #[error(transparent)]
@@ -67,4 +66,13 @@ pub(crate) enum ConsoleError {
     Log(#[from] LogError),
     #[error(transparent)]
     Signal(#[from] SignalError),
+}
+
+/// The reason why the file of a certificate or a key cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PemError {
+    #[error("{}: {cause}", .path.display())]
+    Read { path: PathBuf, cause: io::Error },
+    #[error("{} is not in PEM format; `openssl x509` and `openssl pkey` convert it with -inform DER", .0.display())]
+    NotPem(PathBuf),
 }

@@ -36,9 +36,7 @@ pub(crate) fn plan(
     }
 
     let listener = choose(settings, listeners)?;
-    let own = SecuritySettings::new(settings).of_listener(&listener.name);
-    let has = |prefix: &str| file.properties.0.keys().any(|name| name.starts_with(prefix));
-    if requires_certificate(&own, listener.protocol) && !has("ssl.keystore.") {
+    if listener.lacks_certificate(settings, &file.properties) {
         return Err(ConsoleError::NeedsCertificate(listener.name.clone()));
     }
 
@@ -50,6 +48,18 @@ pub(crate) fn plan(
 impl OwnListener {
     pub(crate) fn bootstrap(&self) -> Vec<Address> {
         self.addresses.iter().map(|at| Address { host: at.host.clone(), port: at.port }).collect()
+    }
+
+    /// Returns whether it requires a certificate, and a client with these properties has none.
+    pub(crate) fn lacks_certificate(
+        &self,
+        settings: &BTreeMap<String, String>,
+        client: &Properties,
+    ) -> bool {
+        let own = SecuritySettings::new(settings).of_listener(&self.name);
+
+        requires_certificate(&own, self.protocol)
+            && !client.0.keys().any(|name| name.starts_with("ssl.keystore."))
     }
 
     /// Completes the properties of a client with what the broker's settings say about this listener.

@@ -6,12 +6,12 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 
 use quipu_cli::client_file::Properties;
+use quipu_cli::schema::location;
 use quipu_client::Address;
 use quipu_console::options::{Access, ConsoleOptions, HttpUrl, SchemaRegistry};
 use quipu_console::processes::Processes;
 use quipu_core::config::value_validation::words;
 use quipu_net::security::Security;
-use quipu_security::of_client;
 use quipu_security::settings::SecuritySettings;
 
 use super::error::ConsoleError;
@@ -19,15 +19,15 @@ use super::logins::access;
 use super::names::{ALLOW_ANONYMOUS, LISTEN, READ_ONLY, SCHEMA_REGISTRY, URL};
 use crate::addresses;
 use crate::endpoint::{Endpoint, is_bare};
-
-/// The prefix of the registry's settings in the properties of Confluent's clients.
-const OF_REGISTRY: &str = "schema.registry.";
+use crate::registry::running::RunningRegistry;
 
 /// A console that has no port yet.
 pub(crate) struct ConsolePlan {
     listen: Endpoint,
     allows_anonymous: bool,
     options: ConsoleOptions,
+    /// The properties of its Kafka client.
+    properties: Properties,
     /// The listener of this broker that it connects to.
     listener: Option<String>,
 }
@@ -69,7 +69,7 @@ impl ConsolePlan {
             tls: tls.acceptor,
             urls: urls.collect::<Result<_, _>>()?,
             is_read_only: is_true(settings, READ_ONLY),
-            schema_registry: schema_registry(settings, &properties.0)?,
+            schema_registry: schema_registry(settings, properties)?,
             processes: None,
         };
 
@@ -77,6 +77,7 @@ impl ConsolePlan {
             listen: Endpoint::parse(listen)?,
             allows_anonymous: is_true(settings, ALLOW_ANONYMOUS),
             options,
+            properties: properties.clone(),
             listener: None,
         })
     }
@@ -155,6 +156,20 @@ impl BoundConsole {
         }
     }
 
+    /// Lets the console use the registry of its own process, unless another one was named.
+    pub(crate) fn offer(&mut self, registry: &RunningRegistry) -> Result<(), ConsoleError> {
+        let ConsolePlan { options, properties, .. } = &mut self.plan;
+        if options.schema_registry.is_some() {
+            return Ok(());
+        }
+
+        let own = location::registry_at(url(SCHEMA_REGISTRY, &registry.url)?, properties)?;
+        let lacks_login = registry.has_logins && own.login.is_none() && own.token.is_none();
+        options.schema_registry =
+            Some(if lacks_login { location::with_cluster_logins(own, properties) } else { own });
+        Ok(())
+    }
+
     /// Lets the console kill and restart brokers.
     pub(crate) fn controls(&mut self, processes: Processes) {
         self.plan.options.processes = Some(processes);
@@ -181,22 +196,12 @@ fn url(name: &'static str, text: &str) -> Result<HttpUrl, ConsoleError> {
 /// Returns the registry. Its login and its TLS are in the client's properties, under Confluent's names.
 fn schema_registry(
     settings: &BTreeMap<String, String>,
-    properties: &BTreeMap<String, String>,
+    properties: &Properties,
 ) -> Result<Option<SchemaRegistry>, ConsoleError> {
-    let own = properties.iter().filter_map(|(name, value)| {
-        Some((name.strip_prefix(OF_REGISTRY)?.to_owned(), value.clone()))
-    });
-    let mut own: BTreeMap<String, String> = own.collect();
+    let named = match value_of(settings, SCHEMA_REGISTRY) {
+        Some(text) => Some(url(SCHEMA_REGISTRY, text)?),
+        None => location::url_in(properties).transpose()?,
+    };
 
-    let of_file = value_of(&own, "url").and_then(|urls| words(urls).next());
-    let Some(text) = value_of(settings, SCHEMA_REGISTRY).or(of_file) else { return Ok(None) };
-    let url = url(SCHEMA_REGISTRY, text)?;
-
-    let login =
-        [&own, properties].into_iter().find_map(|all| value_of(all, "basic.auth.user.info"));
-    let login = login.map(str::to_owned);
-    own.insert("security.protocol".into(), if url.is_https { "SSL" } else { "PLAINTEXT" }.into());
-    let security = of_client(&SecuritySettings::new(&own)).map_err(ConsoleError::RegistryTls)?;
-
-    Ok(Some(SchemaRegistry { url, login, tls: security.connector }))
+    Ok(named.map(|url| location::registry_at(url, properties)).transpose()?)
 }

@@ -1,10 +1,13 @@
-//! The console of `quipu dev`. It runs in the parent process, so it stays when brokers are killed.
+//! The console of `quipu dev`, and what the schema registry shares with it. Both run in the parent
+//! process, so they stay when brokers are killed.
 
 use std::collections::BTreeMap;
 
 use quipu_cli::settings::{from_environment, from_sets, merge};
 use quipu_core::config::value_validation::words;
+use quipu_net::security::Security;
 use quipu_security::dynamic_stores::DynamicStores;
+use quipu_security::error::SecurityError;
 use quipu_security::settings::{Protocol, SecuritySettings};
 use quipu_security::{CONSOLE_LISTENER, of_http};
 
@@ -46,10 +49,7 @@ fn take_port(
     settings: &BTreeMap<String, String>,
     layout: &Layout,
 ) -> Result<BoundConsole, ConsoleError> {
-    let tls = is_true(settings, TLS).then(|| {
-        of_http(CONSOLE_LISTENER, &SecuritySettings::new(settings), &DynamicStores::default())
-    });
-    let tls = tls.transpose().map_err(ConsoleError::Tls)?.unwrap_or_default();
+    let tls = own_tls(settings, TLS, CONSOLE_LISTENER).map_err(ConsoleError::Tls)?;
     let plan = own_listener::plan(settings, &[listener(settings, layout)?], tls)?;
 
     let (console, taken) = plan.bind_anywhere()?;
@@ -57,6 +57,18 @@ fn take_port(
         say(Stream::Error, &format!("{taken} is taken, so the console uses another port"));
     }
     Ok(console)
+}
+
+/// Returns the TLS of the console or the registry, if the config `switch` asks for it.
+pub(super) fn own_tls(
+    settings: &BTreeMap<String, String>,
+    switch: &str,
+    listener: &str,
+) -> Result<Security, SecurityError> {
+    match is_true(settings, switch) {
+        true => of_http(listener, &SecuritySettings::new(settings), &DynamicStores::default()),
+        false => Ok(Security::default()),
+    }
 }
 
 /// Returns the settings of the environment and the flags. Those of the console and the registry are

@@ -1,12 +1,15 @@
 //! The schema registry of `quipu dev`. It runs in the parent process, so it stays when brokers are killed.
 
-use super::console::{OFF, listener, settings};
+use quipu_security::REGISTRY_LISTENER;
+
+use super::console::{OFF, listener, own_tls, settings};
 use super::error::DevError;
 use super::flags::DevArgs;
 use super::layout::Layout;
 use super::terminal::{Stream, say};
 use crate::console::plan::value_of;
-use crate::registry::names::{DEFAULT_ADDRESS, LISTEN, PREFIX};
+use crate::registry::error::RegistryError;
+use crate::registry::names::{DEFAULT_ADDRESS, LISTEN, PREFIX, TLS};
 use crate::registry::plan::{BoundRegistry, RegistryPlan};
 
 /// The address beside an ephemeral cluster, of which many may run at once.
@@ -27,7 +30,10 @@ pub(super) fn bind(args: &DevArgs, layout: &Layout) -> Result<Option<BoundRegist
     }
 
     let take_port = || -> Result<BoundRegistry, DevError> {
-        Ok(RegistryPlan::of_broker(&settings, &[listener(&settings, layout)?])?.bind_for_tests()?)
+        let tls = own_tls(&settings, TLS, REGISTRY_LISTENER).map_err(RegistryError::Tls)?;
+        let plan = RegistryPlan::of_broker(&settings, &[listener(&settings, layout)?], tls)?;
+
+        Ok(plan.bind_for_tests()?)
     };
     match take_port() {
         Err(why) if !is_asked_for => {

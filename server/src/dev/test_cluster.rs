@@ -68,12 +68,15 @@ pub(super) async fn run(args: &DevArgs) -> Result<(), DevError> {
 
     let serve = async {
         prepare(&addresses, &args.topics).await?;
+
+        let registry = registry.map(BoundRegistry::start).transpose()?;
         let console = console.map(|mut console| {
+            registry.iter().try_for_each(|registry| console.offer(registry))?;
             console.controls(controls.processes.clone());
             console.start()
         });
 
-        let registry = registry.map(BoundRegistry::start).transpose()?;
+        let registry = registry.map(|registry| registry.url);
         let report = report(args.format, &layout, &interface, console.transpose()?, registry);
         if writeln!(io::stdout(), "{report}").is_ok() || !args.ephemeral {
             interface.serve(injector.clone()).await;

@@ -1,4 +1,4 @@
-//! The console of `quipu serve`.
+//! The console of `quipu serve`, and the listeners to which it and the schema registry connect.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +28,9 @@ pub(super) fn plan(
     }
 
     let tls = match is_true(&all, TLS) {
-        true => {
-            protection.secure_console(&SecuritySettings::new(&all)).map_err(ConsoleError::Tls)?
-        }
+        true => protection
+            .secure_web_port(CONSOLE_LISTENER, &SecuritySettings::new(&all))
+            .map_err(ConsoleError::Tls)?,
         false => match asks_for_https(settings, layers, CONSOLE_LISTENER) {
             Some(setting) => return Err(PlanError::ConsoleWithoutTls { setting }),
             None => Default::default(),

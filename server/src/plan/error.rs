@@ -125,6 +125,10 @@ pub(crate) enum PlanError {
     HttpWithoutTls { setting: String },
     #[error("{setting} is for the console, which has no TLS: set quipu.console.tls=true")]
     ConsoleWithoutTls { setting: String },
+    #[error(
+        "{setting} is for the schema registry, which has no TLS: set quipu.schema.registry.tls=true"
+    )]
+    RegistryWithoutTls { setting: String },
     #[error("listener {name}://{at}: {cause}")]
     Listener { name: String, at: Endpoint, cause: Box<PlanError> },
     #[error("TLS between nodes: {cause}")]

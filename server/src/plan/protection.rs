@@ -12,9 +12,7 @@ use quipu_security::error::SecurityError;
 use quipu_security::java_options::JavaOptions;
 use quipu_security::settings::{Protocol, SecuritySettings};
 use quipu_security::used_settings::{Purpose, SecuredPort};
-use quipu_security::{
-    CONSOLE_LISTENER, HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers,
-};
+use quipu_security::{HTTP_LISTENER, admits_anyone, of_http, of_listener, of_peers};
 
 use super::error::PlanError;
 use super::kraft::is_loopback;
@@ -114,13 +112,15 @@ impl Protection {
         Ok(protection)
     }
 
-    /// Loads the console's TLS. Its certificate is kept current like that of a listener.
-    pub(super) fn secure_console(
+    /// Loads the TLS of the console or the schema registry. Its certificate is kept current like
+    /// that of a listener.
+    pub(super) fn secure_web_port(
         &mut self,
+        name: &str,
         all: &SecuritySettings,
     ) -> Result<Security, SecurityError> {
-        self.ports.push(SecuredPort { listener: CONSOLE_LISTENER.into(), purpose: Purpose::Http });
-        of_http(CONSOLE_LISTENER, all, &self.stores)
+        self.ports.push(SecuredPort { listener: name.into(), purpose: Purpose::Http });
+        of_http(name, all, &self.stores)
     }
 
     /// Returns whether a setting has an effect on what is secured.

@@ -1,13 +1,16 @@
 //! The reasons why the schema registry does not start.
 
 use std::io;
+use std::str::FromStr;
 
 use quipu_cli::entropy::EntropyError;
 use quipu_cli::signals::SignalError;
+use quipu_client::Address;
 use quipu_security::error::SecurityError;
 
 use super::names::{ALLOW_ANONYMOUS, CLIENT_CONFIG, COMPATIBILITY, LISTEN, TOPIC};
 use crate::addresses::ResolveError;
+use crate::console::error::PemError;
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::logs::LogError;
 
@@ -18,9 +21,9 @@ pub(crate) enum RegistryError {
     #[error("the schema registry's address: {0}")]
     Address(#[from] EndpointError),
     #[error(
-        "the schema registry has no logins, so whoever reaches {0} could read, add and delete \
-         schemas. Use 127.0.0.1, or accept that with {ALLOW_ANONYMOUS}=true (--allow-anonymous of \
-         `quipu schema-registry`)"
+        "the schema registry has no logins, since it connects to the brokers without SASL. So \
+         whoever reaches {0} could read, add and delete schemas. Use 127.0.0.1 or a listener with \
+         SASL, or accept that with {ALLOW_ANONYMOUS}=true (--allow-anonymous of `quipu schema-registry`)"
     )]
     Anonymous(Endpoint),
     #[error(
@@ -50,6 +53,29 @@ pub(crate) enum RegistryError {
          `quipu schema-registry --help` names its flags and variables"
     )]
     WithoutEffect(String),
+    #[error(
+        "listener {0} requires a certificate, and the schema registry does not use the broker's own. \
+         Give it one in {CLIENT_CONFIG}"
+    )]
+    NeedsCertificate(String),
+    #[error("the schema registry's TLS: {0}")]
+    Tls(SecurityError),
+    #[error(transparent)]
+    Pem(#[from] PemError),
+    #[error(
+        "{0} would have no effect on this registry; remove it. docs/schema-registry.md lists the variables"
+    )]
+    ImageVariable(String),
+    #[error("SCHEMA_REGISTRY_LISTENERS: '{0}' is not one URL such as http://0.0.0.0:8081")]
+    ImageListener(String),
+    #[error("{name}: {cause}")]
+    ImageBroker { name: String, cause: <Address as FromStr>::Err },
+    #[error("name the brokers of this registry in SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS")]
+    ImageWithoutBrokers,
+    #[error(
+        "SCHEMA_REGISTRY_SSL_KEYSTORE_LOCATION needs an https URL in SCHEMA_REGISTRY_LISTENERS"
+    )]
+    ImageWithoutTls,
     #[error("cannot start the schema registry's thread: {0}")]
     Thread(io::Error),
     #[error(transparent)]

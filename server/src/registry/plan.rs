@@ -9,16 +9,23 @@ use quipu_cli::client_file::{ClientFile, Properties};
 use quipu_cli::entropy::entropy;
 use quipu_client::Address;
 use quipu_core::cluster::topic_names;
+use quipu_net::security::Security;
 use quipu_registry_server::{Level, RegistryOptions, RegistrySettings};
+use quipu_security::console_logins::cluster_logins;
 use quipu_security::of_client;
 use quipu_security::settings::SecuritySettings;
 
 use super::error::RegistryError;
+use super::logins::SaslLogins;
 use super::names::{ALLOW_ANONYMOUS, CLIENT_CONFIG, COMPATIBILITY, FOREIGN_GROUP, LISTEN, TOPIC};
+use super::running::RunningRegistry;
 use crate::addresses;
 use crate::console::own_listener::{self, OwnListener};
 use crate::console::plan::{is_true, value_of};
 use crate::endpoint::{Endpoint, is_bare};
+
+/// The property of its Kafka client that limits the mechanisms with which users' logins are tried.
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
 type Settings = BTreeMap<String, String>;
 
@@ -38,27 +45,35 @@ pub(crate) struct BoundRegistry {
 }
 
 impl RegistryPlan {
-    /// `properties` are those of its Kafka client.
+    /// `properties` are those of its Kafka client, and `tls` is its own.
     pub(crate) fn new(
         settings: &Settings,
         bootstrap: Vec<Address>,
         properties: &Properties,
+        tls: Security,
     ) -> Result<RegistryPlan, RegistryError> {
         let listen = value_of(settings, LISTEN).unwrap_or_default();
         if is_bare(listen) {
             return Err(RegistryError::WithoutPort(listen.to_owned()));
         }
 
+        let client = SecuritySettings::new(&properties.0);
+        let allows_anonymous = is_true(settings, ALLOW_ANONYMOUS);
+        let logins = cluster_logins(&client, value_of(&properties.0, MECHANISMS))?
+            .filter(|_| !allows_anonymous);
+
         let options = RegistryOptions {
             bootstrap,
-            security: of_client(&SecuritySettings::new(&properties.0))?,
+            security: of_client(&client)?,
+            tls: tls.acceptor,
+            logins: logins.map(|logins| Box::new(SaslLogins(logins)) as _),
             settings: machine_settings(settings)?,
             is_lazy: false,
         };
 
         Ok(RegistryPlan {
             listen: Endpoint::parse(listen)?,
-            allows_anonymous: is_true(settings, ALLOW_ANONYMOUS),
+            allows_anonymous,
             options,
             listener: None,
         })
@@ -68,17 +83,29 @@ impl RegistryPlan {
     pub(crate) fn of_broker(
         settings: &Settings,
         listeners: &[OwnListener],
+        tls: Security,
     ) -> Result<RegistryPlan, RegistryError> {
         let file = value_of(settings, CLIENT_CONFIG).map(ClientFile::read_properties).transpose();
         let file =
             file.map_err(|why| RegistryError::ClientConfig(why.to_string()))?.unwrap_or_default();
         if !file.bootstrap.is_empty() {
-            return RegistryPlan::new(settings, file.bootstrap, &file.properties);
+            return RegistryPlan::new(settings, file.bootstrap, &file.properties, tls);
         }
 
         let listener = own_listener::preferred(listeners).ok_or(RegistryError::NoListener)?;
-        let properties = listener.client_properties(settings, file.properties);
-        let plan = RegistryPlan::new(settings, listener.bootstrap(), &properties)?;
+        if listener.lacks_certificate(settings, &file.properties) {
+            return Err(RegistryError::NeedsCertificate(listener.name.clone()));
+        }
+
+        // These name all mechanisms of the listener, and the file the one of the registry's own user.
+        let mut of_listener = listener.client_properties(settings, Properties::default()).0;
+        let mut properties = listener.client_properties(settings, file.properties);
+        let enabled = of_listener.remove("sasl.mechanism").filter(|names| !names.is_empty());
+        if let Some(enabled) = enabled {
+            properties.0.entry(MECHANISMS.into()).or_insert(enabled);
+        }
+
+        let plan = RegistryPlan::new(settings, listener.bootstrap(), &properties, tls)?;
         Ok(RegistryPlan { listener: Some(listener.name.clone()), ..plan })
     }
 
@@ -104,10 +131,18 @@ impl RegistryPlan {
 
     fn sockets(&self) -> Result<Vec<TcpListener>, RegistryError> {
         let addresses = addresses::of(&self.listen)?;
-        if !self.allows_anonymous
-            && !addresses.iter().all(|at| at.ip().to_canonical().is_loopback())
-        {
+        let is_loopback = addresses.iter().all(|at| at.ip().to_canonical().is_loopback());
+        let has_logins = self.options.logins.is_some();
+
+        if !is_loopback && !has_logins && !self.allows_anonymous {
             return Err(RegistryError::Anonymous(self.listen.clone()));
+        }
+        if !is_loopback && has_logins && self.options.tls.is_none() {
+            tracing::warn!(
+                address = %self.listen,
+                "the schema registry at {} takes passwords without TLS; see docs/schema-registry.md",
+                self.listen
+            );
         }
 
         let sockets: io::Result<_> = addresses.into_iter().map(quipu_net::listen).collect();
@@ -130,14 +165,17 @@ impl BoundRegistry {
         }
     }
 
-    /// Starts to answer. Returns the URL for clients.
-    pub(crate) fn start(self) -> Result<String, RegistryError> {
+    /// Starts to answer.
+    pub(crate) fn start(self) -> Result<RunningRegistry, RegistryError> {
         let RegistryPlan { listen, options, .. } = self.plan;
         let port = self.sockets[0].local_addr().map_err(RegistryError::Thread)?.port();
         let host = if listen.is_wildcard() { "localhost".to_owned() } else { listen.host.clone() };
+        let scheme = if options.tls.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}", Endpoint { host, port, ..listen });
+        let has_logins = options.logins.is_some();
 
         quipu_registry_server::start(self.sockets, options).map_err(RegistryError::Thread)?;
-        Ok(format!("http://{}", Endpoint { host, port, ..listen }))
+        Ok(RunningRegistry { url, has_logins })
     }
 }
 

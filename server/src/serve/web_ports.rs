@@ -35,9 +35,14 @@ impl WebPorts {
             self.registry.iter_mut().for_each(|it| it.listener_is_at(name, local.port()));
         }
 
+        let registry = self.registry.map(BoundRegistry::start).transpose()?;
+        if let Some((console, registry)) = self.console.as_mut().zip(registry.as_ref()) {
+            console.offer(registry)?;
+        }
+
         Ok(WebAddresses {
             console: self.console.map(BoundConsole::start).transpose()?,
-            registry: self.registry.map(BoundRegistry::start).transpose()?,
+            registry: registry.map(|registry| registry.url),
             http: self.monitoring.map(|monitoring| monitoring.watch(plan, node)).transpose()?,
         })
     }

@@ -6,7 +6,7 @@ use crate::api::view::{Decided, Decision, View};
 use crate::error::ApiError;
 use crate::languages::Resolved;
 use crate::levels::Level;
-use crate::request::VersionName;
+use crate::request::{Query, VersionName};
 use crate::schema::Schema;
 use crate::schemas::Version;
 
@@ -19,6 +19,7 @@ pub(super) fn check(
     subject: &str,
     version: Option<VersionName>,
     schema: &Schema,
+    query: &Query,
 ) -> Decided {
     let new = view.resolve(schema).map_err(ApiError::invalid_schema)?;
     view.languages.validate(&new).map_err(ApiError::invalid_schema)?;
@@ -33,7 +34,10 @@ pub(super) fn check(
         Some(VersionName::Latest) | None => incompatibilities(view, subject, &new),
     };
 
-    Ok(Decision::json(&json!({ "is_compatible": messages.is_empty(), "messages": messages })))
+    Ok(Decision::json(&match messages.is_empty() && !query.verbose {
+        true => json!({ "is_compatible": true }),
+        false => json!({ "is_compatible": messages.is_empty(), "messages": messages }),
+    }))
 }
 
 /// Returns the reasons why a schema may not be the next version of a subject.

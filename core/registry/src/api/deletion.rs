@@ -105,7 +105,7 @@ fn check_deletable(
 /// Compaction will remove all traces of these versions, so a record keeps their ids from being
 /// given out again.
 fn tombstones(view: View<'_>, subject: &str, numbers: &[i32]) -> Vec<NewRecord> {
-    let highest = Key::HighestId.with(&json!({ "id": view.schemas.highest_id() }));
+    let highest = view.schemas.highest_id_record(!view.schemas.may_lack_ids());
     let keys = numbers.iter().map(|&version| Key::Schema { subject: subject.into(), version });
 
     [highest].into_iter().chain(keys.flat_map(|key| view.schemas.tombstones(&key))).collect()

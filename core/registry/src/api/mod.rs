@@ -1,6 +1,7 @@
 //! The decisions: from the state and a request to an answer, and the records that must be
 //! committed before it.
 
+mod authorization;
 mod compatibility;
 mod deletion;
 mod lookup;
@@ -10,11 +11,12 @@ mod settings;
 pub(crate) mod view;
 
 use crate::api::view::{Decided, Decision, View};
-use crate::request::{Request, Route};
+use crate::request::{NewSchema, Request, Route};
 
 /// Decides a request. Nothing changes until its records are read from the topic.
 pub(crate) fn decide(view: View<'_>, request: &Request) -> Decided {
     let query = &request.query;
+    authorization::check(view, request)?;
 
     match &request.route {
         Route::Constant(answer) => Ok(Decision::text(*answer)),
@@ -26,10 +28,14 @@ pub(crate) fn decide(view: View<'_>, request: &Request) -> Decided {
         Route::GetVersion(subject, name, part) => {
             reads::version(view, subject, *name, *part, query)
         }
-        Route::LookUp(subject, new) => lookup::look_up(view, subject, &new.schema, query),
-        Route::Register(subject, new) => registration::register(view, subject, new, query),
+        Route::LookUp(subject, new) => {
+            lookup::look_up(view, subject, &pinned(view, new).schema, query)
+        }
+        Route::Register(subject, new) => {
+            registration::register(view, subject, &pinned(view, new), query)
+        }
         Route::CheckCompatibility(subject, version, new) => {
-            compatibility::check(view, subject, *version, &new.schema)
+            compatibility::check(view, subject, *version, &pinned(view, new).schema, query)
         }
         Route::DeleteSubject(subject) => deletion::delete_subject(view, subject, query),
         Route::DeleteVersion(subject, name) => {
@@ -42,4 +48,16 @@ pub(crate) fn decide(view: View<'_>, request: &Request) -> Decided {
         Route::SetMode(subject, mode) => settings::set_mode(view, subject.as_deref(), *mode, query),
         Route::DeleteMode(subject) => settings::delete_mode(view, subject.as_deref()),
     }
+}
+
+/// Returns a schema whose references to the version -1 name the latest version by its number.
+fn pinned(view: View<'_>, new: &NewSchema) -> NewSchema {
+    let mut new = new.clone();
+
+    for reference in new.schema.references.iter_mut().filter(|it| it.version == -1) {
+        if let Ok((number, _)) = view.latest(&reference.subject, false) {
+            reference.version = number;
+        }
+    }
+    new
 }

@@ -82,14 +82,17 @@ pub(super) fn describe_version<'a>(
     describe(view, view.schemas.of(version), Some(Place::new(subject, number, version)), query)
 }
 
-pub(super) fn schema(view: View<'_>, name: SchemaName, part: SchemaPart, query: &Query) -> Decided {
-    let id = match name {
+pub(super) fn id_of(view: View<'_>, name: SchemaName) -> Option<i32> {
+    match name {
         SchemaName::Id(id) => Some(id),
         SchemaName::Guid(guid) => view.schemas.ids_of(guid).next(),
-    };
-    let found = id.and_then(|id| Some((id, view.schemas.get(id)?)));
+    }
+}
+
+pub(super) fn schema(view: View<'_>, name: SchemaName, part: SchemaPart, query: &Query) -> Decided {
+    let found = id_of(view, name).and_then(|id| Some((id, view.schemas.get(id)?)));
     let (id, stored) = found.ok_or_else(ApiError::schema_not_found)?;
-    let uses = || view.schemas.uses(id, query.deleted);
+    let uses = || view.schemas.uses(id, query.deleted).filter(|(subject, _)| view.shows(subject));
 
     Ok(match part {
         SchemaPart::Whole => Decision::json(&describe(view, stored, None, query)?),
@@ -127,9 +130,9 @@ pub(super) fn version(
 }
 
 pub(super) fn list_subjects(view: View<'_>, query: &Query) -> Decision {
-    let subjects = view.schemas.subjects(&query.subject_prefix).filter(|(_, versions)| {
+    let subjects = view.schemas.subjects(&query.subject_prefix).filter(|(name, versions)| {
         let is_deleted = versions.values().all(|version| version.is_deleted);
-        is_listed(is_deleted, query)
+        is_listed(is_deleted, query) && view.shows(name)
     });
 
     list(subjects.map(|(name, _)| name), query)
@@ -143,7 +146,8 @@ pub(super) fn list_versions(view: View<'_>, subject: &str, query: &Query) -> Dec
 }
 
 pub(super) fn list_schemas(view: View<'_>, query: &Query) -> Decided {
-    let all = view.schemas.subjects(&query.subject_prefix).flat_map(|(subject, _)| {
+    let subjects = view.schemas.subjects(&query.subject_prefix);
+    let all = subjects.filter(|(subject, _)| view.shows(subject)).flat_map(|(subject, _)| {
         let latest = view.latest(subject, query.deleted).map_or(0, |(number, _)| number);
         let versions = view.versions(subject, query.deleted);
 

@@ -135,6 +135,15 @@ fn id_for(view: View<'_>, subject: &str, schema: &Schema) -> Result<i32, ApiErro
     let has_no_rules = |id: &i32| view.schemas.get(*id).is_some_and(|it| it.others.is_empty());
 
     let known = of_subject.into_iter().chain(of_others.filter(is_equal)).find(has_no_rules);
+    if known.is_none() && view.schemas.may_lack_ids() {
+        return Err(ApiError::store(format!(
+            "retention or DeleteRecords has removed the first records of topic {}, so a new id \
+             may be one that records already have. Import the lost schemas, or any schema with an \
+             id above theirs; then send {{\"mode\":\"READWRITE\"}} with PUT /mode?force=true",
+            view.topic
+        )));
+    }
+
     known.or(view.schemas.highest_id().checked_add(1)).ok_or_else(|| {
         ApiError::not_permitted("All ids are used up; import further schemas with free ones")
     })

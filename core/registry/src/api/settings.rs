@@ -91,7 +91,13 @@ pub(super) fn set_mode(
     }
 
     let value = json!({ "subject": subject, "mode": mode.name() });
-    Ok(Decision::json(&json!({ "mode": mode.name() })).after(vec![mode_key(subject).with(&value)]))
+    let mut records = vec![mode_key(subject).with(&value)];
+
+    // The operator vouches that no record has a higher id than the topic.
+    if subject.is_none() && mode == Mode::ReadWrite && query.force {
+        records.push(view.schemas.highest_id_record(true));
+    }
+    Ok(Decision::json(&json!({ "mode": mode.name() })).after(records))
 }
 
 pub(super) fn delete_mode(view: View<'_>, subject: Option<&str>) -> Decided {

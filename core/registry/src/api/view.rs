@@ -11,6 +11,7 @@ use crate::languages::{Languages, Resolved};
 use crate::levels::{Level, Mode};
 use crate::records::{Key, NewRecord};
 use crate::request::VersionName;
+use crate::rights::{Operation, Rights, topic_of};
 use crate::schema::{Reference, Schema};
 use crate::schemas::{Schemas, Version};
 
@@ -24,6 +25,10 @@ pub(crate) struct View<'a> {
     pub(crate) schemas: &'a Schemas,
     pub(crate) languages: &'a dyn Languages,
     pub(crate) default_level: Level,
+    /// The topic with the schemas.
+    pub(crate) topic: &'a str,
+    /// The rights of the request's user, if it has one.
+    pub(crate) rights: Option<&'a Rights>,
 }
 
 /// The answer to a request, which holds once these records are committed.
@@ -50,6 +55,11 @@ impl Decision {
 }
 
 impl<'a> View<'a> {
+    /// Returns whether the user may know of a subject.
+    pub(super) fn shows(self, subject: &str) -> bool {
+        self.rights.is_none_or(|rights| rights.allows(Operation::Describe, &topic_of(subject)))
+    }
+
     /// Returns the versions of a subject with their numbers, in order.
     pub(super) fn versions(
         self,

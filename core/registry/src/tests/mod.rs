@@ -3,5 +3,6 @@
 mod faults;
 mod model;
 mod requests;
+mod rights;
 mod takeover;
 mod world;

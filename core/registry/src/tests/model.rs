@@ -30,6 +30,7 @@ pub(super) struct Brokers {
     /// If set, the next reads are answered by a deposed leader whose log ends there.
     pub(super) stale_end: Option<i64>,
     log: BTreeMap<i64, Entry>,
+    pub(super) start: i64,
     pub(super) end: i64,
     epoch: i16,
     /// The offset at which the open transaction was begun.
@@ -121,8 +122,11 @@ impl Brokers {
                 .into()
             }
             Request::ListOffsets(request) => {
-                let offset =
-                    if request.topics[0].partitions[0].timestamp == -1 { stable } else { 0 };
+                let offset = if request.topics[0].partitions[0].timestamp == -1 {
+                    stable
+                } else {
+                    self.start
+                };
                 let partitions =
                     vec![ListOffsetsPartitionResponse { offset, ..Default::default() }];
                 let topics = vec![ListOffsetsTopicResponse { partitions, ..Default::default() }];

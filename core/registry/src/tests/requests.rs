@@ -107,6 +107,18 @@ fn references_are_returned_and_prevent_deletes() {
 }
 
 #[test]
+fn reference_to_the_version_minus_one_names_the_latest_by_its_number() {
+    let mut world = world();
+    let mut schema = referring("two", "a");
+    schema["references"][0]["version"] = json!(-1);
+    world.register("a", "one");
+
+    post(&mut world, "b", schema);
+
+    assert_eq!(world.ask("GET /schemas/ids/2")["references"][0]["version"], 1);
+}
+
+#[test]
 fn import_keeps_ids_and_replaces_none() {
     let mut world = world();
     let import =

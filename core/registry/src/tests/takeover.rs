@@ -101,3 +101,34 @@ fn new_or_shorter_topic_gets_no_change() {
         assert_eq!(world.ask("GET /schemas?deleted=true")[0]["id"], 41);
     }
 }
+
+#[test]
+fn shorter_topic_that_grows_again_gets_no_change() {
+    let mut world = after_another(&key("a", 1), "");
+    world.ask("GET /health/ready");
+    world.brokers = Brokers::default();
+    world.brokers.topic = Some(TopicId([1; 16]));
+    world.ask("GET /health/ready");
+
+    for subject in ["b", "c", "d"] {
+        world.brokers.append_foreign(&key(subject, 1), Some(r#"{"id":41,"schema":"other"}"#));
+    }
+
+    assert!(message(world.register("e", "two")).contains("lost the schema with the id 41"));
+    assert_eq!(world.ask("GET /schemas/ids/41")["schema"], "one");
+}
+
+#[test]
+fn topic_without_its_beginning_gives_no_new_id_until_an_operator_agrees() {
+    let mut world = after_another(&key("a", 1), "");
+    world.brokers.start = 1;
+
+    assert_eq!(world.register("b", "one")["id"], 41);
+    world.ask("DELETE /subjects/b");
+    world.ask("DELETE /subjects/b?permanent=true");
+    assert!(message(world.register("c", "two")).contains("PUT /mode?force=true"));
+
+    world.ask_with(0, "PUT /mode?force=true", json!({ "mode": "READWRITE" }));
+    world.restart(0);
+    assert_eq!(world.register("c", "two")["id"], 42);
+}

@@ -1,6 +1,7 @@
 //! Instances, the model of the brokers, and a network between them that delays and loses messages.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quipu_client::{CallError, Failure};
 use quipu_protocol::mix::mix;
@@ -12,6 +13,7 @@ use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
 use crate::languages::{Languages, Resolved};
 use crate::machine::Registry;
 use crate::request::Request;
+use crate::rights::Rights;
 use crate::tests::model::Brokers;
 
 /// A language in which case does not matter, `?` is invalid, and a reader with `!` reads nothing.
@@ -56,6 +58,8 @@ pub(super) struct World {
     /// The percentage of calls that fail, before or after they take effect, or take effect late.
     pub(super) failing_percent: u64,
     pub(super) answers: BTreeMap<RequestId, Answer>,
+    /// The rights with which requests are sent, and whether they are all that is needed.
+    pub(super) rights: Option<(Arc<Rights>, bool)>,
     instances: Vec<(u64, Registry)>,
     messages: BTreeMap<(Instant, u64), Message>,
     now: Instant,
@@ -69,6 +73,7 @@ impl World {
             brokers: Brokers::default(),
             failing_percent: 0,
             answers: BTreeMap::new(),
+            rights: None,
             instances: Vec::new(),
             messages: BTreeMap::new(),
             now: Instant::default(),
@@ -104,7 +109,14 @@ impl World {
         let id = RequestId(self.counter);
 
         match Request::parse(method, path, query, body.to_string().as_bytes()) {
-            Ok(request) => self.step(instance, Input::Request(id, request)),
+            Ok(request) => {
+                let request = match self.rights.clone() {
+                    Some((rights, true)) => request.with_all_rights(rights),
+                    Some((rights, false)) => request.with_known_rights(rights),
+                    None => request,
+                };
+                self.step(instance, Input::Request(id, request));
+            }
             Err(error) => drop(self.answers.insert(id, Err(error))),
         }
         id

@@ -126,8 +126,12 @@ fn replicas(metadata: &MetadataResponse) -> usize {
 }
 
 fn creation(name: String, replicas: usize) -> CreateTopicsRequest {
-    let mut configs =
-        vec![(CLEANUP_POLICY, "compact"), ("unclean.leader.election.enable", "false")];
+    let mut configs = vec![
+        (CLEANUP_POLICY, "compact"),
+        ("unclean.leader.election.enable", "false"),
+        // So no change is refused because two clocks differ.
+        ("message.timestamp.type", "LogAppendTime"),
+    ];
     configs.extend((replicas >= REPLICAS).then_some(("min.insync.replicas", "2")));
     let config = |(name, value): (&str, &str)| CreatableTopicConfig {
         name: name.into(),

@@ -5,7 +5,7 @@
 
 use quipu_client::aborted::Aborted;
 use quipu_client::{Target, metadata_of};
-use quipu_protocol::ids::{Offset, ProducerId, TopicId};
+use quipu_protocol::ids::{BrokerId, Offset, ProducerId, TopicId};
 use quipu_protocol::record::{Batch, BatchError, Record, Records};
 use quipu_protocol::time::Instant;
 use quipu_protocol::wire::messages::fetch::{
@@ -14,6 +14,7 @@ use quipu_protocol::wire::messages::fetch::{
 use quipu_protocol::wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
+use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::{self, ErrorCode, Response};
 
 use crate::interface::Effect;
@@ -30,6 +31,13 @@ const FETCH_BYTES: i32 = 1 << 20;
 const BATCH_BYTES: usize = 64 << 20;
 /// The most records that are named in the log because they are invalid.
 const WARNINGS: usize = 100;
+
+/// The most brokers that must agree that there is no topic. One alone may lag behind.
+const WITNESSES: usize = 5;
+
+const KEEPS_SCHEMAS: &str = "This instance still has its schemas, and takes no changes. If that \
+                             lasts, save them with GET /schemas?deleted=true, restart it, and \
+                             import the missing ones";
 
 const READ_COMMITTED: i8 = 1;
 const LATEST: i64 = -1;
@@ -50,10 +58,14 @@ pub(crate) struct TopicReader {
     pub(crate) after_last_record: i64,
     /// Whether the state must be read anew, as soon as the topic can be read.
     is_outdated: bool,
+    /// The state from before the topic is read anew, until the new one is known to follow from it.
+    earlier: Option<Schemas>,
     /// When the state was last complete. `None` while it is read from the start.
     completed_at: Option<Instant>,
     /// The request under way.
     call: Option<(u64, Stage)>,
+    /// The brokers that have yet to confirm that there is no such topic.
+    witnesses: Vec<BrokerId>,
     /// The number of the last run that has begun, and that of the last one that has succeeded.
     begun: u64,
     pub(crate) finished: u64,
@@ -67,15 +79,21 @@ pub(crate) struct TopicReader {
 #[derive(Clone, Copy)]
 enum Stage {
     Topic,
+    /// The same from one of the brokers in `witnesses`.
+    TopicAt(BrokerId),
     End,
-    Start { end: i64 },
-    Records { end: i64 },
+    Start {
+        end: i64,
+    },
+    Records {
+        end: i64,
+    },
 }
 
 impl TopicReader {
-    /// Returns whether the state has reached the end of the topic at some time.
-    pub(crate) fn is_loaded(&self) -> bool {
-        self.completed_at.is_some()
+    /// Returns the newest state that has reached the end of the topic at some time.
+    pub(crate) fn last_complete(&self) -> Option<&Schemas> {
+        self.earlier.as_ref().or(self.completed_at.map(|_| &self.schemas))
     }
 
     pub(crate) fn has_seen_topic(&self) -> bool {
@@ -140,6 +158,9 @@ impl TopicReader {
         let topic = step.settings.topic.clone();
         let tag = match stage {
             Stage::Topic => step.call(Target::Any, metadata_of(Some(&[topic]))),
+            Stage::TopicAt(broker) => {
+                step.call(Target::Broker(broker), metadata_of(Some(&[topic])))
+            }
             Stage::End => step.call(step.leader(), list_offset(topic, LATEST)),
             Stage::Start { .. } => step.call(step.leader(), list_offset(topic, EARLIEST)),
             Stage::Records { .. } => step.call(step.leader(), fetch(topic, self.position)),
@@ -160,9 +181,12 @@ impl TopicReader {
 
         let end = match (stage, calls::response(called, &doing)?) {
             (Stage::Topic, Response::Metadata(metadata)) => {
-                let topic = metadata.topics.first().ok_or_else(Failure::incomplete)?;
-                let exists = self.check_topic(topic.error_code, topic.topic_id, &doing)?;
-                return Ok(exists.then_some(Stage::End));
+                let brokers = metadata.brokers.iter().map(|broker| BrokerId(broker.node_id));
+                self.witnesses = brokers.take(WITNESSES).collect();
+                return self.check_topic(&metadata, &doing);
+            }
+            (Stage::TopicAt(_), Response::Metadata(metadata)) => {
+                return self.check_topic(&metadata, &doing);
             }
             (Stage::End, response) => {
                 let end = listed_offset(&response, &doing)?;
@@ -173,7 +197,7 @@ impl TopicReader {
                 end
             }
             (Stage::Start { end }, response) => {
-                self.position = listed_offset(&response, &doing)?;
+                self.begin_at(step, listed_offset(&response, &doing)?);
                 end
             }
             (Stage::Records { end }, Response::Fetch(fetched)) => {
@@ -185,24 +209,60 @@ impl TopicReader {
             _ => return Err(Failure::incomplete()),
         };
 
-        Ok((self.position < end).then_some(Stage::Records { end }))
+        match self.position < end {
+            true => Ok(Some(Stage::Records { end })),
+            false => self.check_reload(&doing).map(|()| None),
+        }
     }
 
-    /// Returns whether the topic exists. A new one in its place would give out the same ids again.
-    fn check_topic(&mut self, code: ErrorCode, id: TopicId, doing: &str) -> Result<bool, Failure> {
-        let exists = code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+    fn begin_at(&mut self, step: &mut Step<'_>, start: i64) {
+        self.position = start;
+
+        if start > 0 {
+            self.schemas.lose_beginning();
+            step.out.push(Effect::Warn(format!(
+                "topic {} begins at offset {start}: retention or DeleteRecords has removed records, \
+                 and their schemas may be lost",
+                step.settings.topic
+            )));
+        }
+    }
+
+    /// Checks that a topic that was read anew has not lost ids.
+    fn check_reload(&mut self, doing: &str) -> Result<(), Failure> {
+        match self.earlier.as_ref().and_then(|earlier| self.schemas.forgotten_id(earlier)) {
+            Some(id) => Err(Failure::Passing(format!(
+                "cannot {doing}: it has lost the schema with the id {id}. {KEEPS_SCHEMAS}"
+            ))),
+            None => {
+                self.earlier = None;
+                Ok(())
+            }
+        }
+    }
+
+    /// Finds out whether the topic exists. A new one in its place would give out the same ids again.
+    fn check_topic(
+        &mut self,
+        metadata: &MetadataResponse,
+        doing: &str,
+    ) -> Result<Option<Stage>, Failure> {
+        let topic = metadata.topics.first().ok_or_else(Failure::incomplete)?;
+        let exists = topic.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+
         if exists {
-            calls::check(code, doing)?;
+            calls::check(topic.error_code, doing)?;
+        } else if let Some(witness) = self.witnesses.pop() {
+            return Ok(Some(Stage::TopicAt(witness)));
         }
 
         match self.topic {
-            Some(seen) if !exists || seen != id => Err(Failure::Passing(format!(
-                "cannot {doing}: it was deleted. This instance still has its schemas, and takes no \
-                 changes; save them with GET /schemas?deleted=true, restart it, and import them"
-            ))),
+            Some(seen) if !exists || seen != topic.topic_id => {
+                Err(Failure::Passing(format!("cannot {doing}: it was deleted. {KEEPS_SCHEMAS}")))
+            }
             _ => {
-                self.topic = exists.then_some(id);
-                Ok(exists)
+                self.topic = exists.then_some(topic.topic_id);
+                Ok(exists.then_some(Stage::End))
             }
         }
     }
@@ -212,17 +272,23 @@ impl TopicReader {
         if end < self.position {
             self.is_outdated = true;
             return Err(Failure::Passing(format!(
-                "cannot {doing}: it ends at offset {end}, but had records up to {}. If it has lost \
-                 them, save the schemas with GET /schemas?deleted=true, restart this instance, and \
-                 import the missing ones",
+                "cannot {doing}: it ends at offset {end}, but had records up to {}. {KEEPS_SCHEMAS}",
                 self.position
             )));
         }
 
         if self.is_outdated || self.completed_at.is_some_and(|at| at.after_ms(OUTDATED_MS) < now) {
-            let TopicReader { topic, begun, finished, next_run, .. } = *self;
-            let failure = self.failure.take();
-            *self = TopicReader { topic, begun, finished, next_run, failure, ..Default::default() };
+            let before = std::mem::take(self);
+
+            *self = TopicReader {
+                earlier: before.earlier.or(before.completed_at.map(|_| before.schemas)),
+                topic: before.topic,
+                begun: before.begun,
+                finished: before.finished,
+                next_run: before.next_run,
+                failure: before.failure,
+                ..TopicReader::default()
+            };
         }
         Ok(())
     }
@@ -253,6 +319,9 @@ impl TopicReader {
                 Ok(batch) => batch,
                 // Brokers may truncate the last batch of a response.
                 Err(BatchError::Truncated) if self.position > before => return Ok(()),
+                Err(BatchError::Truncated) => {
+                    return Err(damaged(self.position, "its leader has sent no records".into()));
+                }
                 Err(error) => return Err(damaged(self.position, error.to_string())),
             };
             let header = batch.header();

@@ -205,6 +205,7 @@ impl ConsoleConsumer {
         let formatter =
             Formatter::new(Properties::read(self.formatter_config.as_deref(), &pairs)?)?;
         Ok(ReadingSettings {
+            decoding: None,
             filter: None,
             print: Box::new(move |out, of, fetched, _| formatter.write(out, of.partition, fetched)),
             count: self.max_messages.and_then(|count| u64::try_from(count).ok()),

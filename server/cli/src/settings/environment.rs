@@ -28,6 +28,7 @@ const NOT_SETTINGS: &[&str] = &[
     "LOG_LEVEL",
     "LOG_FORMAT",
     "BOOTSTRAP",
+    "SCHEMA_REGISTRY_URL",
     "VERSION",
     "HOME",
     "CONTAINER",

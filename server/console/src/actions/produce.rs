@@ -4,10 +4,11 @@ use bytes::Bytes;
 use quipu_admin::error::{AdminError, BrokerError};
 use quipu_client::{NewRecord, Outcome, ProducerSettings};
 use quipu_protocol::record::RecordHeader;
+use quipu_schemas::framing::frame;
 
 use crate::actions::outcome::{Submitted, done};
 use crate::error::ConsoleError;
-use crate::http::params::{Params, url};
+use crate::http::params::url;
 use crate::records::request;
 use crate::view::form::{Field, Form};
 use crate::view::link::Link;
@@ -22,34 +23,59 @@ enum Encoding {
     Text,
     Json,
     Hex,
+    /// JSON that is encoded with the latest version of a subject.
+    WithSchema,
     Null,
 }
 
-const KEY_ENCODINGS: [(&str, Encoding); 2] = [("text", Encoding::Text), ("hex", Encoding::Hex)];
-const VALUE_ENCODINGS: [(&str, Encoding); 4] = [
+const WITH_SCHEMA: (&str, Encoding) = ("JSON, encoded with a schema", Encoding::WithSchema);
+const KEY_ENCODINGS: [(&str, Encoding); 3] =
+    [("text", Encoding::Text), ("hex", Encoding::Hex), WITH_SCHEMA];
+const VALUE_ENCODINGS: [(&str, Encoding); 5] = [
     ("text", Encoding::Text),
     ("JSON", Encoding::Json),
     ("hex", Encoding::Hex),
     ("null (a tombstone)", Encoding::Null),
+    WITH_SCHEMA,
 ];
 
 pub(super) async fn form(visit: &Visit<'_>) -> Result<Form, ConsoleError> {
     let topic = visit.params.name("topic")?;
+    let has_registry = visit.registry().is_ok();
 
-    Ok(Form::new("Produce a record".into(), Some(Link::topic(topic)), "Produce").fields([
+    // The last choice needs a registry. It is the default if the link has named a subject.
+    let offered = |all: &'static [_]| &all[..all.len() - usize::from(!has_registry)];
+    let mut value_format = Field::choice("value-format", "The value is", offered(&VALUE_ENCODINGS));
+    if !visit.params.text("subject").is_empty() {
+        value_format = value_format.with_default(WITH_SCHEMA.0);
+    }
+
+    let of_schema = [
+        Field::text("subject", "Subject of the value")
+            .help("Its latest version encodes the value. Leave it empty for the topic's own."),
+        Field::text("message", "Protobuf message")
+            .help("Leave it empty for the first of the schema."),
+    ];
+    let contents = [
         Field::text("key", "Key").help("Leave it empty for a record without a key."),
-        Field::choice("key-format", "The key is", &KEY_ENCODINGS),
-        Field::lines("value", "Value").help("JSON is checked, and sent as it is written."),
-        Field::choice("value-format", "The value is", &VALUE_ENCODINGS),
+        Field::choice("key-format", "The key is", offered(&KEY_ENCODINGS)),
+        Field::lines("value", "Value").help("Plain JSON is checked, and sent as it is written."),
+        value_format,
+    ];
+    let others = [
         Field::lines("headers", "Headers").help("One on each line, as name=value."),
         Field::text("partition", "Partition")
             .help("Leave it empty to choose by the key, as Java's producer does."),
-    ]))
+    ];
+
+    let of_schema = of_schema.into_iter().filter(|_| has_registry);
+    let form = Form::new("Produce a record".into(), Some(Link::topic(topic)), "Produce");
+    Ok(form.fields(contents.into_iter().chain(of_schema).chain(others)))
 }
 
 pub(super) async fn produce(visit: &Visit<'_>) -> Submitted {
     let params = visit.params;
-    let key = read_bytes(params, "key", params.choice("key-format", &KEY_ENCODINGS)?)?;
+    let key = read_bytes(visit, "key", params.choice("key-format", &KEY_ENCODINGS)?).await?;
     let lines =
         params.get("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty());
 
@@ -57,7 +83,7 @@ pub(super) async fn produce(visit: &Visit<'_>) -> Submitted {
         topic: params.name("topic")?.to_owned(),
         partition: params.number("partition")?,
         key: key.filter(|key| !key.is_empty()),
-        value: read_bytes(params, "value", params.choice("value-format", &VALUE_ENCODINGS)?)?,
+        value: read_bytes(visit, "value", params.choice("value-format", &VALUE_ENCODINGS)?).await?,
         headers: lines.map(read_header).collect::<Result<_, _>>()?,
         timestamp: None,
     };
@@ -143,13 +169,13 @@ async fn send(visit: &Visit<'_>, record: NewRecord) -> Submitted {
     }
 }
 
-fn read_bytes(
-    params: &Params,
+async fn read_bytes(
+    visit: &Visit<'_>,
     field: &'static str,
     encoding: Encoding,
 ) -> Result<Option<Bytes>, ConsoleError> {
     // A browser sends each line break of a form as CR LF.
-    let text = params.get(field).unwrap_or_default().replace("\r\n", "\n");
+    let text = visit.params.get(field).unwrap_or_default().replace("\r\n", "\n");
     let wrong = |why: String| ConsoleError::invalid(field, format!("The {field} {why}"));
 
     match encoding {
@@ -164,9 +190,28 @@ fn read_bytes(
                 Err(wrong("is not hex. Write two digits for each byte, as in 00 1f ff.".into()))
             }
         },
+        Encoding::WithSchema if field == "key" && text.is_empty() => Ok(None),
+        Encoding::WithSchema => encode(visit, field, &text).await.map(Some),
         Encoding::Null if text.is_empty() => Ok(None),
         Encoding::Null => Err(wrong("of a tombstone must be empty.".into())),
     }
+}
+
+/// Encodes a key with its topic's subject, and a value with the one that the form names.
+async fn encode(visit: &Visit<'_>, field: &'static str, json: &str) -> Result<Bytes, ConsoleError> {
+    let chosen =
+        |name| Some(visit.params.text(name)).filter(|it| field == "value" && !it.is_empty());
+    let of_topic = format!("{}-{field}", visit.params.name("topic")?);
+    let subject = chosen("subject").unwrap_or(&of_topic);
+
+    let registry = visit.registry()?;
+    let version = registry.version(subject, None).await?;
+    let payload = registry.codec(&version.schema).await?.encode(json, chosen("message"));
+
+    payload.map(|payload| frame(version.id, &payload).into()).map_err(|why| {
+        let schema = format!("version {} of {}", version.version, shown(subject));
+        ConsoleError::invalid(field, format!("The {field} does not fit {schema}: {why}."))
+    })
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {

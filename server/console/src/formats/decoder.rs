@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quipu_base::topic_names::is_internal;
 use quipu_protocol::record::Record;
+use quipu_registry_client::requests::RegistryClient;
+use quipu_schemas::codec::{Codec, DecodedJson};
+use quipu_schemas::framing::{Framed, ID_HEADERS, SchemaId};
+use quipu_schemas::json_text;
 
-use crate::formats::avro_schema::AvroSchema;
-use crate::formats::protobuf::ProtobufSchema;
-use crate::formats::{avro, internal_topics, json, numbers, protobuf, registry};
+use crate::formats::{internal_topics, numbers};
 use crate::options::SchemaRegistry;
 use crate::view::text::shown;
 
@@ -25,8 +27,8 @@ const LOADS_AT_ONCE: usize = 16;
 const FAILURE_LIFE: Duration = Duration::from_secs(15);
 /// The size limit of what is decoded with a schema.
 const ENCODED_BYTES: usize = 2 << 20;
-/// The bytes before a value with a schema: a zero, and the id of the schema.
-const FRAME_BYTES: usize = 5;
+/// The time limit of a request to the registry, and of a schema with all that it refers to.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Registries count their ids from 1, and rarely get this far.
 const LIKELY_IDS: u32 = 1 << 24;
 /// The most bytes that are shown in hexadecimal.
@@ -68,42 +70,47 @@ pub(crate) struct Decoded<'a> {
 
 /// The schemas that records have named.
 pub(crate) struct Decoder {
-    registry: Option<SchemaRegistry>,
-    schemas: RefCell<BTreeMap<u32, Known>>,
+    pub(crate) registry: Option<RegistryClient>,
+    schemas: RefCell<BTreeMap<SchemaId, Known>>,
 }
 
 struct Known {
-    schema: Result<Rc<Schema>, String>,
+    codec: Result<Rc<Codec>, String>,
     at: Instant,
 }
 
-enum Schema {
-    Avro(AvroSchema),
-    Protobuf(ProtobufSchema),
-    Json,
-}
+/// The bytes of a key or a value, and the header that names its schema.
+type Content<'a> = (&'a [u8], Option<&'a [u8]>);
 
 impl Decoder {
     pub(crate) fn new(registry: Option<SchemaRegistry>) -> Decoder {
-        Decoder { registry, schemas: RefCell::default() }
+        let client = |registry| RegistryClient { registry, timeout: REGISTRY_TIMEOUT };
+
+        Decoder { registry: registry.map(client), schemas: RefCell::default() }
     }
 
-    /// Returns whether these bytes name a schema that has yet to be requested.
-    pub(crate) fn lacks_schema(&self, bytes: &[u8]) -> bool {
-        let Some(id) = schema_id(bytes).filter(|_| self.registry.is_some()) else { return false };
-        let is_stale = |known: &Known| known.schema.is_err() && known.at.elapsed() > FAILURE_LIFE;
+    /// Returns the schemas that a record names, and that have yet to be requested.
+    pub(crate) fn missing_schemas(&self, record: &Record) -> impl Iterator<Item = SchemaId> {
+        let is_stale = |known: &Known| known.codec.is_err() && known.at.elapsed() > FAILURE_LIFE;
+        let named = contents(record).into_iter().flatten().filter(|_| self.registry.is_some());
 
-        self.schemas.borrow().get(&id).is_none_or(is_stale)
+        named
+            .filter_map(|(bytes, header)| Some(Framed::of(bytes, header)?.id))
+            .filter(move |id| self.schemas.borrow().get(id).is_none_or(is_stale))
     }
 
-    /// Requests the schemas that these keys and values name, or the first of many.
-    pub(crate) async fn load_schemas<'a>(&self, encoded: impl Iterator<Item = &'a [u8]>) {
+    /// Requests the schemas that these records name, or the first of many.
+    pub(crate) async fn load_schemas<'a>(&self, records: impl IntoIterator<Item = &'a Record>) {
         let Some(registry) = &self.registry else { return };
-        let ids: BTreeSet<u32> =
-            encoded.filter(|bytes| self.lacks_schema(bytes)).filter_map(schema_id).collect();
+        let ids = BTreeSet::from_iter(records.into_iter().flat_map(|it| self.missing_schemas(it)));
 
         let loads = ids.into_iter().take(LOADS_AT_ONCE).map(|id| async move {
-            (id, Known { schema: load(registry, id).await.map(Rc::new), at: Instant::now() })
+            let codec =
+                registry.codec_of(id).await.map(Rc::new).map_err(|why| match why.status() {
+                    Some(404) => "the schema registry does not have it".into(),
+                    _ => why.to_string(),
+                });
+            (id, Known { codec, at: Instant::now() })
         });
         let loaded = join_all(loads).await;
 
@@ -127,7 +134,7 @@ impl Decoder {
             .and_then(|key| internal_topics::decode(topic, key, value));
 
         let Some(internal) = internal else {
-            return [key, value].map(|bytes| Some(self.decode(bytes?, format)));
+            return contents(record).map(|content| Some(self.decode_content(content?, format)));
         };
         let named =
             |json| Decoded { decoder: internal.name.into(), ..Decoded::new(json, Format::Json) };
@@ -147,20 +154,28 @@ impl Decoder {
     ) -> [Option<Decoded<'a>>; 2] {
         let format =
             if matches!(format, Format::Integer | Format::Float) { format } else { Format::Auto };
-        let may_differ = |bytes: &[u8]| bytes.len() <= size_of::<i64>() || bytes[0] == 0;
+        let may_differ = |(bytes, header): &Content<'_>| {
+            header.is_some() || bytes.len() <= size_of::<i64>() || bytes[0] == 0
+        };
 
         if is_internal(topic) {
             return self.decode_record(topic, record, format);
         }
-        [&record.key, &record.value].map(|bytes| {
-            let decoded = self.decode(bytes.as_deref().filter(|bytes| may_differ(bytes))?, format);
+        contents(record).map(|content| {
+            let decoded = self.decode_content(content.filter(may_differ)?, format);
             Some(decoded).filter(|it| it.format != Format::Hex || it.problem.is_some())
         })
     }
 
     pub(crate) fn decode<'a>(&self, bytes: &'a [u8], format: Format) -> Decoded<'a> {
+        self.decode_content((bytes, None), format)
+    }
+
+    fn decode_content<'a>(&self, content: Content<'a>, format: Format) -> Decoded<'a> {
+        let (bytes, header) = content;
+
         match (format, std::str::from_utf8(bytes)) {
-            (Format::Auto, _) => match self.with_schema(bytes) {
+            (Format::Auto, _) => match self.with_schema(bytes, header) {
                 Some(Ok(decoded)) => decoded,
                 Some(Err(problem)) => Decoded { problem: Some(problem), ..guessed(bytes) },
                 None => guessed(bytes),
@@ -178,7 +193,7 @@ impl Decoder {
             }
             (Format::Hex, _) => Decoded::new(hex(bytes), Format::Hex),
             (Format::Text, Ok(text)) => Decoded::new(text, Format::Text),
-            (Format::Json, Ok(text)) => match json::check(text) {
+            (Format::Json, Ok(text)) => match json_text::check(text) {
                 Ok(()) => Decoded::new(text, Format::Json),
                 Err(why) => Decoded::new(text, Format::Text).despite(format!("not JSON: {why}")),
             },
@@ -188,51 +203,38 @@ impl Decoder {
     }
 
     /// Decodes bytes with their schema. Returns `None` if they name none.
-    fn with_schema(&self, bytes: &[u8]) -> Option<Result<Decoded<'static>, String>> {
-        let id = schema_id(bytes)?;
-        let known = self.schemas.borrow().get(&id).map(|known| known.schema.clone());
+    fn with_schema(
+        &self,
+        bytes: &[u8],
+        header: Option<&[u8]>,
+    ) -> Option<Result<Decoded<'static>, String>> {
+        let Framed { id, payload } = Framed::of(bytes, header)?;
+        let known = self.schemas.borrow().get(&id).map(|known| known.codec.clone());
+
+        // Other binary formats often begin with a zero, too.
+        let is_unlikely = || id >= SchemaId::Id(LIKELY_IDS) || numbers::guess(bytes).is_some();
 
         let decoded = match known {
-            // Other binary formats often begin with a zero, too.
-            None if self.registry.is_none()
-                && (id >= LIKELY_IDS || numbers::guess(bytes).is_some()) =>
-            {
-                return None;
-            }
+            None if self.registry.is_none() && header.is_none() && is_unlikely() => return None,
             None if self.registry.is_none() => {
                 Err("no schema registry was named at the start".into())
             }
             None => Err("it is not loaded yet; load the page again".into()),
             Some(_) if bytes.len() > ENCODED_BYTES => Err("too large to be decoded".into()),
-            Some(schema) => schema.and_then(|schema| schema.decode(&bytes[FRAME_BYTES..], id)),
+            Some(codec) => codec.and_then(|codec| decode_with(&codec, &payload, id)),
         };
         Some(decoded.map_err(|why| format!("not decoded with schema {id}: {why}")))
     }
 }
 
-impl Schema {
-    fn decode(&self, bytes: &[u8], id: u32) -> Result<Decoded<'static>, String> {
-        let (name, type_name, text) = match self {
-            Schema::Avro(schema) => (
-                "Avro",
-                schema.root.name().map(str::to_owned),
-                avro::decode(schema, bytes).map_err(to_text),
-            ),
-            Schema::Protobuf(schema) => {
-                let message = protobuf::message_name(schema, bytes);
-                ("Protobuf", message, protobuf::decode(schema, bytes).map_err(to_text))
-            }
-            Schema::Json => {
-                let text = String::from_utf8(bytes.to_vec()).map_err(to_text)?;
-                ("JSON Schema", None, json::check(&text).map(|()| text).map_err(to_text))
-            }
-        };
+fn decode_with(codec: &Codec, payload: &[u8], id: SchemaId) -> Result<Decoded<'static>, String> {
+    let language = codec.language();
+    let decoded = codec.decode(payload).map_err(|why| format!("{language}: {why}"))?;
+    let DecodedJson { json, type_name } = decoded;
 
-        let text = text.map_err(|why| format!("{name}: {why}"))?;
-        let of_type = type_name.as_deref().map(|it| format!(", {}", shown(it))).unwrap_or_default();
-        let decoder = format!("{name}, schema {id}{of_type}");
-        Ok(Decoded { decoder, type_name, ..Decoded::new(text, Format::Json) })
-    }
+    let of_type = type_name.as_deref().map(|it| format!(", {}", shown(it))).unwrap_or_default();
+    let decoder = format!("{language}, schema {id}{of_type}");
+    Ok(Decoded { decoder, type_name, ..Decoded::new(json, Format::Json) })
 }
 
 impl<'a> Decoded<'a> {
@@ -252,32 +254,21 @@ impl<'a> Decoded<'a> {
     }
 }
 
-async fn load(registry: &SchemaRegistry, id: u32) -> Result<Schema, String> {
-    let (main, references) = registry::schema(registry, id).await.map_err(to_text)?;
-    let references = references.iter().map(|(name, text)| (name.as_str(), text.as_str()));
+/// Returns the key and the value of a record, if it has them.
+fn contents(record: &Record) -> [Option<Content<'_>>; 2] {
+    let [of_key, of_value] = ID_HEADERS
+        .map(|name| record.headers.iter().rfind(|header| header.key == name)?.value.as_deref());
 
-    match main.kind.as_deref().unwrap_or("AVRO") {
-        "AVRO" => {
-            let texts = references.map(|(_, text)| text);
-            AvroSchema::parse(&main.schema, texts).map(Schema::Avro).map_err(to_text)
-        }
-        "PROTOBUF" => {
-            protobuf::compile(&main.schema, references).map(Schema::Protobuf).map_err(to_text)
-        }
-        "JSON" => Ok(Schema::Json),
-        other => Err(format!("the console cannot read schemas of the type {other}")),
-    }
-}
-
-fn schema_id(bytes: &[u8]) -> Option<u32> {
-    let [0, a, b, c, d, ..] = *bytes else { return None };
-    Some(u32::from_be_bytes([a, b, c, d])).filter(|id| (1..=i32::MAX as u32).contains(id))
+    [
+        record.key.as_deref().map(|key| (key, of_key)),
+        record.value.as_deref().map(|value| (value, of_value)),
+    ]
 }
 
 fn guessed(bytes: &[u8]) -> Decoded<'_> {
     let is_binary = |c: char| c.is_ascii_control() && !matches!(c, '\n' | '\r' | '\t' | '\x1b');
     match std::str::from_utf8(bytes) {
-        Ok(text) if text.trim_start().starts_with(['{', '[']) && json::check(text).is_ok() => {
+        Ok(text) if text.trim_start().starts_with(['{', '[']) && json_text::check(text).is_ok() => {
             Decoded::new(text, Format::Json)
         }
         Ok(text) if !text.contains(is_binary) => Decoded::new(text, Format::Text),
@@ -297,10 +288,6 @@ fn hex(bytes: &[u8]) -> String {
     }
 
     out
-}
-
-fn to_text(error: impl ToString) -> String {
-    error.to_string()
 }
 
 #[test]

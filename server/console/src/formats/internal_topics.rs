@@ -7,8 +7,8 @@ use quipu_protocol::ids::TopicId;
 use serde_json::Value;
 
 use self::Kind::{Bytes, Id, Int, List, Name, Object, Text, Time};
-use crate::formats::json::DECODED_BYTES;
 use crate::formats::numbers;
+use quipu_schemas::json_text::DECODED_BYTES;
 
 #[derive(Clone, Copy)]
 enum Kind {

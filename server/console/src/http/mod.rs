@@ -1,6 +1,5 @@
-//! HTTP: connections, the checks that every request passes, parameters and responses.
+//! HTTP: the checks that every request passes, parameters and responses.
 
-pub(crate) mod connections;
 pub(crate) mod guards;
 pub(crate) mod params;
 pub(crate) mod responses;

@@ -10,8 +10,8 @@ use hyper::body::Frame;
 use hyper::header::{self, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 
-pub(crate) type Response =
-    hyper::Response<Either<Full<Bytes>, StreamBody<BoxStream<'static, Chunk>>>>;
+pub(crate) type Response = hyper::Response<Body>;
+pub(crate) type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Chunk>>>;
 
 /// A piece of a file. An error breaks the connection, so that no browser takes the file for whole.
 type Chunk = io::Result<Frame<Bytes>>;

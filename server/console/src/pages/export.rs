@@ -49,8 +49,7 @@ async fn write_all(
         let mut lines: String = scanned.problems.iter().map(|why| error_line(why)).collect();
 
         for stored in &scanned.records {
-            let contents = [&stored.record.key, &stored.record.value];
-            visit.decoder.load_schemas(contents.into_iter().filter_map(Option::as_deref)).await;
+            visit.decoder.load_schemas([&stored.record]).await;
 
             lines += &line(visit, name_of(topic), stored, format);
             if lines.len() > CHUNK_BYTES {

@@ -4,7 +4,7 @@ use quipu_transport::security::Security;
 
 use crate::error::ConsoleError;
 use crate::http::params::{Params, url};
-use crate::options::Logins;
+use crate::options::{Logins, SchemaRegistry};
 use crate::pages::table;
 use crate::view::form::{Field, Form};
 
@@ -38,6 +38,13 @@ pub(crate) fn read<'a>(
 
     let security = logins.security(mechanism, user, secret);
     Ok((user, security.ok_or_else(|| ConsoleError::invalid("mechanism", "Choose a mechanism."))?))
+}
+
+/// Returns the schema registry with the same login.
+pub(crate) fn at_registry(registry: SchemaRegistry, params: &Params) -> SchemaRegistry {
+    let user = (params.text("mechanism") != BEARER).then(|| params.text("user"));
+
+    registry.with_sasl_login(user, params.posted("password").unwrap_or_default())
 }
 
 /// Returns the page that the visitor wanted. It is always one of the console's.

@@ -4,10 +4,10 @@ use askama::Template;
 use bytes::Bytes;
 use quipu_admin::text::size;
 use quipu_protocol::record::RecordHeader;
+use quipu_schemas::json_text;
 
 use crate::error::ConsoleError;
 use crate::formats::decoder::{Decoded, FORMATS, Format};
-use crate::formats::json;
 use crate::http::params::url;
 use crate::pages::records::transaction_badge;
 use crate::records::partition_scan::Stored;
@@ -38,10 +38,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let format = visit.params.choice("format", &FORMATS)?;
     let stored = request::one(visit).await?;
     let record = &stored.record;
-    visit
-        .decoder
-        .load_schemas([&record.key, &record.value].into_iter().filter_map(Option::as_deref))
-        .await;
+    visit.decoder.load_schemas([record]).await;
 
     let mut page = Page::new(&format!("Offset {} of {topic}-{}", record.offset, stored.partition));
     page.parent = Some(Link::new("Records", url("records", &[("topic", topic)])));
@@ -114,7 +111,7 @@ fn content(
 ) -> Html {
     let Some((bytes, decoded)) = content else { return Card::new(title, empty("null", "")).html() };
     let whole = match decoded.format {
-        Format::Json => json::indented(&decoded.text, limit_bytes).into(),
+        Format::Json => json_text::indented(&decoded.text, limit_bytes).into(),
         _ => decoded.text,
     };
 

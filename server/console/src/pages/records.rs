@@ -133,9 +133,8 @@ async fn add_records(
     scanned: &Scanned,
 ) {
     let params = visit.params;
-    let contents = scanned.records.iter().flat_map(|it| [&it.record.key, &it.record.value]);
     if format == Format::Auto {
-        visit.decoder.load_schemas(contents.filter_map(Option::as_deref)).await;
+        visit.decoder.load_schemas(scanned.records.iter().map(|it| &it.record)).await;
     }
 
     let mut problems = scanned.problems[..scanned.problems.len().min(LISTED_PARTITIONS)].to_vec();

@@ -4,8 +4,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::error::ConsoleError;
 use crate::pages::{
-    balancer, group, groups, overview, record, records, replicas, security, topic, topics,
-    transactions,
+    balancer, group, groups, overview, record, records, replicas, schemas, security, subject,
+    topic, topics, transactions,
 };
 use crate::view::page::Page;
 use crate::visit::Visit;
@@ -39,6 +39,8 @@ const PAGES: &[PageRoute] = pages! {
     topic in "topics": "Topic",
     records in "topics": "Records",
     record in "topics": "Record",
+    schemas in "schemas": "Schemas",
+    subject in "schemas": "Subject",
     groups in "groups": "Groups",
     group in "groups": "Group",
     transactions in "transactions": "Transactions",

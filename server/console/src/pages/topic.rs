@@ -43,6 +43,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Page, ConsoleError> {
     let this = [("topic", name)];
     page.parent = Some(Link::new("Topics", "topics".into()));
     page.links.push(Link::new("Browse records", url("records", &this)).primary());
+    let schemas = || Link::new("Schemas", url("schemas", &[("search", name)]));
+    page.links.extend(visit.registry().is_ok().then(schemas));
     page.links.extend(visit.change("Produce", "produce", &this));
     page.links.extend(visit.change("Delete records", "delete-records", &this).map(Link::danger));
     page.links.extend(visit.change("Delete topic", "delete-topic", &this).map(Link::danger));

@@ -98,11 +98,10 @@ impl<'a> Search<'a> {
 
     pub(crate) async fn matches(&self, record: &Record) -> bool {
         let contents = [record.key.as_deref(), record.value.as_deref()];
-        for bytes in contents.into_iter().flatten() {
-            if self.decoder.lacks_schema(bytes) && self.schema_loads.get() < SCHEMA_LOADS {
-                self.schema_loads.update(|loads| loads + 1);
-                Box::pin(self.decoder.load_schemas([bytes].into_iter())).await;
-            }
+        let missing = self.decoder.missing_schemas(record).count();
+        if missing > 0 && self.schema_loads.get() < SCHEMA_LOADS {
+            self.schema_loads.update(|loads| loads + missing);
+            Box::pin(self.decoder.load_schemas([record])).await;
         }
 
         let decoded = self.decoder.decode_for_search(self.topic, record, self.format);

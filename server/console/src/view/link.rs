@@ -28,6 +28,10 @@ impl Link {
         Link::new(name, group_url(name))
     }
 
+    pub(crate) fn subject(name: &str) -> Link {
+        Link::new(name, url("subject", &[("subject", name)]))
+    }
+
     pub(crate) fn security() -> Link {
         Link::new("Security", "security".into())
     }

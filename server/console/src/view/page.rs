@@ -13,11 +13,12 @@ use crate::view::text::shown;
 use crate::view::zone::Zone;
 
 /// The tabs of the navigation: route and name.
-const TABS: [(&str, &str); 7] = [
+const TABS: [(&str, &str); 8] = [
     ("overview", "Overview"),
     ("replicas", "Replicas"),
     ("balancer", "Balancer"),
     ("topics", "Topics"),
+    ("schemas", "Schemas"),
     ("groups", "Groups"),
     ("transactions", "Transactions"),
     ("security", "Security"),

@@ -1,7 +1,10 @@
 //! Avro. The crate `apache-avro` judges new schemas. Those of another registry need not pass it, and
-//! its comparison names no field, so normal form and compatibility work on a model of their own.
+//! its comparison names no field, so all else works on a model of its own.
 
 mod compatibility;
+mod decoder;
+mod encoder;
+mod logical_types;
 mod model;
 mod printer;
 #[cfg(test)]
@@ -9,7 +12,9 @@ mod tests;
 
 use quipu_registry::languages::Resolved;
 
-use crate::avro::model::Model;
+pub(crate) use crate::avro::decoder::decode;
+pub(crate) use crate::avro::encoder::encode;
+pub(crate) use crate::avro::model::Model;
 use crate::avro::printer::Form;
 
 pub(crate) fn validate(schema: &Resolved<'_>) -> Result<String, String> {

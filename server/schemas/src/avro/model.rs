@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use quipu_registry::languages::Resolved;
 use serde_json::{Map, Value};
 
+use crate::avro::logical_types::Decimal;
+
 const PRIMITIVES: [&str; 8] =
     ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 /// The most bytes of a full name. Each type repeats its namespace.
@@ -14,7 +16,7 @@ const NAME_BYTES: usize = 1024;
 pub(super) type Attributes = Map<String, Value>;
 
 /// A schema. Each name in it has a definition.
-pub(super) struct Model {
+pub(crate) struct Model {
     pub(super) root: Type,
     pub(super) definitions: BTreeMap<String, Definition>,
 }
@@ -55,7 +57,7 @@ struct Parser {
 }
 
 impl Model {
-    pub(super) fn parse(schema: &Resolved<'_>) -> Result<Model, String> {
+    pub(crate) fn parse(schema: &Resolved<'_>) -> Result<Model, String> {
         let mut parser = Parser { definitions: BTreeMap::new(), is_in_reference: true };
 
         for (name, text) in &schema.references {
@@ -65,6 +67,26 @@ impl Model {
         parser.is_in_reference = false;
         let root = parser.parse_text(schema.text)?;
         Ok(Model { root, definitions: parser.definitions })
+    }
+
+    /// Returns the name of its type, if that has one.
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.root.name()
+    }
+}
+
+impl Type {
+    /// Returns the name of a record, an enum or a fixed type, without its namespace.
+    pub(super) fn name(&self) -> Option<&str> {
+        let Type::Named(full_name) = self else { return None };
+
+        Some(split(full_name).1)
+    }
+
+    /// Returns whether it is `bytes` and no decimal. Confluent's serializers write a schema that
+    /// is only that without a length.
+    pub(super) fn is_bare_bytes(&self) -> bool {
+        matches!(self, Type::Primitive("bytes", attributes) if Decimal::of(attributes).is_none())
     }
 }
 

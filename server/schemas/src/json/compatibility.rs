@@ -231,8 +231,10 @@ impl<'a> Comparison<'a> {
 
     fn opaque_keywords(&mut self, reader: Node<'a>, writers: &[Node<'a>], path: &str) -> Done {
         for group in OPAQUE {
-            let is_restricting =
-                |keyword: &&&str| reader.get(keyword).is_some_and(|it| *it.value != true);
+            let is_restricting = |keyword: &&&str| {
+                let restricts_if_true = matches!(**keyword, "not" | "contains");
+                reader.get(keyword).is_some_and(|it| restricts_if_true || *it.value != true)
+            };
             let heads = if group[0].starts_with("unevaluated") { &group[..2] } else { group };
             let Some(keyword) = heads.iter().find(is_restricting) else { continue };
 

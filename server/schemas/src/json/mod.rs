@@ -5,6 +5,7 @@ mod documents;
 mod limits;
 #[cfg(test)]
 mod tests;
+pub(crate) mod values;
 
 use quipu_registry::languages::Resolved;
 use serde_json::Value;

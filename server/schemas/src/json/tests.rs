@@ -41,6 +41,13 @@ fn invalid_schemas_and_foreign_urls_are_refused() {
 }
 
 #[test]
+fn true_restricts_in_not_and_in_contains() {
+    for (keyword, is_restricting) in [("not", true), ("contains", true), ("propertyNames", false)] {
+        assert_eq!(!reasons(&json!({ keyword: true }), &json!({})).is_empty(), is_restricting);
+    }
+}
+
+#[test]
 fn property_may_be_added_only_to_a_closed_object() {
     let object = |properties: Value, is_open: bool| json!({ "type": "object", "properties": properties, "additionalProperties": is_open });
     let one = json!({ "a": { "type": "string" } });

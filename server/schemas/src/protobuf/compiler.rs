@@ -12,7 +12,7 @@ use protox::prost::encoding::string;
 use crate::protobuf::imports;
 
 /// The name that the schema itself gets among those that it imports.
-pub const MAIN: &str = "default";
+pub(super) const MAIN: &str = "default";
 /// The deepest nesting of brackets. The parser recurses at each.
 const DEPTH: usize = 100;
 /// The most bytes of the full name of a scope. The name of each member repeats it.
@@ -22,7 +22,7 @@ const NAME_FIELD: u32 = 1;
 
 /// The reason why a schema cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum CompileError {
+pub(crate) enum CompileError {
     /// It is no valid Protobuf, or imports what is not there.
     #[error("the schema does not compile: {0}")]
     Invalid(#[from] protox::Error),
@@ -37,7 +37,10 @@ pub enum CompileError {
 struct Sources(BTreeMap<String, String>);
 
 /// Compiles a schema. Each reference is a name and a text.
-pub fn compile(text: &str, references: &[(&str, &str)]) -> Result<FileDescriptor, CompileError> {
+pub(super) fn compile(
+    text: &str,
+    references: &[(&str, &str)],
+) -> Result<FileDescriptor, CompileError> {
     let all = references.iter().copied().chain([(MAIN, text)]);
     let sources = Sources(all.map(|(name, text)| (name.into(), text.into())).collect());
     if sources.0.values().any(|text| depth(text.as_bytes()) > DEPTH) {

@@ -2,7 +2,9 @@
 
 mod compatibility;
 mod compiler;
+mod decoded_size;
 mod imports;
+pub(crate) mod messages;
 mod printer;
 #[cfg(test)]
 mod tests;
@@ -11,7 +13,7 @@ use base64ct::{Base64, Encoding};
 use prost_reflect::FileDescriptor;
 use quipu_registry::languages::Resolved;
 
-pub use crate::protobuf::compiler::{CompileError, MAIN, compile};
+use crate::protobuf::compiler::{CompileError, compile};
 
 /// A text keeps its comments. A descriptor is stored as text, which all clients read.
 pub(crate) fn validate(schema: &Resolved<'_>) -> Result<String, String> {

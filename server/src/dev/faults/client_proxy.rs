@@ -30,8 +30,9 @@ const FRAMES: usize = 16;
 const FRAME_BYTES: u32 = 256 << 20;
 const RESERVED_BYTES: usize = 2 << 20;
 const PREFIX_BYTES: usize = 4;
-/// The clients that show, audit and control the cluster. No fault strikes them.
-const SPARED: [&str; 4] = [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console", "quipu-schema-registry"];
+/// The clients that show, audit and control the cluster, and its schema registry. No fault strikes them.
+const SPARED: [&str; 4] =
+    [CLIENT_ID, AUDIT_CLIENT_ID, "quipu-console", quipu_registry_server::CLIENT_ID];
 
 /// A frame with its length, and when it has arrived.
 type Frame = (Instant, Bytes);

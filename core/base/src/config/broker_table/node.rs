@@ -160,9 +160,12 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
     unset("quipu.schema.registry.listen", String)
         .at_start()
         .doc("Where the schema registry is served, as host:port; nowhere."),
-    def("quipu.schema.registry.allow.anonymous", Boolean, "false")
+    def("quipu.schema.registry.allow.anonymous", Boolean, "false").at_start().doc(
+        "Whether the schema registry asks for no login, and may still listen beyond loopback.",
+    ),
+    def("quipu.schema.registry.tls", Boolean, "false")
         .at_start()
-        .doc("Whether the schema registry, which has no logins, may listen beyond loopback."),
+        .doc("Whether the schema registry is served with TLS."),
     unset("quipu.schema.registry.client.config", String)
         .at_start()
         .doc("A file of client properties with which the schema registry connects."),

@@ -221,7 +221,8 @@ fn actions(State { model, left, .. }: &State) -> Vec<Action> {
     all
 }
 
-const NONE: Bounds = Bounds { races: 0, timeouts: 0, cuts: 0, appends: 0, removals: 0, crashes: 0, restores: 0 };
+const NONE: Bounds =
+    Bounds { races: 0, timeouts: 0, cuts: 0, appends: 0, removals: 0, crashes: 0, restores: 0 };
 const CRASH_AND_CUTS: Bounds = Bounds { timeouts: 2, cuts: 2, appends: 1, crashes: 1, ..NONE };
 const RESTORE_AND_CUTS: Bounds = Bounds { timeouts: 3, cuts: 2, appends: 1, restores: 1, ..NONE };
 
@@ -232,7 +233,8 @@ fn restored_voter_does_not_help_a_deposed_leader() {
 
 #[test]
 fn search_finds_a_restored_voter_that_trusts_its_epoch() {
-    let found = Search::run(RESTORE_AND_CUTS, |quorum, _, had| as_a_broker(quorum, Loss::Damaged, had));
+    let found =
+        Search::run(RESTORE_AND_CUTS, |quorum, _, had| as_a_broker(quorum, Loss::Damaged, had));
 
     assert!(found.is_err_and(|why| why.contains("commits another record")));
 }

@@ -1,5 +1,8 @@
 //! The schema registry as a process: inside a broker, and beside one.
 
+mod commands;
+mod known_bugs;
+
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -54,6 +57,14 @@ fn register(url: &str, subject: &str, schema: Value) -> (u16, Value) {
     request(url, &format!("POST /subjects/{subject}/versions"), "", &body)
 }
 
+/// Starts a broker with a registry. Returns it with the URL.
+fn broker_with_registry() -> (Broker, String) {
+    let broker = Broker::start_with("quipu.schema.registry.listen=127.0.0.1:0");
+    let url = broker.banner_value("registry");
+
+    (broker, url)
+}
+
 fn fixed(size: usize) -> Value {
     json!({ "type": "fixed", "name": "Id", "size": size })
 }
@@ -87,8 +98,7 @@ fn instances_at_once_give_each_schema_its_own_id() {
 
 #[test]
 fn broker_serves_it_and_creates_the_topic_at_the_first_write() {
-    let broker = Broker::start_with("quipu.schema.registry.listen=127.0.0.1:0");
-    let url = broker.banner_value("registry");
+    let (broker, url) = broker_with_registry();
     assert_eq!(get(&url, "/subjects"), json!([]));
     assert!(!broker.said(&["topic", "list"]).contains("_schemas"));
 

@@ -3,17 +3,17 @@
 use serde::de::IgnoredAny;
 
 /// The most bytes of JSON that a record is decoded to.
-pub(super) const DECODED_BYTES: usize = 4 << 20;
+pub const DECODED_BYTES: usize = 4 << 20;
 /// The most levels of a record that is decoded.
-pub(super) const DECODED_DEPTH: usize = 100;
+pub(crate) const DECODED_DEPTH: usize = 100;
 
 /// Fails unless a text is one JSON value.
-pub(super) fn check(text: &str) -> Result<(), serde_json::Error> {
+pub fn check(text: &str) -> Result<(), serde_json::Error> {
     serde_json::from_str::<IgnoredAny>(text).map(drop)
 }
 
 /// Returns valid JSON with one member a line. It stops after about `limit_bytes`.
-pub(crate) fn indented(json: &str, limit_bytes: usize) -> String {
+pub fn indented(json: &str, limit_bytes: usize) -> String {
     let mut out = String::new();
     let mut depth = 0_usize;
     let mut is_in_string = false;

@@ -4,36 +4,34 @@
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
 
-use crate::formats::avro_schema::{AvroSchema, Type};
-use crate::formats::json::{DECODED_BYTES, DECODED_DEPTH};
+use crate::avro::logical_types::{Decimal, Time};
+use crate::avro::model::{Attributes, Field, Model, Shape, Type};
+use crate::json_text::{DECODED_BYTES, DECODED_DEPTH};
 
 /// The reason why bytes do not fit a schema.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum AvroError {
+pub(crate) enum AvroError {
     #[error("it ends too early")]
     Truncated,
     #[error("bytes are left after its end")]
     Trailing,
     #[error("it has an invalid {0}")]
     Invalid(&'static str),
-    #[error("the schema does not define {0}")]
-    UnknownName(String),
     #[error("it is too large or nested too deeply to be shown")]
     TooLarge,
 }
 
 struct Reader<'a> {
-    schema: &'a AvroSchema,
+    schema: &'a Model,
     rest: &'a [u8],
     out: String,
 }
 
-pub(super) fn decode(schema: &AvroSchema, bytes: &[u8]) -> Result<String, AvroError> {
+pub(crate) fn decode(schema: &Model, bytes: &[u8]) -> Result<String, AvroError> {
     let mut reader = Reader { schema, rest: bytes, out: String::new() };
 
-    // Confluent's serializers write a schema of bare bytes without a length.
     match &schema.root {
-        Type::Bytes { size: None, scale: None } => reader.bytes(bytes, None),
+        root if root.is_bare_bytes() => reader.bytes(bytes, &Attributes::new()),
         root => reader.value(root, 0).and_then(|()| reader.check_end())?,
     }
     Ok(reader.out)
@@ -47,31 +45,40 @@ impl<'a> Reader<'a> {
         }
 
         match of {
-            Type::Null => self.write(Value::Null),
-            Type::Boolean => self.fixed().map(|[byte]| self.write(byte != 0))?,
-            Type::Integer => self.long().map(|number| self.write(number))?,
-            Type::Float => self.fixed().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
-            Type::Double => self.fixed().map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
-            Type::String => self.string()?,
-            Type::Bytes { size, scale } => self.take(*size).map(|it| self.bytes(it, *scale))?,
-            Type::Time { unit_nanos, layout } => {
-                self.long().map(|count| self.time(count, *unit_nanos, layout))?
-            }
-            Type::Enum(symbols) => self.one_of(symbols).map(|it| self.write(it.as_str()))?,
-            Type::Union(branches) => self.union(branches, depth + 1)?,
-            Type::Record(fields) => self.record(fields, depth + 1)?,
-            Type::Array(items) => self.blocks(['[', ']'], |this| this.value(items, depth + 1))?,
-            Type::Map(values) => self.blocks(['{', '}'], |this| {
+            Type::Primitive(name, attributes) => self.primitive(name, attributes),
+            Type::Union(branches) => self.union(branches, depth + 1),
+            Type::Array(items, _) => self.blocks(['[', ']'], |this| this.value(items, depth + 1)),
+            Type::Map(values, _) => self.blocks(['{', '}'], |this| {
                 this.string()?;
                 this.out.push(':');
                 this.value(values, depth + 1)
-            })?,
-            Type::Named { name, full_name } => {
-                let named = self.schema.named(name, full_name);
-                self.value(named.ok_or_else(|| AvroError::UnknownName(name.clone()))?, depth)?;
+            }),
+            Type::Named(name) => {
+                let definition = &self.schema.definitions[name];
+
+                match &definition.shape {
+                    Shape::Record(fields) => self.record(fields, depth + 1),
+                    Shape::Enum(symbols) => self.one_of(symbols).map(|it| self.write(it.as_str())),
+                    Shape::Fixed(size) => {
+                        let bytes = self.take(Some(*size as usize))?;
+                        self.bytes(bytes, &definition.attributes);
+                        Ok(())
+                    }
+                }
             }
         }
+    }
 
+    fn primitive(&mut self, name: &str, attributes: &Attributes) -> Result<(), AvroError> {
+        match name {
+            "boolean" => self.fixed().map(|[byte]| self.write(byte != 0))?,
+            "int" | "long" => self.long().map(|number| self.integer(number, attributes))?,
+            "float" => self.fixed().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
+            "double" => self.fixed().map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
+            "string" => self.string()?,
+            "bytes" => self.take(None).map(|bytes| self.bytes(bytes, attributes))?,
+            _ => self.write(Value::Null),
+        }
         Ok(())
     }
 
@@ -82,8 +89,7 @@ impl<'a> Reader<'a> {
             .filter(|it| !std::ptr::eq(*it, branch))
             .filter_map(Type::name)
             .peekable();
-        let (Type::Named { full_name, .. }, Some(name), Some(_)) =
-            (branch, branch.name(), others.peek())
+        let (Type::Named(full_name), Some(name), Some(_)) = (branch, branch.name(), others.peek())
         else {
             return self.value(branch, depth);
         };
@@ -96,9 +102,9 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn record(&mut self, fields: &'a [(String, Type)], depth: usize) -> Result<(), AvroError> {
+    fn record(&mut self, fields: &'a [Field], depth: usize) -> Result<(), AvroError> {
         self.out.push('{');
-        for (at, (name, of)) in fields.iter().enumerate() {
+        for (at, Field { name, of, .. }) in fields.iter().enumerate() {
             self.out.extend((at > 0).then_some(','));
             self.write(name.as_str());
             self.out.push(':');
@@ -186,48 +192,32 @@ impl<'a> Reader<'a> {
         if number.into().is_finite() { self.out += &text } else { self.write(text) }
     }
 
-    fn bytes(&mut self, bytes: &[u8], scale: Option<u32>) {
-        match scale.and_then(|scale| decimal(bytes, scale)) {
+    fn bytes(&mut self, bytes: &[u8], attributes: &Attributes) {
+        match Decimal::of(attributes).and_then(|decimal| decimal.text(bytes)) {
             Some(number) => self.out += &number,
             None => self.write(Base64::encode_string(bytes)),
         }
     }
 
-    /// Writes a date or a time in UTC, or its number if no calendar reaches that far.
-    fn time(&mut self, count: i64, unit_nanos: i64, layout: &str) {
-        let nanos = i128::from(count) * i128::from(unit_nanos);
-        let range = jiff::Timestamp::MIN.as_nanosecond()..=jiff::Timestamp::MAX.as_nanosecond();
-        let time = range.contains(&nanos).then(|| jiff::Timestamp::from_nanosecond(nanos));
-
-        match time {
-            Some(Ok(at)) => self.write(at.strftime(layout).to_string()),
-            _ => self.write(count),
+    fn integer(&mut self, number: i64, attributes: &Attributes) {
+        match Time::of(attributes).and_then(|time| time.text(number)) {
+            Some(time) => self.write(time),
+            None => self.write(number),
         }
     }
-}
-
-/// Formats a number in two's complement with so many digits after the point. `None` if it has more
-/// than 38 digits.
-fn decimal(bytes: &[u8], scale: u32) -> Option<String> {
-    let mut wide = [if *bytes.first()? < 0x80 { 0 } else { 0xff }; 16];
-    wide[16_usize.checked_sub(bytes.len())?..].copy_from_slice(bytes);
-
-    let number = i128::from_be_bytes(wide);
-    let unit = 10_u128.checked_pow(scale)?;
-    let whole = format!("{}{}", if number < 0 { "-" } else { "" }, number.unsigned_abs() / unit);
-
-    Some(match scale as usize {
-        0 => whole,
-        digits => format!("{whole}.{:0digits$}", number.unsigned_abs() % unit),
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Resolved, SchemaType};
 
     fn read(schema: &str, bytes: &[u8]) -> Result<String, AvroError> {
-        decode(&AvroSchema::parse(schema, std::iter::empty()).unwrap(), bytes)
+        decode(
+            &Model::parse(&Resolved { kind: SchemaType::Avro, text: schema, references: vec![] })
+                .unwrap(),
+            bytes,
+        )
     }
 
     const LIST: &str = r#"{"type": "record", "name": "Node", "namespace": "a",

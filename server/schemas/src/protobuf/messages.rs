@@ -1,4 +1,4 @@
-//! Reads Protobuf messages in Confluent's framing, and writes JSON.
+//! Protobuf messages in Confluent's framing, to JSON and from it.
 
 use std::io;
 
@@ -6,19 +6,20 @@ use base64ct::{Base64, Encoding};
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor, SerializeOptions,
 };
-use protox::prost::encoding::decode_varint;
-use quipu_schemas::protobuf::{CompileError, MAIN};
+use protox::prost::Message;
+use protox::prost::encoding::{decode_varint, encode_varint};
 use serde_json::ser::Formatter;
 
-use crate::formats::json::{DECODED_BYTES, DECODED_DEPTH};
-use crate::formats::protobuf_size;
+use crate::json_text::{DECODED_BYTES, DECODED_DEPTH};
+use crate::protobuf::compiler::{self, CompileError, MAIN};
+use crate::protobuf::decoded_size;
 
 const ANY: &str = "google.protobuf.Any";
 const PLAIN_ANY: &str = "google.protobuf.PlainAny";
 
 /// A compiled schema.
 #[derive(Debug)]
-pub(super) struct ProtobufSchema {
+pub(crate) struct ProtobufSchema {
     file: FileDescriptor,
     /// The same with each `Any` as a plain message, for records with a type that the schema lacks.
     with_plain_any: Option<FileDescriptor>,
@@ -28,13 +29,15 @@ pub(super) struct ProtobufSchema {
 
 /// The reason why a schema cannot be used, or bytes do not fit it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ProtobufError {
+pub(crate) enum ProtobufError {
     #[error(transparent)]
     Schema(#[from] CompileError),
     #[error("it is too large or nested too deeply to be shown")]
     TooLarge,
     #[error("it names a message that the schema lacks")]
     UnknownMessage,
+    #[error("the schema has no message '{name}', but: {known}")]
+    NoSuchMessage { name: String, known: String },
     #[error(transparent)]
     Decode(#[from] protox::prost::DecodeError),
     #[error(transparent)]
@@ -47,11 +50,11 @@ struct BoundedOutput(Vec<u8>);
 /// A format that refuses deep nesting. The decoder has a limit, but an `Any` begins anew.
 struct BoundedDepth(usize);
 
-pub(super) fn compile<'a>(
+pub(crate) fn compile<'a>(
     text: &'a str,
     references: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Result<ProtobufSchema, ProtobufError> {
-    let file = quipu_schemas::protobuf::compile(text, &Vec::from_iter(references))?;
+    let file = compiler::compile(text, &Vec::from_iter(references))?;
 
     Ok(ProtobufSchema {
         with_plain_any: with_plain_any(file.parent_pool()),
@@ -83,7 +86,7 @@ fn with_plain_any(pool: &DescriptorPool) -> Option<FileDescriptor> {
     plain.get_file_by_name(MAIN)
 }
 
-pub(super) fn decode(schema: &ProtobufSchema, bytes: &[u8]) -> Result<String, ProtobufError> {
+pub(crate) fn decode(schema: &ProtobufSchema, bytes: &[u8]) -> Result<String, ProtobufError> {
     let text = schema.text.as_deref();
 
     match (decode_with(&schema.file, text, bytes), &schema.with_plain_any) {
@@ -93,7 +96,7 @@ pub(super) fn decode(schema: &ProtobufSchema, bytes: &[u8]) -> Result<String, Pr
 }
 
 /// Returns the full name of the message that these bytes say they are.
-pub(super) fn message_name(schema: &ProtobufSchema, mut bytes: &[u8]) -> Option<String> {
+pub(crate) fn message_name(schema: &ProtobufSchema, mut bytes: &[u8]) -> Option<String> {
     let message = take_descriptor(&schema.file, schema.text.as_deref(), &mut bytes).ok()?;
     Some(message.full_name().to_owned())
 }
@@ -104,7 +107,7 @@ fn decode_with(
     mut bytes: &[u8],
 ) -> Result<String, ProtobufError> {
     let descriptor = take_descriptor(file, text, &mut bytes)?;
-    if !protobuf_size::fits(&descriptor, bytes) {
+    if !decoded_size::fits(&descriptor, bytes) {
         return Err(ProtobufError::TooLarge);
     }
 
@@ -128,11 +131,6 @@ fn take_descriptor(
     text: Option<&str>,
     bytes: &mut &[u8],
 ) -> Result<MessageDescriptor, ProtobufError> {
-    // Serializers count what the text declares, and not the types that the compiler makes for maps.
-    let is_declared = |message: &MessageDescriptor| {
-        !message.is_map_entry() || text.is_none_or(|text| text.contains(message.name()))
-    };
-
     // These numbers are in zigzag encoding, and never negative.
     let mut next = || decode_varint(bytes).map(|zigzag| (zigzag >> 1) as usize);
     let count = next()?;
@@ -140,10 +138,58 @@ fn take_descriptor(
     let mut message = file.messages().nth(if count == 0 { 0 } else { next()? });
     for _ in 1..count {
         let outer = message.ok_or(ProtobufError::UnknownMessage)?;
-        message = outer.child_messages().filter(is_declared).nth(next()?);
+        message = outer.child_messages().filter(|it| is_declared(it, text)).nth(next()?);
     }
 
     message.ok_or(ProtobufError::UnknownMessage)
+}
+
+/// Serializers count what the text declares, and not the types that the compiler makes for maps.
+fn is_declared(message: &MessageDescriptor, text: Option<&str>) -> bool {
+    !message.is_map_entry() || text.is_none_or(|text| text.contains(message.name()))
+}
+
+/// Writes JSON as the message with this name, or as the first of the file.
+pub(crate) fn encode(
+    schema: &ProtobufSchema,
+    name: Option<&str>,
+    json: &str,
+) -> Result<Vec<u8>, ProtobufError> {
+    let (descriptor, indexes) = find(schema, name)?;
+    let mut reader = serde_json::Deserializer::from_str(json);
+    let message = DynamicMessage::deserialize(descriptor, &mut reader)?;
+    reader.end()?;
+
+    let indexes = if indexes == [0] { &[] } else { &indexes[..] };
+    let mut bytes = Vec::new();
+    for number in [indexes.len()].iter().chain(indexes) {
+        encode_varint(*number as u64 * 2, &mut bytes);
+    }
+
+    bytes.extend(message.encode_to_vec());
+    Ok(bytes)
+}
+
+/// Returns a message by its name or its full name, with its index on each level.
+fn find(
+    schema: &ProtobufSchema,
+    name: Option<&str>,
+) -> Result<(MessageDescriptor, Vec<usize>), ProtobufError> {
+    let mut all: Vec<_> = schema.file.messages().zip(0..).map(|(it, at)| (it, vec![at])).collect();
+    let mut next = 0;
+
+    while let Some((message, indexes)) = all.get(next).cloned() {
+        if name.is_none_or(|name| [message.name(), message.full_name()].contains(&name)) {
+            return Ok((message, indexes));
+        }
+
+        let inner = message.child_messages().filter(|it| is_declared(it, schema.text.as_deref()));
+        all.extend(inner.zip(0..).map(|(it, at)| (it, [&indexes[..], &[at]].concat())));
+        next += 1;
+    }
+
+    let known = Vec::from_iter(all.iter().map(|(it, _)| it.full_name())).join(", ");
+    Err(ProtobufError::NoSuchMessage { name: name.unwrap_or_default().into(), known })
 }
 
 impl io::Write for BoundedOutput {
@@ -176,7 +222,6 @@ impl Formatter for BoundedDepth {
 
 #[cfg(test)]
 mod tests {
-    use protox::prost::Message as _;
     use protox::prost_reflect::prost_types::Any;
 
     use super::*;

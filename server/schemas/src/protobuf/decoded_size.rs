@@ -3,7 +3,7 @@
 use prost_reflect::{Kind, MessageDescriptor};
 use protox::prost::encoding::{WireType, decode_key, decode_varint};
 
-use crate::formats::json::DECODED_DEPTH;
+use crate::json_text::DECODED_DEPTH;
 
 /// The most memory for a decoded message, in bytes.
 const MEMORY_BYTES: usize = 32 << 20;
