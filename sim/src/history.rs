@@ -3,6 +3,7 @@
 
 mod losses;
 pub mod restarts;
+pub mod schemas;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,8 @@ pub struct History {
     pub alterations: Vec<Alteration>,
     /// Values of that config as brokers returned them.
     pub shown: Vec<Shown>,
+    /// The answers of the schema registry.
+    pub schemas: schemas::SchemaHistory,
     /// Impossible responses that administrators received.
     pub nonsense: Vec<String>,
     /// For each partition, the offset from which on its records may be lost, because they were on a
@@ -112,6 +115,8 @@ pub struct History {
     pub deposed_told: Vec<Moment>,
     /// The times at which deposed leaders, not yet aware of it, returned offsets.
     pub deposed_listed: Vec<Moment>,
+    /// The times at which fenced brokers, not yet aware of it, described topics.
+    pub fenced_described: Vec<Moment>,
     /// How long partitions of the compacted topic keep deletions, in microseconds of true time; 0
     /// if no clock can tell. Partitions that may have lost records are left out.
     pub deletions_kept_us: BTreeMap<TopicPartition, Moment>,

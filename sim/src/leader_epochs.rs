@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use quipu_core::broker::Broker;
 use quipu_core::cluster::topic_names::GROUP_OFFSETS;
-use quipu_core::ids::{LeaderEpoch, LogId, Offset};
+use quipu_core::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use quipu_core::wire::messages::list_offsets::ListOffsetsResponse;
 
 use crate::coverage::sometimes;
@@ -15,12 +15,16 @@ pub struct LeaderEpochs {
     /// The metadata position of each broker when it was last checked.
     looked: Vec<Offset>,
     newest: BTreeMap<LogId, LeaderEpoch>,
+    /// The fenced brokers in the newest metadata, and its position.
+    fenced: (Offset, Vec<BrokerId>),
 }
 
 impl LeaderEpochs {
     /// Creates an empty model for this many brokers.
     pub fn new(servers: usize) -> LeaderEpochs {
-        LeaderEpochs { looked: vec![Offset(0); servers], newest: BTreeMap::new() }
+        let fenced = (Offset(0), Vec::new());
+
+        LeaderEpochs { looked: vec![Offset(0); servers], newest: BTreeMap::new(), fenced }
     }
 
     /// Records the leader epochs in a broker's metadata after a step.
@@ -34,6 +38,19 @@ impl LeaderEpochs {
             let newest = self.newest.entry(log).or_insert(epoch);
             *newest = (*newest).max(epoch);
         }
+
+        if at > self.fenced.0 {
+            let image = broker.image();
+            let fenced = image.brokers().keys().copied().filter(|id| !image.is_active(*id));
+            self.fenced = (at, fenced.collect());
+        }
+    }
+
+    /// Returns whether a broker is fenced, and has not heard of it.
+    pub fn is_fenced_unawares(&self, server: usize, broker: &Broker) -> bool {
+        let id = BrokerId(server as i32 + 1);
+
+        self.fenced.1.contains(&id) && broker.image().is_active(id)
     }
 
     /// Returns whether a broker answers ListOffsets for a partition that another broker leads by

@@ -88,6 +88,8 @@ pub struct Watch {
     pub deposed_told: bool,
     /// Whether a deposed leader has returned offsets since the caller last reset this.
     pub deposed_listed: bool,
+    /// Whether a fenced broker has described topics since the caller last reset this.
+    pub fenced_described: bool,
     /// Whether no claim is checked, since the models of a vast cluster would not fit into memory.
     is_off: bool,
 }
@@ -120,6 +122,7 @@ impl Watch {
             leader_epochs: LeaderEpochs::new(servers),
             deposed_told: false,
             deposed_listed: false,
+            fenced_described: false,
             is_off: false,
         }
     }
@@ -334,6 +337,10 @@ impl Watch {
             }
             Effect::Reply { response: Response::ListOffsets(told), .. } => {
                 self.deposed_listed |= self.leader_epochs.tells_what_was(scene.broker, told);
+            }
+            Effect::Reply { response: Response::Metadata(_), .. } => {
+                self.fenced_described |=
+                    self.leader_epochs.is_fenced_unawares(scene.server, scene.broker);
             }
             _ => {}
         }

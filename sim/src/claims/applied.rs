@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use quipu_core::cluster::topic_names::{GROUP_OFFSETS, TRANSACTION_STATE};
 
-use super::history::{deleted_keys_stay_deleted, transactions};
+use super::history::{deleted_keys_stay_deleted, schema_ids_stay, transactions};
 use crate::history::{Fate, History};
 use crate::plan::Deeds;
 use crate::world::World;
@@ -65,6 +65,7 @@ fn of_history(world: &World) -> Vec<Row> {
         (&["H16"], history.has_wrong_clock && !history.keeps.is_empty()),
         (&[DELETED_KEYS], deleted_keys_stay_deleted::applies(history)),
         (&["H18"], history.logs.keys().any(|of| !history.is_impaired(of))),
+        (&["H19"], schema_ids_stay::applies(history)),
     ]
 }
 

@@ -24,6 +24,7 @@ const NAMES: &[(&str, &str)] = &[
     ("H16", "wrong-clocks-delete-nothing"),
     ("H17", "deleted-keys-stay-deleted"),
     ("H18", "intact-partitions-are-read"),
+    ("H19", "schema-ids-stay"),
     ("L", "clients-finish"),
     ("L3", "replicas-converge"),
     ("L4", "no-stray-logs"),

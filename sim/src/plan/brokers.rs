@@ -9,6 +9,7 @@ use super::draw::default_configs::with_drawn_defaults;
 use super::draw::lag_watchers::with_drawn_lag_watcher;
 use super::draw::narrow::draw_narrow;
 use super::draw::procedures::with_drawn_procedures;
+use super::draw::schema_registry::with_drawn_registry;
 use super::draw::small_balancer::with_drawn_balancer;
 use super::draw::steady_troubles::draw_steady_trouble;
 use crate::rng::Rng;
@@ -89,7 +90,8 @@ impl Brokers {
             _ => draw_narrow(seed, count),
         };
         let salvages = plan.damages() && Rng::new(seed ^ 0x7361_6c76).percent(SALVAGE_PERCENT);
-        let plan = Plan { salvages, ..with_drawn_defaults(with_drawn_balancer(plan)) };
+        let plan = with_drawn_registry(with_drawn_balancer(plan));
+        let plan = Plan { salvages, ..with_drawn_defaults(plan) };
         let plan = with_drawn_lag_watcher(plan);
         let is_tiered = self == Brokers::Tiered || has_bucket(seed);
 

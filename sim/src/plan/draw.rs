@@ -25,6 +25,7 @@ mod outages;
 pub(super) mod procedures;
 mod racks;
 mod roles;
+pub(super) mod schema_registry;
 mod share_workers;
 pub(super) mod small_balancer;
 pub(super) mod steady_troubles;

@@ -9,7 +9,7 @@ use super::{Deeds, Plan, RELEASED_LEVELS};
 /// The name of a feature, and whether a plan has it.
 type Feature = (&'static str, fn(&Plan) -> bool);
 
-const FEATURES: [Feature; 17] = [
+const FEATURES: [Feature; 18] = [
     ("balancer", Plan::has_balancer),
     ("bucket", |plan| plan.bucket.is_some()),
     ("disks", |plan| sets(plan, "log.dirs")),
@@ -31,6 +31,7 @@ const FEATURES: [Feature; 17] = [
     ("from level 1", |plan| plan.first_level() == RELEASED_LEVELS[0]),
     ("from level 2", |plan| plan.first_level() == RELEASED_LEVELS[1]),
     ("from level 13", |plan| plan.first_level() == RELEASED_LEVELS[2]),
+    ("schema registry", |plan| plan.has_user(|it| matches!(it, Deeds::RegisterSchemas(_)))),
 ];
 
 /// The seeds of `mixed` in which pairs are counted.

@@ -39,6 +39,7 @@ use crate::workload::maintainer::{Maintainer, MaintainerPlan};
 use crate::workload::offset_auditor::{OffsetAuditor, OffsetAuditorPlan};
 use crate::workload::producer::{Producer, ProducerPlan};
 use crate::workload::replica_mover::{ReplicaMover, ReplicaMoverPlan};
+use crate::workload::schema_registrar::{SchemaRegistrar, SchemaRegistrarPlan};
 use crate::workload::security_operator::{SecurityOperator, SecurityOperatorPlan};
 use crate::workload::share_worker::{ShareWorker, ShareWorkerPlan};
 use crate::workload::topic_operator::{TopicOperator, TopicOperatorPlan};
@@ -281,6 +282,8 @@ pub enum Deeds {
     ChangeDisks(DiskOperatorPlan),
     /// Tries to abort open transactions.
     Abort(TransactionAborterPlan),
+    /// Runs an instance of the schema registry.
+    RegisterSchemas(SchemaRegistrarPlan),
 }
 
 impl Deeds {
@@ -296,6 +299,7 @@ impl Deeds {
             Deeds::Join(plan) => {
                 topic.starts_with("__") || plan.topics.iter().any(|own| own == topic)
             }
+            Deeds::RegisterSchemas(_) => topic.starts_with('_'),
             Deeds::Secure(_)
             | Deeds::Balance(_)
             | Deeds::Decommission(_)
@@ -329,6 +333,7 @@ impl Deeds {
             Deeds::Maintain(plan) => Box::new(Maintainer::new(plan)),
             Deeds::ChangeDisks(plan) => Box::new(DiskOperator::new(plan)),
             Deeds::Abort(plan) => Box::new(TransactionAborter::new(plan)),
+            Deeds::RegisterSchemas(plan) => Box::new(SchemaRegistrar::new(plan)),
             Deeds::WatchLag(plan) => Box::new(LagWatcher::new(plan)),
             Deeds::Visit(plan) => Box::new(Guest::new(plan)),
             Deeds::ReadCommitted(plan) => Box::new(CommittedReader::new(plan)),

@@ -1,5 +1,5 @@
-//! Reads every partition from start to end, and all topic configs, once the load is over and all
-//! faults are healed.
+//! Reads every partition from start to end, all topic configs and all schemas, once the load is over
+//! and all faults are healed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,9 @@ use quipu_client::ConsumerSettings;
 use quipu_client::{Command, Event, Reset, Start, Target, TopicPartition};
 
 use super::config_operator::{described, description};
+use super::schema_reader::SchemaReader;
 use super::{Env, Workload};
+use crate::claims::history::schema_ids_stay;
 use crate::history::{FinalLog, History, Shown};
 
 /// How long the reader tries to read impaired partitions, in microseconds.
@@ -29,6 +31,8 @@ pub struct FinalReader {
     failed: Vec<(u64, String)>,
     /// The impaired partitions, once it no longer waits for them.
     given_up: BTreeSet<TopicPartition>,
+    /// The instance of the schema registry, until it has listed the schemas.
+    schemas: Option<SchemaReader>,
 }
 
 impl FinalReader {
@@ -42,6 +46,7 @@ impl FinalReader {
             asked: BTreeMap::new(),
             failed: Vec::new(),
             given_up: BTreeSet::new(),
+            schemas: None,
         }
     }
 
@@ -78,6 +83,10 @@ impl Workload for FinalReader {
         let altered: BTreeSet<String> =
             env.history.alterations.iter().map(|a| a.topic.clone()).collect();
         (0..).zip(altered).for_each(|(tag, topic)| self.ask_for_config(env, tag, topic));
+
+        let is_needed =
+            schema_ids_stay::applies(env.history) && env.history.schemas.found_at_end.is_none();
+        self.schemas = is_needed.then(|| SchemaReader::start(env));
         self.tick(env);
     }
 
@@ -93,12 +102,19 @@ impl Workload for FinalReader {
         for (tag, topic) in std::mem::take(&mut self.failed) {
             self.ask_for_config(env, tag, topic);
         }
+        self.schemas.take_if(|reader| !schema_ids_stay::applies(env.history) || reader.tick(env));
 
         env.commands.push(Command::Poll);
         env.tick_about_ms(50);
     }
 
     fn told(&mut self, env: &mut Env<'_>, event: Event) {
+        let own = match &mut self.schemas {
+            Some(reader) => reader.told(env, event),
+            None => Some(event),
+        };
+        let Some(event) = own else { return };
+
         match event {
             Event::Positioned { partition, offset, .. } => {
                 let log = FinalLog { start: offset.0, ..FinalLog::default() };
@@ -161,6 +177,7 @@ impl Workload for FinalReader {
         self.logs.clear();
         self.asked.clear();
         self.failed.clear();
+        self.schemas = None;
     }
 
     fn is_at_rest(&self) -> bool {
@@ -169,6 +186,7 @@ impl Workload for FinalReader {
 
         self.asked.is_empty()
             && self.failed.is_empty()
+            && self.schemas.is_none()
             && self.partitions.iter().all(|of| is_read(of) || self.given_up.contains(of))
     }
 
@@ -176,7 +194,9 @@ impl Workload for FinalReader {
         let at: Vec<_> =
             self.logs.iter().map(|(of, (_, at, end))| (of.to_string(), at, end)).collect();
         let (all, asked) = (self.partitions.len(), self.asked.len() + self.failed.len());
-        format!("the ends of {all} partitions; it is at {at:?}; configs of {asked} topics")
+        let schemas = if self.schemas.is_some() { "; the schemas" } else { "" };
+
+        format!("the ends of {all} partitions; it is at {at:?}; configs of {asked} topics{schemas}")
     }
 }
 

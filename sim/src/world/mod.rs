@@ -488,6 +488,9 @@ impl World {
         if std::mem::take(&mut self.watch.deposed_listed) {
             self.history.deposed_listed.push(at);
         }
+        if std::mem::take(&mut self.watch.fenced_described) {
+            self.history.fenced_described.push(at);
+        }
 
         self.look_for_betrayal(server);
         self.check_voter_list(server);

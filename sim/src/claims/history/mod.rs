@@ -11,6 +11,7 @@ pub mod list_offsets;
 pub mod reads_without_gaps;
 pub mod records_in_send_order;
 pub mod records_unchanged;
+pub mod schema_ids_stay;
 pub mod transactions;
 pub mod well_behaved_clients;
 pub mod wrong_clocks_delete_nothing;
@@ -29,7 +30,7 @@ pub struct HistoryClaim {
 }
 
 /// All claims about histories.
-pub const ALL: [HistoryClaim; 15] = [
+pub const ALL: [HistoryClaim; 16] = [
     HistoryClaim {
         id: "H8",
         says: "what is read is what was written",
@@ -104,6 +105,11 @@ pub const ALL: [HistoryClaim; 15] = [
         id: "H17",
         says: "a deleted key of a compacted topic does not come back",
         check: deleted_keys_stay_deleted::check,
+    },
+    HistoryClaim {
+        id: "H19",
+        says: "an answered schema id is never lost, changed or used again, and is found at once",
+        check: schema_ids_stay::check,
     },
 ];
 

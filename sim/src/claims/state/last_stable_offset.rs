@@ -133,7 +133,7 @@ fn knows_open(log: &[Written], first_unstable: Option<i64>) -> Verdict {
 
 /// Returns the last stable offset of a log with these batches, if everything below `high` is
 /// committed.
-fn last_stable(log: &[Written], high: i64) -> i64 {
+pub(super) fn last_stable(log: &[Written], high: i64) -> i64 {
     let mut open: BTreeMap<i64, i64> = BTreeMap::new();
     let mut undecided = high;
     // What compaction has left without records begins no transaction.

@@ -1,5 +1,5 @@
 //! S24: the latest offset that a leader returns for ListOffsets is not below what is committed
-//! (KIP-207).
+//! (KIP-207). With `read_committed`, it is not below the first record of an open transaction.
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Caller, Effect, Input, Request};
@@ -7,18 +7,21 @@ use quipu_core::ids::LogId;
 use quipu_core::wire::messages::list_offsets::ListOffsetsRequest;
 use quipu_core::wire::{self, ErrorCode, Response};
 
+use super::last_stable_offset::last_stable;
 use crate::claims::{Claim, Cluster, Verdict};
 use crate::committed_partitions::{CommittedPartition, epoch_of};
 use crate::scene::Scene;
 
 /// The timestamp in ListOffsets requests that stands for the latest offset.
 const LATEST: i64 = -1;
+const READ_COMMITTED: i8 = 1;
 
 /// The claim.
 #[derive(Default)]
 pub struct LatestOffsetIsCommitted {
     /// The request that arrived in this step, and the partitions whose latest offset it asks for.
     asked: Option<(Caller, Vec<(String, i32)>)>,
+    is_read_committed: bool,
 }
 
 impl Claim for LatestOffsetIsCommitted {
@@ -34,7 +37,10 @@ impl Claim for LatestOffsetIsCommitted {
         self.asked = match input {
             Input::Request {
                 to, request: Request::Api(wire::Request::ListOffsets(asked)), ..
-            } => Some((*to, ends_asked(asked))),
+            } => {
+                self.is_read_committed = asked.isolation_level == READ_COMMITTED;
+                Some((*to, ends_asked(asked)))
+            }
             _ => None,
         };
     }
@@ -55,7 +61,7 @@ impl Claim for LatestOffsetIsCommitted {
                     asked.iter().any(|(t, p)| *t == topic.name && *p == part.partition_index);
                 let is_damaged = scene.is_damaged(&cluster.models[scene.server], id);
                 if let Some((partition, epoch)) = partition.filter(|_| is_end && !is_damaged) {
-                    not_below(partition, epoch, part.offset)
+                    not_below(partition, epoch, part.offset, self.is_read_committed)
                         .map_err(|why| format!("{}-{}: {why}", topic.name, part.partition_index))?;
                 }
             }
@@ -73,14 +79,26 @@ fn ends_asked(asked: &ListOffsetsRequest) -> Vec<(String, i32)> {
 
 /// Checks that a returned offset is not below the committed records. A leader that was deposed and
 /// does not know it yet may return an outdated offset.
-fn not_below(partition: &CommittedPartition, epoch: i32, told: i64) -> Verdict {
+fn not_below(
+    partition: &CommittedPartition,
+    epoch: i32,
+    told: i64,
+    is_read_committed: bool,
+) -> Verdict {
     if partition.is_past(epoch) || told >= partition.end() {
         return Ok(());
     }
-    Err(format!(
-        "the leader of epoch {epoch} returns {told} as the latest offset, but {} is committed",
-        partition.end()
-    ))
+
+    let batches = Vec::from_iter(partition.committed.iter().map(|(batch, _)| *batch));
+    let end = partition.end();
+    let owed = if is_read_committed { last_stable(&batches, end).min(end) } else { end };
+
+    match told >= owed {
+        true => Ok(()),
+        false => Err(format!(
+            "the leader of epoch {epoch} returns {told} as the latest offset, but {owed} is committed"
+        )),
+    }
 }
 
 #[cfg(test)]
@@ -103,7 +121,14 @@ mod tests {
             state: Some(state),
             ..CommittedPartition::default()
         };
-        assert!(not_below(&partition, 2, 4).is_err());
-        assert!(not_below(&partition, 2, 5).is_ok() && not_below(&partition, 1, 4).is_ok());
+        assert!(not_below(&partition, 2, 4, false).is_err());
+        assert!(not_below(&partition, 2, 4, true).is_err());
+        assert!(not_below(&partition, 2, 5, false).is_ok());
+        assert!(not_below(&partition, 1, 4, false).is_ok());
+
+        let open = Written { is_transactional: true, producer: 7, ..batch };
+        let partition = CommittedPartition { committed: vec![(open, 1)], ..partition };
+        assert!(not_below(&partition, 2, 0, true).is_ok());
+        assert!(not_below(&partition, 2, 0, false).is_err());
     }
 }

@@ -43,6 +43,7 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
             "quipu.schema.registry.compatibility",
             "quipu.schema.registry.foreign.group",
             "quipu.schema.registry.listen",
+            "quipu.schema.registry.tls",
             "quipu.schema.registry.topic",
             "quipu.network.threads",
             "quipu.peer.tls",

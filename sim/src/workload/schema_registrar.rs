@@ -1,0 +1,222 @@
+//! An instance of the schema registry with its users: they register schemas, delete some for good,
+//! and look up the ids that other instances have answered. Claim H19 judges the answers.
+
+use quipu_client::{ClientSettings, Command, Event, Target};
+use quipu_core::wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::registry_instance::{self, Answered, RegistryInstance};
+use super::{Env, Workload};
+use crate::history::schemas::{DOOMED, SCHEMAS_TOPIC, SchemaLookup, SchemaVersion};
+
+/// The most requests that wait for one instance.
+const PENDING: usize = 4;
+/// The number of schemas that users choose from. So some are registered again.
+const TEXTS: u64 = 60;
+/// The longest pause between its tries once the load has ended, in microseconds.
+const LAST_PAUSE_US: u64 = 500_000;
+/// The resource type of a topic in IncrementalAlterConfigs.
+const TOPIC: i8 = 2;
+
+/// What the users of an instance do.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SchemaRegistrarPlan {
+    /// The average pause between their requests.
+    pub every_ms: u64,
+    /// The configs that they give the topic, once it exists.
+    pub topic_configs: Vec<(String, String)>,
+}
+
+/// The instance and its users.
+pub struct SchemaRegistrar {
+    plan: SchemaRegistrarPlan,
+    instance: Option<RegistryInstance<Asked>>,
+    next_request_at: u64,
+    /// The number of answered ids that it has looked up, or has passed over.
+    looked_up: usize,
+    has_configured: bool,
+    /// Whether it has registered a schema since the load has ended.
+    has_finished: bool,
+}
+
+enum Asked {
+    Registration { is_last: bool },
+    Deletion,
+    Lookup { id: i64, at: u64 },
+}
+
+impl SchemaRegistrar {
+    /// Creates the workload.
+    pub fn new(plan: SchemaRegistrarPlan) -> SchemaRegistrar {
+        SchemaRegistrar {
+            plan,
+            instance: None,
+            next_request_at: 0,
+            looked_up: 0,
+            has_configured: false,
+            has_finished: false,
+        }
+    }
+
+    fn instance(&mut self) -> &mut RegistryInstance<Asked> {
+        self.instance.as_mut().expect("its process runs")
+    }
+
+    fn send_request(&mut self, env: &mut Env<'_>) {
+        let pending = self.instance().pending();
+        if !env.loading {
+            // Once all faults are healed, each instance must take a change.
+            if pending == 0 && !self.has_finished {
+                let text = format!("last of user {}", env.user);
+                self.register(env, "last", &text);
+            }
+            return;
+        }
+        if pending >= PENDING {
+            return;
+        }
+
+        match env.rng.below(10) {
+            0 | 1 => {
+                let line = format!("DELETE /subjects/{DOOMED}?permanent={}", env.rng.percent(50));
+                self.instance().ask(env, Asked::Deletion, &line, &Value::Null);
+            }
+            2..=4 => {
+                let text = format!("{DOOMED} {}", env.rng.below(TEXTS));
+                self.register(env, DOOMED, &text);
+            }
+            _ => {
+                let subject = env.rng.pick(&["a", "b"]);
+                let text = format!("schema {}", env.rng.below(TEXTS));
+                self.register(env, subject, &text);
+            }
+        }
+    }
+
+    fn register(&mut self, env: &mut Env<'_>, subject: &str, text: &str) {
+        let asked = Asked::Registration { is_last: !env.loading };
+        let line = format!("POST /subjects/{subject}/versions");
+
+        self.instance().ask(env, asked, &line, &json!({ "schema": text }));
+    }
+
+    /// Looks up the id that any instance has answered last.
+    fn look_up(&mut self, env: &mut Env<'_>) {
+        let answered = &env.history.schemas.answered;
+        let newest = answered[self.looked_up..].iter().rfind(|it| it.subject != DOOMED);
+        let newest = newest.map(|it| it.id);
+        self.looked_up = answered.len();
+
+        if let Some(id) = newest {
+            let asked = Asked::Lookup { id, at: env.now };
+            self.instance().ask(env, asked, &format!("GET /schemas/ids/{id}"), &Value::Null);
+        }
+    }
+
+    fn configure_topic(&mut self, env: &mut Env<'_>) {
+        if self.plan.topic_configs.is_empty() || std::mem::replace(&mut self.has_configured, true) {
+            return;
+        }
+
+        let set = |(name, value): &(String, String)| AlterableConfig {
+            name: name.clone(),
+            value: Some(value.clone()),
+            ..Default::default()
+        };
+        let resource = AlterConfigsResource {
+            resource_type: TOPIC,
+            resource_name: SCHEMAS_TOPIC.into(),
+            configs: self.plan.topic_configs.iter().map(set).collect(),
+        };
+        let request =
+            IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+
+        let request = request.into();
+        env.commands.push(Command::Call {
+            tag: 0,
+            target: Target::Any,
+            request,
+            timeout_ms: 5_000,
+        });
+    }
+
+    fn note(&mut self, env: &mut Env<'_>, asked: Asked, answer: Answered) {
+        let found = match (asked, answer) {
+            (Asked::Registration { is_last }, Ok(json)) => {
+                env.history.schemas.answered.push(SchemaVersion::of(&json));
+                self.has_finished |= is_last;
+                return self.configure_topic(env);
+            }
+            (Asked::Lookup { id, at }, Ok(json)) => {
+                (id, at, json["schema"].as_str().map(Into::into))
+            }
+            (Asked::Lookup { id, at }, Err(404)) => (id, at, None),
+            _ => return,
+        };
+
+        let (id, asked_at, text) = found;
+        env.history.schemas.lookups.push(SchemaLookup { id, text, asked_at, at: env.now });
+    }
+
+    /// Notes the answers, and asks for the next tick.
+    fn settle(&mut self, env: &mut Env<'_>) {
+        for (asked, answer) in self.instance().take_answers() {
+            self.note(env, asked, answer);
+        }
+
+        let next = self.instance().wakes_at().unwrap_or(u64::MAX).min(self.next_request_at);
+        env.tick_in = Some(next.saturating_sub(env.now).max(1));
+    }
+}
+
+impl Workload for SchemaRegistrar {
+    fn kind(&self) -> &'static str {
+        "schema registry"
+    }
+
+    fn settings(&mut self, settings: &mut ClientSettings) {
+        registry_instance::configure(settings);
+    }
+
+    fn started(&mut self, env: &mut Env<'_>) {
+        self.instance = Some(RegistryInstance::start(env));
+        self.looked_up = 0;
+        self.tick(env);
+    }
+
+    fn tick(&mut self, env: &mut Env<'_>) {
+        self.instance().wake(env);
+
+        if !env.loading && !self.has_finished {
+            self.next_request_at = self.next_request_at.min(env.now + LAST_PAUSE_US);
+        }
+        if env.now >= self.next_request_at {
+            env.tick_about_ms(self.plan.every_ms);
+            self.next_request_at = env.now + env.tick_in.unwrap_or_default();
+
+            self.look_up(env);
+            self.send_request(env);
+        }
+        self.settle(env);
+    }
+
+    fn told(&mut self, env: &mut Env<'_>, event: Event) {
+        self.instance().told(env, event);
+        self.settle(env);
+    }
+
+    fn ended(&mut self) {
+        self.instance = None;
+    }
+
+    fn is_at_rest(&self) -> bool {
+        self.has_finished
+    }
+
+    fn waits_for(&self) -> String {
+        "its last registration".into()
+    }
+}
