@@ -1,5 +1,5 @@
 //! Fuzz targets: they give bytes from outside to the codec, the record batches, the files on disk,
-//! the objects in a bucket, the configs, logins and credentials, and a complete broker. If a target does not return, it has
+//! the objects in a bucket, the configs, logins and credentials, schemas, and a complete broker. If a target does not return, it has
 //! found a bug.
 //!
 //! `cargo test -p quipu-fuzz` replays the committed inputs on stable Rust.
@@ -18,6 +18,7 @@ pub mod keystore;
 pub mod machine;
 pub mod mapping_rules;
 pub mod peer;
+pub mod registry;
 pub mod response;
 pub mod rights;
 mod round_trip;
@@ -42,4 +43,5 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("keystore", keystore::run),
     ("mapping_rules", mapping_rules::run),
     ("sasl", sasl::run),
+    ("registry", registry::run),
 ];

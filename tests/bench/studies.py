@@ -6,6 +6,7 @@ import console
 import ephemeral
 import machine
 import moves
+import schema_registry
 import tiering
 from brokers import ROOT, Quipu, free_port
 from failed_logins import FailedLogins
@@ -125,6 +126,9 @@ class Studies:
 
     def ephemeral(self):
         return ephemeral.measure(self.args)
+
+    def registry(self):
+        return schema_registry.measure(self.args, self.work, self.broker)
 
     def moves(self):
         return moves.measure(self.args, self.work)
@@ -255,4 +259,4 @@ def fill(loads, thousands):
         loads.quipu("produce", f"many-{n}", "--round-robin", input="x\n" * 1000)
 
 
-STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "moves", "tiering", "bucket", "security", "logins", "quotas"]
+STUDIES = ["floor", "ceiling", "recovery", "partitions", "threads", "neighbours", "metrics", "console", "ephemeral", "registry", "moves", "tiering", "bucket", "security", "logins", "quotas"]

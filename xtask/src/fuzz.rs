@@ -25,7 +25,7 @@ const GRACE: Duration = Duration::from_secs(600);
 const COUNTED_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The number of inputs that each target runs in about seven CPU seconds.
-const RUNS: [(&str, u64); 13] = [
+const RUNS: [(&str, u64); 14] = [
     ("batch", 200_000),
     ("bucket", 2_000),
     ("config", 15_000),
@@ -36,6 +36,7 @@ const RUNS: [(&str, u64); 13] = [
     ("machine", 700),
     ("mapping_rules", 800),
     ("peer", 950_000),
+    ("registry", 20_000),
     ("response", 300_000),
     ("rights", 380),
     ("sasl", 120_000),

@@ -2,6 +2,7 @@
 //! keytool.
 
 mod credentials;
+mod schemas;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ fn main() {
     peers();
     disks_and_configs();
     credentials::write_all();
+    schemas::write_all();
 }
 
 /// Writes the seeds of one API, in its oldest and its newest version.
