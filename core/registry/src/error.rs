@@ -38,6 +38,10 @@ impl ApiError {
         ApiError::new(50301, why)
     }
 
+    pub(crate) fn is_about_rights(&self) -> bool {
+        self.status() == 403 || !self.unknown_topics.is_empty()
+    }
+
     pub(crate) fn lacks_rights(unknown_topics: Vec<String>) -> ApiError {
         ApiError { unknown_topics, ..ApiError::unavailable("The user's rights are not known") }
     }

@@ -16,6 +16,7 @@ pub mod error;
 pub mod interface;
 pub mod languages;
 mod levels;
+mod loss;
 pub mod machine;
 mod records;
 pub mod request;

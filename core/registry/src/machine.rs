@@ -15,7 +15,7 @@ use crate::languages::Languages;
 use crate::request::{Request, Route, SchemaPart};
 use crate::schemas::Schemas;
 use crate::topic::calls::{Called, Step};
-use crate::topic::reader::TopicReader;
+use crate::topic::reader::{TopicReader, loss_of};
 use crate::topic::writer::ChangeWriter;
 
 /// The most requests that wait at once.
@@ -123,12 +123,12 @@ impl Requests {
     fn known_answer(&self, step: &Step<'_>, request: &Request) -> Option<String> {
         match request.route {
             Route::Constant(answer) => return Some(answer.into()),
-            Route::Ready | Route::CheckCompatibility(..) => return None,
+            _ if needs_newest_state(request) => return None,
             _ => {}
         }
 
-        let schemas = self.reader.last_complete()?;
-        let decision = decide(step.settings, &*self.languages, schemas, request).ok()?;
+        let view = view(step.settings, &*self.languages, self.reader.last_complete()?, request);
+        let decision = api::decide(view, request).ok()?;
         decision.records.is_empty().then_some(decision.answer)
     }
 
@@ -154,7 +154,7 @@ impl Requests {
         while let Some(waiting) =
             self.overdue.pop_front_if(is_served).or_else(|| self.patient.pop_front_if(is_served))
         {
-            match decide(step.settings, &*self.languages, &self.reader.schemas, &waiting.request) {
+            match decide(step.settings, &*self.languages, &mut self.reader, &waiting.request) {
                 Ok(decision) if !decision.records.is_empty() => self.changes.push_back(waiting),
                 decided => step.out.push(Effect::Reply(waiting.id, decided.map(|it| it.answer))),
             }
@@ -197,7 +197,7 @@ impl Requests {
                 let settings = step.settings;
 
                 writer.advance(step, &mut self.reader, |reader| {
-                    decide(settings, &*self.languages, &reader.schemas, &change.request)
+                    decide(settings, &*self.languages, reader, &change.request)
                 })
             };
 
@@ -214,19 +214,49 @@ impl Requests {
     }
 }
 
+fn needs_newest_state(request: &Request) -> bool {
+    matches!(request.route, Route::Ready | Route::CheckCompatibility(..) | Route::WriteBack)
+}
+
+/// Decides a request after a run of the reader. While the topic lacks what the instance had, that
+/// is served, and nothing changes.
 fn decide(
     settings: &RegistrySettings,
     languages: &dyn Languages,
-    schemas: &Schemas,
+    reader: &mut TopicReader,
     request: &Request,
 ) -> Decided {
-    let view = View {
+    let is_write_back = matches!(request.route, Route::WriteBack);
+    if let Some(earlier) = &mut reader.earlier {
+        // The first records that are written back hide the loss of the others.
+        earlier.is_cut |= is_write_back;
+    }
+
+    let earlier = reader.earlier.as_ref();
+    let Some(kept) = earlier.filter(|_| !is_write_back) else {
+        let view = View { earlier, ..view(settings, languages, &reader.schemas, request) };
+        return api::decide(view, request);
+    };
+
+    match api::decide(view(settings, languages, &kept.schemas, request), request) {
+        Ok(decision) if decision.records.is_empty() && !needs_newest_state(request) => Ok(decision),
+        Err(error) if error.is_about_rights() => Err(error),
+        _ => Err(ApiError::unavailable(loss_of(&settings.topic))),
+    }
+}
+
+fn view<'a>(
+    settings: &'a RegistrySettings,
+    languages: &'a dyn Languages,
+    schemas: &'a Schemas,
+    request: &'a Request,
+) -> View<'a> {
+    View {
         schemas,
+        earlier: None,
         languages,
         default_level: settings.default_level,
         topic: &settings.topic,
         rights: request.rights.as_deref(),
-    };
-
-    api::decide(view, request)
+    }
 }

@@ -55,6 +55,8 @@ pub(crate) enum Route {
     GetMode(Option<String>),
     SetMode(Option<String>, Mode),
     DeleteMode(Option<String>),
+    /// Quipu's own: the instance writes to the topic what that has lost.
+    WriteBack,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -207,6 +209,7 @@ fn route_of_other(method: &str, path: &[&str], body: &[u8]) -> Result<Route, Api
         ("DELETE", ["config", name @ ..]) => Route::DeleteConfig(scope(name)?),
         ("PUT", ["mode", name @ ..]) => Route::SetMode(scope(name)?, mode(body)?),
         ("DELETE", ["mode", name @ ..]) => Route::DeleteMode(scope(name)?),
+        ("POST", ["write-back"]) => Route::WriteBack,
         _ if route_of_get(path).is_ok() => {
             return Err(ApiError::new(405, "HTTP 405 Method Not Allowed"));
         }

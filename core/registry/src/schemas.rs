@@ -103,6 +103,10 @@ impl Schemas {
         self.settings.get(key)
     }
 
+    pub(crate) fn settings(&self) -> impl Iterator<Item = (&Key, &Fields)> {
+        self.settings.iter()
+    }
+
     /// Returns the highest id that was ever given out.
     pub(crate) fn highest_id(&self) -> i32 {
         self.highest_id
@@ -123,16 +127,14 @@ impl Schemas {
         Key::HighestId.with(&json!({ "id": self.highest_id, "sure": is_sure }))
     }
 
-    /// Returns an id of an `earlier` state that this one has given, or would give, to another schema.
-    pub(crate) fn forgotten_id(&self, earlier: &Schemas) -> Option<i32> {
-        let differs = |(id, then): &(&i32, &StoredSchema)| {
-            self.get(**id).is_some_and(|now| now.schema != then.schema)
+    /// Returns whether this state has given, or would give, an id of an `earlier` one to another
+    /// schema.
+    pub(crate) fn has_forgotten_ids_of(&self, earlier: &Schemas) -> bool {
+        let differs = |(id, then): (&i32, &StoredSchema)| {
+            self.get(*id).is_some_and(|now| now.schema != then.schema)
         };
 
-        match self.highest_id < earlier.highest_id {
-            true => Some(earlier.highest_id),
-            false => earlier.by_id.iter().find(differs).map(|(id, _)| *id),
-        }
+        self.highest_id < earlier.highest_id || earlier.by_id.iter().any(differs)
     }
 
     /// Returns a version of a subject whose record cannot be read.

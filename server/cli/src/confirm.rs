@@ -8,8 +8,10 @@ use crate::error::CommandError;
 use crate::table::printable;
 use crate::warning::warn;
 
-const INTERNAL: &str =
-    "The cluster keeps the offsets of groups and the state of transactions in its internal topics";
+const INTERNAL: &str = "The cluster keeps the offsets of groups, the state of transactions and \
+                        the schemas of records in its internal topics";
+/// The usual topic of every schema registry.
+const SCHEMAS: &str = "_schemas";
 
 /// Asks once if any of these topics is internal, and fails unless the answer is yes. Only warns if
 /// standard input is no terminal.
@@ -18,7 +20,8 @@ pub(crate) async fn before_deleting(
     topics: &[String],
 ) -> Result<(), CommandError> {
     let found = cluster.metadata(Some(topics)).await?.topics;
-    let internal = found.into_iter().filter(|topic| topic.is_internal);
+    let existing = found.into_iter().filter(|topic| topic.error_code.is_none());
+    let internal = existing.filter(|it| it.is_internal || it.name.as_deref() == Some(SCHEMAS));
     let names: Vec<String> = internal.filter_map(|topic| topic.name).collect();
     if names.is_empty() {
         return Ok(());

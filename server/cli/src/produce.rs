@@ -223,7 +223,9 @@ impl ProduceArgs {
 
         let read = match () {
             () if self.whole => read_whole,
-            () if self.json => read_filled_lines,
+            () if self.json || self.encoding.encodes_values() && !self.tombstones => {
+                read_filled_lines
+            }
             () => read_lines,
         };
         Ok(read(input, self.max_line_bytes()))

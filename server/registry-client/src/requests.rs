@@ -82,7 +82,23 @@ pub struct Verdict {
     pub messages: Vec<String>,
 }
 
+/// What one request has written back to a registry's topic.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct WrittenBack {
+    /// The number of versions, configs and modes.
+    pub written: usize,
+    /// The number of those that are left for the next request.
+    pub left: usize,
+    /// Versions whose id or number another schema has got since.
+    pub taken: Vec<Value>,
+}
+
 impl RegistryClient {
+    /// Has an instance of Quipu's registry write a part of what its topic has lost.
+    pub async fn write_back(&self) -> Result<WrittenBack, RegistryError> {
+        self.send("write-back", Some(&json!({})), LIST_BYTES).await
+    }
+
     /// Returns all subjects, in order.
     pub async fn subjects(&self) -> Result<Vec<String>, RegistryError> {
         let mut subjects: Vec<String> = self.send("subjects", None, LIST_BYTES).await?;

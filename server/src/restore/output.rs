@@ -179,6 +179,12 @@ fn print_warnings(report: &RestoreReport) {
             report.protections.join(", and ")
         ));
     }
+    if report.partitions.iter().any(|it| it.topic == "_schemas") {
+        say(
+            "warning: schemas that were registered after the restore point are missing, and their ids \
+             would be given out again; see \"A topic that loses schemas\" in docs/schema-registry.md",
+        );
+    }
     print_expired(report);
 
     for why in &report.unreadable_later {

@@ -124,3 +124,17 @@ fn cluster_on_another_host_has_no_default_registry() {
 
     assert!(refusal.contains("--schema-registry URL"), "{refusal}");
 }
+
+#[test]
+fn deleted_topic_is_written_back() {
+    let shop = Shop::start();
+    shop.said("produce orders --encode", "{\"id\": 1}\n\n{\"id\": 2}\n");
+
+    let deletion = shop.0.run_with(&["topic", "delete", "_schemas"], "");
+    assert!(String::from_utf8_lossy(&deletion.stderr).contains("the schemas of records"));
+    assert!(shop.failed("schema register orders-value -", SECOND).1.contains("write-back"));
+
+    assert!(shop.said("schema write-back", "").ends_with(": 1\n"));
+    assert!(shop.said("schema register orders-value -", SECOND).contains("version 2"));
+    assert_eq!(shop.said("consume orders -e --decode", ""), "{\"id\":1}\n{\"id\":2}\n");
+}

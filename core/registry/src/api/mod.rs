@@ -9,6 +9,7 @@ mod reads;
 mod registration;
 mod settings;
 pub(crate) mod view;
+mod write_back;
 
 use crate::api::view::{Decided, Decision, View};
 use crate::request::{NewSchema, Request, Route};
@@ -41,6 +42,7 @@ pub(crate) fn decide(view: View<'_>, request: &Request) -> Decided {
         Route::DeleteVersion(subject, name) => {
             deletion::delete_version(view, subject, *name, query)
         }
+        Route::WriteBack => Ok(write_back::write_back(view)),
         Route::GetConfig(subject) => settings::config(view, subject.as_deref(), query),
         Route::SetConfig(subject, new) => settings::set_config(view, subject.as_deref(), new),
         Route::DeleteConfig(subject) => settings::delete_config(view, subject.as_deref()),

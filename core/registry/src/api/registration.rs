@@ -138,8 +138,8 @@ fn id_for(view: View<'_>, subject: &str, schema: &Schema) -> Result<i32, ApiErro
     if known.is_none() && view.schemas.may_lack_ids() {
         return Err(ApiError::store(format!(
             "retention or DeleteRecords has removed the first records of topic {}, so a new id \
-             may be one that records already have. Import the lost schemas, or any schema with an \
-             id above theirs; then send {{\"mode\":\"READWRITE\"}} with PUT /mode?force=true",
+             may be one that records already have. Run `quipu schema write-back` with an instance that \
+             has run since before. Without one, import a schema with an id above the lost ones, and send {{\"mode\":\"READWRITE\"}} with PUT /mode?force=true",
             view.topic
         )));
     }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::error::ApiError;
 use crate::languages::{Languages, Resolved};
 use crate::levels::{Level, Mode};
+use crate::loss::Earlier;
 use crate::records::{Key, NewRecord};
 use crate::request::VersionName;
 use crate::rights::{Operation, Rights, topic_of};
@@ -23,6 +24,8 @@ const REFERENCED_BYTES: usize = 4 << 20;
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) schemas: &'a Schemas,
+    /// What the instance had before, if the topic has lost some of it.
+    pub(crate) earlier: Option<&'a Earlier>,
     pub(crate) languages: &'a dyn Languages,
     pub(crate) default_level: Level,
     /// The topic with the schemas.

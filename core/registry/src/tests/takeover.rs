@@ -1,9 +1,7 @@
 //! A topic that another registry has written, or that an operator has changed.
 
-use quipu_protocol::ids::TopicId;
 use serde_json::{Value, json};
 
-use crate::tests::model::Brokers;
 use crate::tests::world::World;
 
 fn key(subject: &str, version: i32) -> String {
@@ -87,35 +85,6 @@ fn changes_are_refused_beside_another_registry_or_without_compaction() {
     world.brokers.has_foreign_registry = false;
     world.brokers.deletes_old_records = true;
     assert!(message(world.register("a", "two")).contains("cleanup.policy=compact"));
-}
-
-#[test]
-fn new_or_shorter_topic_gets_no_change() {
-    for (topic, why) in [(2, "it was deleted"), (1, "it ends at offset 0")] {
-        let mut world = after_another(&key("a", 1), "");
-        world.ask("GET /health/ready");
-        world.brokers = Brokers::default();
-        world.brokers.topic = Some(TopicId([topic; 16]));
-
-        assert!(message(world.register("b", "two")).contains(why));
-        assert_eq!(world.ask("GET /schemas?deleted=true")[0]["id"], 41);
-    }
-}
-
-#[test]
-fn shorter_topic_that_grows_again_gets_no_change() {
-    let mut world = after_another(&key("a", 1), "");
-    world.ask("GET /health/ready");
-    world.brokers = Brokers::default();
-    world.brokers.topic = Some(TopicId([1; 16]));
-    world.ask("GET /health/ready");
-
-    for subject in ["b", "c", "d"] {
-        world.brokers.append_foreign(&key(subject, 1), Some(r#"{"id":41,"schema":"other"}"#));
-    }
-
-    assert!(message(world.register("e", "two")).contains("lost the schema with the id 41"));
-    assert_eq!(world.ask("GET /schemas/ids/41")["schema"], "one");
 }
 
 #[test]

@@ -87,6 +87,11 @@ pub(crate) fn check(code: ErrorCode, doing: &str) -> Result<(), Failure> {
             Err(Failure::Passing("other instances keep writing at the same time".into()))
         }
         _ if is_denial(code) => Err(denied(doing)),
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => Err(Failure::Passing(format!(
+            "{}. If that lasts, the cluster may have fewer brokers than \
+             transaction.state.log.replication.factor or offsets.topic.replication.factor",
+            why()
+        ))),
         _ if code.retriable() => Err(Failure::Passing(why())),
         _ => Err(Failure::Final(ApiError::store(why()))),
     }

@@ -74,7 +74,12 @@ impl Check {
     ) -> Result<Option<Check>, Failure> {
         let topic = &step.settings.topic;
         let doing = match self {
-            Check::ForeignGroup => format!("describe group {}", step.settings.foreign_group),
+            Check::ForeignGroup => {
+                format!(
+                    "describe group {} (and topic {CONSUMER_OFFSETS})",
+                    step.settings.foreign_group
+                )
+            }
             Check::Replicas | Check::Creation { .. } => format!("create topic {topic}"),
             Check::Compaction => format!("describe the configs of topic {topic}"),
         };
@@ -160,8 +165,8 @@ fn check_compacted(configs: &DescribeConfigsResponse, doing: &str) -> Result<(),
     match policy.and_then(|config| config.value.as_deref()).ok_or_else(Failure::incomplete)? {
         "compact" => Ok(()),
         other => Err(Failure::Final(ApiError::store(format!(
-            "topic {0} has {CLEANUP_POLICY}={other}, so retention would delete schemas; run \
-             `quipu topic alter {0} --config {CLEANUP_POLICY}=compact`",
+            "topic {0} has {CLEANUP_POLICY}={other}, so retention would delete schemas. If it is \
+             meant for them, run `quipu topic alter {0} --config {CLEANUP_POLICY}=compact`",
             result.resource_name
         )))),
     }

@@ -18,6 +18,7 @@ use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::{self, ErrorCode, Response};
 
 use crate::interface::Effect;
+use crate::loss::Earlier;
 use crate::schemas::Schemas;
 use crate::topic::calls::{self, Called, Failure, Step};
 
@@ -35,10 +36,6 @@ const WARNINGS: usize = 100;
 /// The most brokers that must agree that there is no topic. One alone may lag behind.
 const WITNESSES: usize = 5;
 
-const KEEPS_SCHEMAS: &str = "This instance still has its schemas, and takes no changes. If that \
-                             lasts, save them with GET /schemas?deleted=true, restart it, and \
-                             import the missing ones";
-
 const READ_COMMITTED: i8 = 1;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -52,6 +49,8 @@ pub(crate) struct TopicReader {
     pub(crate) schemas: Schemas,
     /// The id of the topic, once it was seen.
     topic: Option<TopicId>,
+    /// The first offset of the topic, when it was read from there.
+    start: i64,
     /// The next offset to read.
     pub(crate) position: i64,
     /// The offset after the last committed record that was read. Markers do not count.
@@ -59,7 +58,9 @@ pub(crate) struct TopicReader {
     /// Whether the state must be read anew, as soon as the topic can be read.
     is_outdated: bool,
     /// The state from before the topic is read anew, until the new one is known to follow from it.
-    earlier: Option<Schemas>,
+    /// If it is still there after a run, the topic has lost some of it.
+    pub(crate) earlier: Option<Earlier>,
+    has_warned_of_loss: bool,
     /// When the state was last complete. `None` while it is read from the start.
     completed_at: Option<Instant>,
     /// The request under way.
@@ -93,7 +94,9 @@ enum Stage {
 impl TopicReader {
     /// Returns the newest state that has reached the end of the topic at some time.
     pub(crate) fn last_complete(&self) -> Option<&Schemas> {
-        self.earlier.as_ref().or(self.completed_at.map(|_| &self.schemas))
+        let earlier = self.earlier.as_ref().map(|earlier| &earlier.schemas);
+
+        earlier.or(self.completed_at.map(|_| &self.schemas))
     }
 
     pub(crate) fn has_seen_topic(&self) -> bool {
@@ -135,6 +138,7 @@ impl TopicReader {
             Ok(None) => {
                 self.finished = self.begun;
                 self.completed_at = Some(step.now.mono);
+                self.compare_with_earlier(step);
 
                 // Requests that came during a failure could not ask for a run.
                 if self.failure.take().is_some() {
@@ -191,10 +195,7 @@ impl TopicReader {
             (Stage::End, response) => {
                 let end = listed_offset(&response, &doing)?;
                 self.check_end(step.now.mono, end, &doing)?;
-                if self.position == 0 && end > 0 {
-                    return Ok(Some(Stage::Start { end }));
-                }
-                end
+                return Ok(Some(Stage::Start { end }));
             }
             (Stage::Start { end }, response) => {
                 self.begin_at(step, listed_offset(&response, &doing)?);
@@ -209,35 +210,62 @@ impl TopicReader {
             _ => return Err(Failure::incomplete()),
         };
 
-        match self.position < end {
-            true => Ok(Some(Stage::Records { end })),
-            false => self.check_reload(&doing).map(|()| None),
-        }
+        Ok((self.position < end).then_some(Stage::Records { end }))
     }
 
+    /// Reads the topic anew if its first records are gone.
     fn begin_at(&mut self, step: &mut Step<'_>, start: i64) {
-        self.position = start;
-
-        if start > 0 {
-            self.schemas.lose_beginning();
-            step.out.push(Effect::Warn(format!(
-                "topic {} begins at offset {start}: retention or DeleteRecords has removed records, \
-                 and their schemas may be lost",
-                step.settings.topic
-            )));
+        if start <= self.start {
+            return;
         }
+
+        self.begin_anew();
+        self.start = start;
+        self.position = start;
+        self.schemas.lose_beginning();
+        step.out.push(Effect::Warn(format!(
+            "topic {} begins at offset {start}: retention or DeleteRecords has removed records, \
+             and their schemas may be lost",
+            step.settings.topic
+        )));
     }
 
-    /// Checks that a topic that was read anew has not lost ids.
-    fn check_reload(&mut self, doing: &str) -> Result<(), Failure> {
-        match self.earlier.as_ref().and_then(|earlier| self.schemas.forgotten_id(earlier)) {
-            Some(id) => Err(Failure::Passing(format!(
-                "cannot {doing}: it has lost the schema with the id {id}. {KEEPS_SCHEMAS}"
-            ))),
-            None => {
-                self.earlier = None;
-                Ok(())
-            }
+    /// Forgets what was read, but keeps the last complete state.
+    fn begin_anew(&mut self) {
+        let before = std::mem::take(self);
+        let complete = before.completed_at.map(|_| Earlier {
+            schemas: before.schemas,
+            topic: before.topic,
+            start: before.start,
+            end: before.position,
+            is_cut: false,
+            has_missed_records: false,
+        });
+
+        *self = TopicReader {
+            earlier: before.earlier.or(complete),
+            has_warned_of_loss: before.has_warned_of_loss,
+            topic: before.topic,
+            begun: before.begun,
+            finished: before.finished,
+            next_run: before.next_run,
+            failure: before.failure,
+            ..TopicReader::default()
+        };
+    }
+
+    /// Drops the earlier state, unless the topic has lost some of it.
+    fn compare_with_earlier(&mut self, step: &mut Step<'_>) {
+        let Some(earlier) = &mut self.earlier else { return };
+        let is_another = self.topic != earlier.topic;
+        earlier.is_cut |= is_another || self.start > earlier.start;
+        earlier.has_missed_records = self.start > if is_another { 0 } else { earlier.end };
+
+        if !earlier.has_more_than(&self.schemas) {
+            self.earlier = None;
+            self.has_warned_of_loss = false;
+        } else if !std::mem::replace(&mut self.has_warned_of_loss, true) {
+            step.out.push(Effect::Warn(loss_of(&step.settings.topic)));
         }
     }
 
@@ -256,39 +284,28 @@ impl TopicReader {
             return Ok(Some(Stage::TopicAt(witness)));
         }
 
-        match self.topic {
-            Some(seen) if !exists || seen != topic.topic_id => {
-                Err(Failure::Passing(format!("cannot {doing}: it was deleted. {KEEPS_SCHEMAS}")))
-            }
-            _ => {
-                self.topic = exists.then_some(topic.topic_id);
-                Ok(exists.then_some(Stage::End))
-            }
+        let found = exists.then_some(topic.topic_id);
+        if self.topic.is_some() && self.topic != found {
+            self.begin_anew();
         }
+
+        self.topic = found;
+        Ok(exists.then_some(Stage::End))
     }
 
-    /// Checks that the topic still has what was read, and begins anew if the state may differ from it.
+    /// Begins anew if the state may differ from the topic. An end before what was read fails the
+    /// run at first, since a deposed leader may have told it.
     fn check_end(&mut self, now: Instant, end: i64, doing: &str) -> Result<(), Failure> {
-        if end < self.position {
+        let is_old = self.completed_at.is_some_and(|at| at.after_ms(OUTDATED_MS) < now);
+
+        if self.is_outdated || is_old {
+            self.begin_anew();
+        } else if end < self.position {
             self.is_outdated = true;
             return Err(Failure::Passing(format!(
-                "cannot {doing}: it ends at offset {end}, but had records up to {}. {KEEPS_SCHEMAS}",
+                "cannot {doing}: it ends at offset {end}, but had records up to {}",
                 self.position
             )));
-        }
-
-        if self.is_outdated || self.completed_at.is_some_and(|at| at.after_ms(OUTDATED_MS) < now) {
-            let before = std::mem::take(self);
-
-            *self = TopicReader {
-                earlier: before.earlier.or(before.completed_at.map(|_| before.schemas)),
-                topic: before.topic,
-                begun: before.begun,
-                finished: before.finished,
-                next_run: before.next_run,
-                failure: before.failure,
-                ..TopicReader::default()
-            };
         }
         Ok(())
     }
@@ -353,6 +370,14 @@ impl TopicReader {
             )));
         }
     }
+}
+
+/// Returns what an instance says while it has what its topic has lost.
+pub(crate) fn loss_of(topic: &str) -> String {
+    format!(
+        "topic {topic} has lost schemas that this instance still has, so it takes no changes. \
+         Do not restart it: run `quipu schema write-back` with its URL"
+    )
 }
 
 fn records_of(batch: &Batch) -> Result<Vec<Record>, String> {

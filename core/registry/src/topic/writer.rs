@@ -96,7 +96,7 @@ impl ChangeWriter {
         &mut self,
         step: &mut Step<'_>,
         reader: &mut TopicReader,
-        decide: impl FnOnce(&TopicReader) -> Decided,
+        decide: impl FnOnce(&mut TopicReader) -> Decided,
     ) -> Option<Answer> {
         match self.stage {
             Stage::Backoff(until) if until <= step.now.mono => {

@@ -82,6 +82,11 @@ pub(crate) enum SchemaCommand {
         #[command(flatten)]
         flags: Flags,
     },
+    /// Have a running instance of Quipu's registry write to its topic what that has lost
+    WriteBack {
+        #[command(flatten)]
+        flags: Flags,
+    },
 }
 
 // No doc comment: clap would show it as the description of each command.
@@ -132,6 +137,7 @@ impl SchemaCommand {
             SchemaCommand::Check { subject, file, allow_new, flags } => {
                 return flags.open()?.check(&subject, &file, allow_new).await;
             }
+            SchemaCommand::WriteBack { flags } => flags.open()?.write_back().await?,
         }
 
         Ok(ExitCode::SUCCESS)
@@ -258,6 +264,27 @@ impl Session {
             subject: new.subject.clone(),
             version: new.version,
         })
+    }
+
+    async fn write_back(&self) -> Result<(), SchemaError> {
+        let mut written = 0;
+        let taken = loop {
+            let part = self.client.write_back().await.map_err(failed(&self.client))?;
+            written += part.written;
+
+            if part.left == 0 || part.written == 0 {
+                break part.taken;
+            }
+        };
+
+        match self.format {
+            Format::Json => put(json!({ "written": written, "taken": taken })),
+            Format::Text => {
+                put(format_args!("versions, configs and modes written back: {written}"));
+                taken.iter().for_each(|version| put(format_args!("not written: {version}")));
+            }
+        }
+        if taken.is_empty() { Ok(()) } else { Err(SchemaError::Taken) }
     }
 
     async fn check(

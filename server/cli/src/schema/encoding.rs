@@ -50,6 +50,10 @@ pub(crate) struct Encoder {
 }
 
 impl EncodeFlags {
+    pub(crate) fn encodes_values(&self) -> bool {
+        self.encode.contains(&Part::Value)
+    }
+
     /// Requests the schemas of the parts that are to be encoded.
     pub(crate) async fn open(
         &self,

@@ -34,6 +34,11 @@ pub enum SchemaError {
     InvalidReference(String),
     #[error("version {version} of {subject} has none before it; name two versions, or a --file")]
     NothingToCompare { subject: String, version: i32 },
+    #[error(
+        "other schemas have got these ids or versions since. Save the old ones with `quipu schema \
+         show --id`, which their records need, and then restart this instance"
+    )]
+    Taken,
     #[error("{partition}, offset {offset}: the {part} is not decoded with schema {id}: {why}")]
     Undecoded {
         partition: TopicPartition,
@@ -52,6 +57,9 @@ fn remedy(cause: &RegistryError) -> &'static str {
              basic.auth.credentials.source=SASL_INHERIT for the login of the cluster"
         }
         _ if cause.is_unknown_subject() => " `quipu schema list` shows all subjects",
+        _ if cause.status() == Some(422) && cause.to_string().ends_with("' not found") => {
+            "; register it first, and name it with --reference NAME=SUBJECT:VERSION"
+        }
         _ => "",
     }
 }

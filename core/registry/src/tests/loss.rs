@@ -1,0 +1,94 @@
+//! A topic that loses records beside a running instance.
+
+use quipu_protocol::ids::TopicId;
+use serde_json::{Value, json};
+
+use crate::tests::model::Brokers;
+use crate::tests::world::World;
+
+const ALL: &str = "GET /schemas?deleted=true";
+
+/// The ways in which a topic loses all its records: it is emptied, deleted, made again, or restored.
+const LOSSES: [fn(&mut Brokers); 4] = [
+    |brokers| brokers.start = brokers.end,
+    |brokers| *brokers = Brokers::default(),
+    |brokers| replace(brokers, 2),
+    |brokers| replace(brokers, 1),
+];
+
+fn replace(brokers: &mut Brokers, topic: u8) {
+    *brokers = Brokers::default();
+    brokers.topic = Some(TopicId([topic; 16]));
+}
+
+/// Returns two instances with a hidden version, a config, and an id that was deleted for good.
+fn world() -> World {
+    let mut world = World::new(2, 0);
+
+    for (subject, schema) in [("a", "one"), ("b", "two"), ("c", "three")] {
+        world.register(subject, schema);
+    }
+    world.ask("DELETE /subjects/b");
+    world.ask("DELETE /subjects/c");
+    world.ask("DELETE /subjects/c?permanent=true");
+    world.ask_with(0, "PUT /config/a", json!({ "compatibility": "FULL" }));
+    world.ask_with(1, ALL, Value::Null);
+    world
+}
+
+#[test]
+fn instance_keeps_what_the_topic_has_lost_and_writes_it_back() {
+    for lose in LOSSES {
+        let mut world = world();
+        let before = world.ask(ALL);
+        lose(&mut world.brokers);
+
+        let refusal = world.register("d", "four");
+        assert!(refusal["message"].as_str().unwrap().contains("write-back"), "{refusal}");
+        assert_eq!(world.ask("GET /health/ready")["error_code"], 50301);
+        assert_eq!(world.ask(ALL), before);
+
+        assert_eq!(world.ask("POST /write-back"), json!({ "written": 3, "left": 0, "taken": [] }));
+        assert_eq!(
+            world.ask_with(1, "PUT /mode", json!({ "mode": "READWRITE" }))["mode"],
+            "READWRITE"
+        );
+
+        world.restart(0);
+        assert_eq!(world.ask(ALL), before);
+        assert_eq!(world.ask("GET /config/a")["compatibilityLevel"], "FULL");
+        assert_eq!(world.register("d", "four")["id"], 4);
+    }
+}
+
+#[test]
+fn id_that_was_given_out_again_is_named_and_not_replaced() {
+    let mut world = world();
+    replace(&mut world.brokers, 1);
+    world.ask("GET /health/ready");
+    world.restart(1);
+    world.ask_with(1, "POST /subjects/e/versions", json!({ "schema": "other" }));
+
+    let answer = world.ask("POST /write-back");
+
+    assert_eq!(answer["taken"], json!([{ "subject": "a", "version": 1, "id": 1 }]));
+    assert_eq!(world.ask("GET /schemas/ids/1")["schema"], "one");
+    assert_eq!(world.ask_with(1, "GET /schemas/ids/1", Value::Null)["schema"], "other");
+    assert_eq!(world.ask_with(1, "GET /schemas/ids/2", Value::Null)["schema"], "two");
+    assert_eq!(world.register("d", "four")["error_code"], 50301);
+}
+
+#[test]
+fn many_schemas_are_written_back_in_parts() {
+    let mut world = World::new(1, 0);
+    for subject in ["a", "b", "c"] {
+        world.register(subject, &subject.repeat(200_000));
+    }
+    replace(&mut world.brokers, 1);
+
+    let left = [(); 3].map(|()| world.ask("POST /write-back")["left"].clone());
+
+    assert_eq!(left, [2, 1, 0]);
+    world.restart(0);
+    assert_eq!(world.ask("GET /subjects"), json!(["a", "b", "c"]));
+}
