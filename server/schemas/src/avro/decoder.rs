@@ -1,5 +1,5 @@
 //! Reads Avro's binary encoding, and writes JSON. A union is written as its value alone, unless
-//! that would not tell which of several named types it is.
+//! that would not tell which of several named types it is, or bytes from a string.
 
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
@@ -89,13 +89,23 @@ impl<'a> Reader<'a> {
             .filter(|it| !std::ptr::eq(*it, branch))
             .filter_map(Type::name)
             .peekable();
-        let (Type::Named(full_name), Some(name), Some(_)) = (branch, branch.name(), others.peek())
-        else {
-            return self.value(branch, depth);
+        let is_like_text = self.schema.is_binary(branch)
+            && branches.iter().any(|it| matches!(it, Type::Primitive("string", _)));
+
+        let name = match (branch, branch.name()) {
+            (Type::Named(full_name), Some(name)) if is_like_text || others.peek().is_some() => {
+                if others.any(|other| other == name) {
+                    full_name
+                } else {
+                    name
+                }
+            }
+            _ if is_like_text => "bytes",
+            _ => return self.value(branch, depth),
         };
 
         self.out.push('{');
-        self.write(if others.any(|other| other == name) { full_name } else { name });
+        self.write(name);
         self.out.push(':');
         self.value(branch, depth)?;
         self.out.push('}');

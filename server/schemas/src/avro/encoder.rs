@@ -138,7 +138,8 @@ impl<'a> Writer<'a> {
         written
     }
 
-    /// Writes the branch that the value names, or else the first that it fits.
+    /// Writes the branch that the value names, or else the first that it fits. Those that may
+    /// round it, or take a text for base64, are tried last.
     fn union(&mut self, branches: &'a [Type], value: &RawValue, depth: usize) -> Written {
         let members = read::<BTreeMap<String, &RawValue>>(value, "").unwrap_or_default();
         let wrapped = members.first_key_value().filter(|_| members.len() == 1 && !self.is_default);
@@ -146,9 +147,18 @@ impl<'a> Writer<'a> {
             Some((branches.iter().position(|branch| is_called(branch, name))?, *inner))
         });
 
+        let mut order = Vec::from_iter(0..branches.len());
+        if !self.is_default {
+            order.sort_by_key(|index| match &branches[*index] {
+                Type::Primitive("double", _) => 1,
+                Type::Primitive("float", _) => 2,
+                branch => 2 * u8::from(self.schema.is_binary(branch)),
+            });
+        }
+
         let start = self.out.len();
         let mut closest: Option<Misfit> = None;
-        for (index, value) in named.into_iter().chain((0..branches.len()).map(|it| (it, value))) {
+        for (index, value) in named.into_iter().chain(order.into_iter().map(|it| (it, value))) {
             self.long(index as i64);
             let Err(misfit) = self.value(&branches[index], value, depth) else { return Ok(()) };
 

@@ -73,6 +73,14 @@ impl Model {
     pub(crate) fn name(&self) -> Option<&str> {
         self.root.name()
     }
+
+    /// Returns whether a type is `bytes` or fixed.
+    pub(super) fn is_binary(&self, of: &Type) -> bool {
+        match of {
+            Type::Named(name) => matches!(self.definitions[name].shape, Shape::Fixed(_)),
+            other => matches!(other, Type::Primitive("bytes", _)),
+        }
+    }
 }
 
 impl Type {
@@ -112,7 +120,9 @@ pub(super) fn aliases(attributes: &Attributes) -> impl Iterator<Item = &str> {
 
 impl Parser {
     fn parse_text(&mut self, text: &str) -> Result<Type, String> {
-        self.parse(serde_json::from_str(text).map_err(|why| format!("it is not JSON: {why}"))?, "")
+        let json = serde_json::from_str(&without_comments(text));
+
+        self.parse(json.map_err(|why| format!("it is not JSON: {why}"))?, "")
     }
 
     fn parse(&mut self, json: Value, namespace: &str) -> Result<Type, String> {
@@ -233,4 +243,33 @@ fn text(value: Value) -> Result<String, String> {
         Value::String(text) => Ok(text),
         other => Err(format!("{other} is no name")),
     }
+}
+
+/// Replaces the comments, which Java's parser allows, by their line feeds and a space.
+fn without_comments(text: &str) -> String {
+    let mut json = String::with_capacity(text.len());
+    let mut rest = text;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+
+    while let Some(next) = rest.chars().next() {
+        let comment = match rest.get(..2).filter(|_| !is_in_string) {
+            Some("//") => Some(rest.split_once('\n').map_or(rest.len(), |(line, _)| line.len())),
+            Some("/*") => rest[2..].find("*/").map(|end| end + 4).or(Some(0)),
+            _ => None,
+        };
+
+        match comment {
+            // It has no end, so the parser will refuse it.
+            Some(0) => return json + rest,
+            Some(bytes) => json.extend(rest[..bytes].matches('\n').chain([" "])),
+            None => {
+                is_in_string ^= next == '"' && !is_escaped;
+                is_escaped = next == '\\' && !is_escaped;
+                json.push(next);
+            }
+        }
+        rest = &rest[comment.unwrap_or(next.len_utf8())..];
+    }
+    json
 }

@@ -37,6 +37,11 @@ fn avro_values_stay_exact() {
         (r#"{"type": "long", "logicalType": "time-micros"}"#, r#""23:59:59.000001""#),
         (r#"{"type": "map", "values": ["null", "int", "long"]}"#, r#"{"a":null,"b":4294967296}"#),
         (events, r#"{"Cancelled":{}}"#),
+        (r#"["float", "double"]"#, "1.23456789012345"),
+        (r#"["double", "long"]"#, "9007199254740993"),
+        (r#"["bytes", "string"]"#, r#""abcd""#),
+        (r#"["bytes", "string"]"#, r#"{"bytes":"abcd"}"#),
+        ("/* a \" */ [\"int\", // b\n {\"type\": \"string\", \"doc\": \"//\"}]", "1"),
     ] {
         assert_eq!(round_trip(&codec(SchemaType::Avro, schema, &[]), json), json, "{schema}");
     }
