@@ -59,7 +59,8 @@ def registry(binary, address):
 
 
 def rate(url, *flags):
-    shown = subprocess.run(["wrk", "-t1", "-c16", f"-d{SECONDS}s", *flags, url], check=True, capture_output=True, text=True).stdout
+    command = ["wrk", "-t1", "-c16", f"-d{SECONDS}s", *flags, url]
+    shown = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     assert "Non-2xx" not in shown, shown
     return {"requests/s": float(re.search(r"Requests/sec:\s*([\d.]+)", shown)[1])}
 

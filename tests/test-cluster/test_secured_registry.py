@@ -24,7 +24,8 @@ class Secured:
     def ask(self, line, login=None, body=None, token=None):
         method, path = line.split()
         headers = {"Authorization": f"Bearer {token}"} if token else {}
-        return requests.request(method, self.url + path, auth=login, json=body, headers=headers, verify=self.authority, timeout=60)
+        url = self.url + path
+        return requests.request(method, url, auth=login, json=body, headers=headers, verify=self.authority, timeout=60)
 
 
 @pytest.fixture(scope="module")

@@ -55,7 +55,7 @@ pub(crate) enum ConsoleError {
     #[error("the console's TLS: {0}")]
     Tls(SecurityError),
     #[error(transparent)]
-    Registry(#[from] SchemaError),
+    Registry(Box<SchemaError>),
     #[error(transparent)]
     Pem(#[from] PemError),
     #[error("cannot start the console's thread: {0}")]
@@ -66,6 +66,12 @@ pub(crate) enum ConsoleError {
     Log(#[from] LogError),
     #[error(transparent)]
     Signal(#[from] SignalError),
+}
+
+impl From<SchemaError> for ConsoleError {
+    fn from(error: SchemaError) -> ConsoleError {
+        ConsoleError::Registry(Box::new(error))
+    }
 }
 
 /// The reason why the file of a certificate or a key cannot be used.

@@ -11,18 +11,9 @@ use std::collections::BTreeSet;
 use quipu_log::log::Log;
 use quipu_protocol::ids::{BrokerId, Offset};
 
-use crate::quorum::Quorum;
 use crate::quorum::messages::{Fetch, QuorumRequest};
 use crate::quorum::outputs::Output;
-
-/// The voters that have told such a node their epochs.
-#[derive(Clone, Debug)]
-pub(super) struct ForgottenEpochs {
-    /// The last correlation number before this run's. An answer to an earlier run may be older
-    /// than the forgotten epochs.
-    asked_after: u64,
-    pub(super) answered: BTreeSet<BrokerId>,
-}
+use crate::quorum::{ForgottenEpochs, Quorum};
 
 impl Quorum {
     /// Notes that this node may have been in a later epoch than its election state says.

@@ -39,13 +39,14 @@ mod tests;
 
 use std::time::Duration;
 
+use std::collections::BTreeSet;
+
 use quipu_log::log::Log;
 use quipu_log::replica::divergence::OffsetAndEpoch;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 use quipu_protocol::time::Instant;
 
 use crate::quorum::distrusted_log::DistrustedLog;
-use crate::quorum::forgotten_epochs::ForgottenEpochs;
 use crate::quorum::messages::{Body, Message, QuorumRefusal, QuorumRequest};
 use crate::quorum::outgoing::Outgoing;
 use crate::quorum::role::{FollowerState, QuorumRole};
@@ -96,6 +97,15 @@ pub struct Quorum {
     distrusted: Option<DistrustedLog>,
     /// Set from a start that may have lost epochs until this node has voted or caught up.
     forgotten: Option<ForgottenEpochs>,
+}
+
+/// The voters that have told their epochs to a node that may have forgotten some.
+#[derive(Clone, Debug)]
+struct ForgottenEpochs {
+    /// The last correlation number before this run's. An answer to an earlier run may be older
+    /// than the forgotten epochs.
+    asked_after: u64,
+    answered: BTreeSet<BrokerId>,
 }
 
 impl Quorum {

@@ -179,7 +179,7 @@ impl Session {
         match self.format {
             Format::Json => put(all),
             Format::Text => all.as_array().into_iter().flatten().for_each(|item| {
-                put(item.as_str().map_or_else(|| item.to_string(), |name| printable(name).into()));
+                put(item.as_str().map_or_else(|| item.to_string(), printable));
             }),
         }
         Ok(())
