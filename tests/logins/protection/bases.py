@@ -78,6 +78,7 @@ MOCK_AS_STORE = OPEN | {
 }
 
 CONSOLE = OPEN_WITH_STORES | {"quipu.console.listen": "127.0.0.1:{http}"}
+REGISTRY = OPEN_WITH_STORES | {"quipu.schema.registry.listen": "127.0.0.1:{http}"}
 
 ONLY_VOTER = TLS | {"quipu.voters": "1@127.0.0.1:{peer}"}
 SECURED_VOTER = ONLY_VOTER | {"inter.broker.listener.name": "OUTER_NET"}

@@ -309,6 +309,10 @@ def console_clients(broker):
     return http_clients(broker, "/icon.svg")
 
 
+def registry_clients(broker):
+    return http_clients(broker, "/health/live")
+
+
 def gets(path, open_connection):
     with contextlib.suppress(*clients.REFUSALS), open_connection() as connection:
         connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())

@@ -226,6 +226,7 @@ OF_NODES = [
 OF_HTTP = [
     of_http("quipu.http.tls", "true", bases.HTTP, probes.http_clients, "plain", "nobody of-ca", prefixes=(NONE,)),
     of_broker("quipu.console.tls", "true", bases.CONSOLE, probes.console_clients, "plain", "nobody of-ca"),
+    of_broker("quipu.schema.registry.tls", "true", bases.REGISTRY, probes.registry_clients, "plain", "nobody of-ca"),
     of_http("ssl.client.auth", "required", bases.HTTPS, probes.http_clients, "nobody of-ca", "of-ca", prefixes=(LISTENER,)),
     of_http("ssl.keystore.location", "renewed.pem", bases.HTTPS, probes.http_certificate, "broker", "renewed"),
 ]
