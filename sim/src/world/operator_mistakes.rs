@@ -168,8 +168,10 @@ impl World {
             self.stop(only, 100);
         }
 
-        // The first leader has lost its metadata before it committed anything.
-        if self.watch.metadata.end() == 0 && !std::mem::replace(&mut self.has_begun_anew, true) {
+        // The first leader has lost its metadata before it committed anything. The model of the
+        // metadata has no records of a single broker.
+        let has_committed = self.servers.len() == 1 || self.watch.metadata.end() > 0;
+        if !has_committed && !std::mem::replace(&mut self.has_begun_anew, true) {
             self.strike_all(false, 100);
 
             for server in 0..self.servers.len() {
