@@ -175,9 +175,11 @@ impl World {
     pub(super) fn roll_back(&mut self, server: usize, wiped: bool, down_ms: u64) {
         let kept = if wiped { Vec::new() } else { std::mem::take(&mut self.images[server]) };
 
-        // A rescan would truncate a damaged log, and a broker that is down may need its journal.
+        // A rescan would truncate a damaged log. A broker that is down may need its journal, and so
+        // does one with an offline directory, which is switched off.
         let keeps_partitions = self.plan.bucket.as_ref().is_some_and(|it| it.keeps_partitions)
             && self.servers[server].is_up()
+            && !self.servers[server].has_offline_dir()
             && !self.watch.damaged[server];
 
         if !wiped {
