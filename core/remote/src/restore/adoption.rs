@@ -9,21 +9,22 @@ use std::collections::BTreeMap;
 use quipu_base::config::{BrokerConfig, TopicConfig};
 use quipu_metadata::cluster::image::MetadataImage;
 use quipu_metadata::cluster::records::MetadataRecord;
-use quipu_metadata::cluster::remote::catalog::{RemoteCatalog, RemoteRecord};
+use quipu_metadata::cluster::remote::catalog::RemoteRecord;
 use quipu_metadata::cluster::remote::lacks::Lack;
 use quipu_metadata::cluster::remote::remote_log::{Purpose, RemoteChange, RemoteLog};
 use quipu_metadata::cluster::topic_names::is_internal;
 use quipu_protocol::ids::{BrokerId, LogId, Offset};
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::keys::Owner;
+use quipu_storage::remote::object::RemoteObject;
 use quipu_storage::remote::segment::{SegmentName, SharedId};
 use quipu_storage::remote::store::{ObjectStore, RemoteError, RemoteResult};
-use quipu_storage::remote::upload::Uploaded;
 
 use crate::inventory::candidates::{Candidates, usable_below};
 use crate::inventory::listing::Listing;
 use crate::inventory::manifests::{PAGE_KEYS, ReadManifest};
 use crate::restore::choice::{Choice, Deletion};
+use crate::restore::overlap::with_uncovered;
 
 /// The shared objects from before a manifest that are read, since their uploads may have been slow.
 const SLOW_UPLOADS: usize = 100;
@@ -218,6 +219,7 @@ impl<'a> Adoption<'a> {
         may_leave_gaps: bool,
     ) -> RemoteResult<()> {
         let mut epoch = self.image.complete_since(log);
+        let mut unjoined = None;
 
         loop {
             let end = self.image.remote().log(log).map(|remote| remote.end);
@@ -225,18 +227,24 @@ impl<'a> Adoption<'a> {
             let Some(from) =
                 next.filter(|from| may_leave_gaps || end.is_none_or(|end| *from == end))
             else {
+                self.unreadable.extend(unjoined.map(|object| why_unjoined(&object)));
                 return Ok(());
             };
             let Some(found) = candidates.take_at(log, from)? else { continue };
+            if found.segment.id.epoch < epoch || !self.begin(log, from) {
+                continue;
+            }
 
-            if found.segment.id.epoch >= epoch
-                && self.begin(log, from)
-                && let Some(all) = with_uncovered(self.image.remote(), log, found)
-            {
-                epoch = found.segment.id.epoch;
-                for it in all {
-                    change(&mut self.image, log, RemoteChange::adding(it));
-                }
+            let joined = with_uncovered(self.store, self.owner, self.image.remote(), log, found)?;
+            let Some(all) = joined else {
+                unjoined = Some(RemoteObject { owner: self.owner, log, segment: found.segment });
+                continue;
+            };
+
+            epoch = found.segment.id.epoch;
+            unjoined = unjoined.filter(|object| object.segment.end > found.segment.end);
+            for it in all {
+                change(&mut self.image, log, RemoteChange::adding(it));
             }
         }
     }
@@ -307,21 +315,11 @@ impl<'a> Adoption<'a> {
     }
 }
 
-/// Returns a new last segment, and those that must be added again after it, since they alone have earlier
-/// records. An upload begins within the one before if a deletion has overtaken that. Those of different
-/// leaders may have different records, and are not joined.
-fn with_uncovered(catalog: &RemoteCatalog, log: LogId, new: Uploaded) -> Option<Vec<Uploaded>> {
-    let remote = catalog.log(log)?;
-    let mut all = vec![new];
-    let mut last = new.segment;
-
-    while let Some(earlier) = remote.segments.after(last.id.base).next()
-        && remote.would_uncover(&last)
-    {
-        all.push(catalog.described(earlier).filter(|_| earlier.id.epoch == last.id.epoch)?);
-        last = earlier;
-    }
-    Some(all)
+fn why_unjoined(object: &RemoteObject) -> RemoteError {
+    RemoteError::Unavailable(format!(
+        "the object {} overlaps one of an earlier leader, and may have other records",
+        object.key()
+    ))
 }
 
 /// Returns the offset from which the segments of a later log can take the place of a log's own. Merged

@@ -13,6 +13,7 @@ mod log_copy;
 mod log_writer;
 mod lost_markers;
 mod options;
+mod overlap;
 pub mod report;
 mod source;
 pub mod target;
