@@ -106,7 +106,7 @@ impl Requests {
         let is_constant = matches!(
             request.route,
             Route::Constant(_) | Route::GetSchema(_, SchemaPart::Whole | SchemaPart::Text)
-        );
+        ) && !request.query.includes_subjects;
 
         if is_constant && let Some(answer) = self.known_answer(step, &request) {
             step.out.push(Effect::Reply(id, Ok(answer)));

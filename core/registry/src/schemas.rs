@@ -124,7 +124,12 @@ impl Schemas {
 
     /// Returns the record that keeps all ids so far from being given out again.
     pub(crate) fn highest_id_record(&self, is_sure: bool) -> NewRecord {
-        Key::HighestId.with(&json!({ "id": self.highest_id, "sure": is_sure }))
+        self.skip_ids_record(0, is_sure)
+    }
+
+    /// Returns the same record, which also skips the ids up to this one.
+    pub(crate) fn skip_ids_record(&self, last: i32, is_sure: bool) -> NewRecord {
+        Key::HighestId.with(&json!({ "id": self.highest_id.max(last), "sure": is_sure }))
     }
 
     /// Returns whether this state has given, or would give, an id of an `earlier` one to another

@@ -93,7 +93,7 @@ async fn parse(head: &Parts, body: Incoming) -> Result<Request, ApiError> {
                 "A web page may only read; send this without the header Origin",
             ));
         }
-        _ => read(body).await?,
+        _ => media_types::to_utf8(read(body).await?),
     };
     if !body.is_empty() && !media_types::is_json(header(head, CONTENT_TYPE)) {
         return Err(ApiError::new(415, "HTTP 415 Unsupported Media Type"));

@@ -29,6 +29,9 @@ pub(super) struct Described<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     rule_set: Option<&'a Value>,
     schema: Cow<'a, str>,
+    /// On request, as in Karapace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subjects: Option<Vec<&'a str>>,
 }
 
 /// The version that has a schema.
@@ -69,6 +72,7 @@ pub(super) fn describe<'a>(
         metadata: stored.others.get("metadata"),
         rule_set: stored.others.get("ruleSet"),
         schema,
+        subjects: None,
     })
 }
 
@@ -93,15 +97,19 @@ pub(super) fn schema(view: View<'_>, name: SchemaName, part: SchemaPart, query: 
     let found = id_of(view, name).and_then(|id| Some((id, view.schemas.get(id)?)));
     let (id, stored) = found.ok_or_else(ApiError::schema_not_found)?;
     let uses = || view.schemas.uses(id, query.deleted).filter(|(subject, _)| view.shows(subject));
+    let subjects = || {
+        let mut subjects: Vec<&str> = uses().map(|(subject, _)| subject).collect();
+        subjects.dedup();
+        subjects
+    };
 
     Ok(match part {
-        SchemaPart::Whole => Decision::json(&describe(view, stored, None, query)?),
-        SchemaPart::Text => Decision::text(describe(view, stored, None, query)?.schema),
-        SchemaPart::Subjects => {
-            let mut subjects: Vec<&str> = uses().map(|(subject, _)| subject).collect();
-            subjects.dedup();
-            list(subjects.into_iter(), query)
+        SchemaPart::Whole => {
+            let subjects = query.includes_subjects.then(subjects);
+            Decision::json(&Described { subjects, ..describe(view, stored, None, query)? })
         }
+        SchemaPart::Text => Decision::text(describe(view, stored, None, query)?.schema),
+        SchemaPart::Subjects => list(subjects().into_iter(), query),
         SchemaPart::Versions => {
             let pair = |(subject, version)| json!({ "subject": subject, "version": version });
             list(uses().map(pair), query)

@@ -9,6 +9,8 @@ use crate::loss::LostVersion;
 const BYTES: usize = 256 << 10;
 /// The most versions in an answer that cannot be written back.
 const NAMED: usize = 100;
+/// The ids that are left unused, since other instances may have given them out just before the loss.
+const SKIPPED_IDS: i32 = 1_000;
 
 pub(super) fn write_back(view: View<'_>) -> Decision {
     let Some(earlier) = view.earlier else {
@@ -39,7 +41,8 @@ pub(super) fn write_back(view: View<'_>) -> Decision {
     // With the first records, so that no instance gives out the ids of the others.
     if !records.is_empty() || view.schemas.highest_id() < earlier.schemas.highest_id() {
         let is_sure = !earlier.schemas.may_lack_ids() && !earlier.has_missed_records;
-        records.insert(0, earlier.schemas.highest_id_record(is_sure));
+        let last = earlier.schemas.highest_id().saturating_add(SKIPPED_IDS);
+        records.insert(0, view.schemas.skip_ids_record(last, is_sure));
     }
     Decision::json(&answer).after(records)
 }

@@ -57,7 +57,7 @@ fn instance_keeps_what_the_topic_has_lost_and_writes_it_back() {
         world.restart(0);
         assert_eq!(world.ask(ALL), before);
         assert_eq!(world.ask("GET /config/a")["compatibilityLevel"], "FULL");
-        assert_eq!(world.register("d", "four")["id"], 4);
+        assert_eq!(world.register("d", "four")["id"], 1004);
     }
 }
 
@@ -76,6 +76,42 @@ fn id_that_was_given_out_again_is_named_and_not_replaced() {
     assert_eq!(world.ask_with(1, "GET /schemas/ids/1", Value::Null)["schema"], "other");
     assert_eq!(world.ask_with(1, "GET /schemas/ids/2", Value::Null)["schema"], "two");
     assert_eq!(world.register("d", "four")["error_code"], 50301);
+}
+
+#[test]
+fn restored_topic_is_noticed_although_it_lacks_no_id() {
+    // It is shorter, or has grown beyond its earlier end.
+    for later_changes in [0, 3] {
+        let mut world = world();
+        let end = world.brokers.end;
+        world.register("d", "one");
+
+        world.brokers.restore(end);
+        world.restart(1);
+        for index in 0..later_changes {
+            let line = format!("PUT /config/other-{index}");
+            world.ask_with(1, &line, json!({ "compatibility": "FULL" }));
+        }
+        world.ask("GET /health/ready");
+
+        assert_eq!(world.ask("POST /write-back")["written"], 1);
+        assert_eq!(world.ask_with(1, "GET /subjects/d/versions", Value::Null), json!([1]));
+    }
+}
+
+#[test]
+fn id_that_only_another_instance_knows_is_not_given_out_again() {
+    let mut world = world();
+    let known = world.ask_with(1, "POST /subjects/d/versions", json!({ "schema": "four" }));
+    replace(&mut world.brokers, 2);
+
+    world.ask("POST /write-back");
+
+    assert_ne!(world.register("e", "five")["id"], known["id"]);
+    assert_eq!(
+        world.ask_with(1, "POST /write-back", Value::Null),
+        json!({ "written": 1, "left": 0, "taken": [] })
+    );
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub(super) struct Brokers {
     pub(super) start: i64,
     pub(super) end: i64,
     epoch: i16,
+    /// The first offset after a restore, from which batches have another leader epoch.
+    restored_end: Option<i64>,
     /// The offset at which the open transaction was begun.
     open: Option<i64>,
     /// The first offset and the marker of each aborted transaction.
@@ -71,6 +73,13 @@ impl Brokers {
             self.aborted.extend((!is_commit).then_some((first, self.end)));
             self.append(Entry::Marker { is_commit });
         }
+    }
+
+    /// Goes back to a copy that ends at an offset.
+    pub(super) fn restore(&mut self, end: i64) {
+        self.log.split_off(&end);
+        self.end = end;
+        self.restored_end = Some(end);
     }
 
     fn is_aborted(&self, offset: i64) -> bool {
@@ -246,10 +255,18 @@ impl Brokers {
         let aborted = aborted
             .map(|(first, _)| AbortedTransaction { producer_id: PRODUCER, first_offset: *first });
 
+        let is_restored = |at| self.restored_end.is_some_and(|end| at >= end);
         let part = PartitionData {
+            error_code: match (self.start..=self.end).contains(&from) {
+                true => ErrorCode::NONE,
+                false => ErrorCode::OFFSET_OUT_OF_RANGE,
+            },
+            log_start_offset: self.start,
             aborted_transactions: Some(aborted.collect()),
             records: Some(wire::Records::Held(
-                entries.map(|(at, entry)| entry.batch(*at)).collect(),
+                entries
+                    .map(|(at, entry)| entry.batch(*at, LeaderEpoch(is_restored(*at).into())))
+                    .collect(),
             )),
             ..Default::default()
         };
@@ -260,7 +277,7 @@ impl Brokers {
 }
 
 impl Entry {
-    fn batch(&self, offset: i64) -> Bytes {
+    fn batch(&self, offset: i64, leader_epoch: LeaderEpoch) -> Bytes {
         let of_epoch =
             |epoch| BatchBuilder::new().producer(ProducerId(PRODUCER), epoch, 0).transactional();
 
@@ -275,7 +292,7 @@ impl Entry {
         builder.push(Timestamp(0), Some(&key), value.as_deref());
 
         let mut batch = builder.build();
-        batch.stamp(Offset(offset), LeaderEpoch(0));
+        batch.stamp(Offset(offset), leader_epoch);
         batch.to_bytes()
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod calls;
 mod checks;
+mod fetching;
 pub(crate) mod reader;
 mod transaction;
 pub(crate) mod writer;

@@ -1,44 +1,34 @@
 //! Reads the committed records of the topic into the state.
 //!
 //! A run asks for the end of the topic, and reads up to it. So a request that waits for a run that
-//! begins after it sees every change that any instance has answered before.
+//! begins after it sees every change that any instance has answered before. It also reads
+//! the last batch of the run before again, which shows whether the topic is still the same.
 
 use quipu_client::aborted::Aborted;
 use quipu_client::{Target, metadata_of};
 use quipu_protocol::ids::{BrokerId, Offset, ProducerId, TopicId};
-use quipu_protocol::record::{Batch, BatchError, Record, Records};
+use quipu_protocol::record::{Batch, BatchError, Record};
 use quipu_protocol::time::Instant;
-use quipu_protocol::wire::messages::fetch::{
-    FetchPartition, FetchRequest, FetchTopic, PartitionData,
-};
-use quipu_protocol::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
+use quipu_protocol::wire::messages::fetch::PartitionData;
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::{self, ErrorCode, Response};
 
 use crate::interface::Effect;
-use crate::loss::Earlier;
+use crate::loss::{Earlier, LastBatch};
 use crate::schemas::Schemas;
 use crate::topic::calls::{self, Called, Failure, Step};
+use crate::topic::fetching::{EARLIEST, LATEST, fetch, list_offset, listed_offset, records_of};
 
 /// The time between two runs that no request waits for, and the pause after a failed one.
 const POLL_MS: i64 = 5_000;
 const RETRY_MS: i64 = 200;
 /// After so long without a run, compaction may have removed tombstones that were not read.
 const OUTDATED_MS: i64 = 3_600_000;
-/// The size limit of a response, and that of a batch after decompression.
-const FETCH_BYTES: i32 = 1 << 20;
-const BATCH_BYTES: usize = 64 << 20;
 /// The most records that are named in the log because they are invalid.
 const WARNINGS: usize = 100;
 
 /// The most brokers that must agree that there is no topic. One alone may lag behind.
 const WITNESSES: usize = 5;
-
-const READ_COMMITTED: i8 = 1;
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
 
 /// The id and the epoch of a producer, which identify one transaction of the registry.
 pub(crate) type Producer = (i64, i16);
@@ -53,6 +43,8 @@ pub(crate) struct TopicReader {
     start: i64,
     /// The next offset to read.
     pub(crate) position: i64,
+    /// The batch that ends there.
+    last_batch: Option<LastBatch>,
     /// The offset after the last committed record that was read. Markers do not count.
     pub(crate) after_last_record: i64,
     /// Whether the state must be read anew, as soon as the topic can be read.
@@ -87,6 +79,7 @@ enum Stage {
         end: i64,
     },
     Records {
+        from: i64,
         end: i64,
     },
 }
@@ -167,7 +160,7 @@ impl TopicReader {
             }
             Stage::End => step.call(step.leader(), list_offset(topic, LATEST)),
             Stage::Start { .. } => step.call(step.leader(), list_offset(topic, EARLIEST)),
-            Stage::Records { .. } => step.call(step.leader(), fetch(topic, self.position)),
+            Stage::Records { from, .. } => step.call(step.leader(), fetch(topic, from)),
         };
 
         self.call = Some((tag, stage));
@@ -195,31 +188,48 @@ impl TopicReader {
             (Stage::End, response) => {
                 let end = listed_offset(&response, &doing)?;
                 self.check_end(step.now.mono, end, &doing)?;
-                return Ok(Some(Stage::Start { end }));
+
+                return Ok(Some(match self.last_batch {
+                    Some(_) => Stage::Records { from: self.position - 1, end },
+                    None => Stage::Start { end },
+                }));
             }
             (Stage::Start { end }, response) => {
                 self.begin_at(step, listed_offset(&response, &doing)?);
                 end
             }
-            (Stage::Records { end }, Response::Fetch(fetched)) => {
+            (Stage::Records { from, end }, Response::Fetch(fetched)) => {
                 calls::check(fetched.error_code, &doing)?;
                 let mut parts = fetched.responses.into_iter().flat_map(|topic| topic.partitions);
-                self.apply(step, parts.next().ok_or_else(Failure::incomplete)?, &doing, producers)?;
+                let part = parts.next().ok_or_else(Failure::incomplete)?;
+
+                if part.error_code == ErrorCode::OFFSET_OUT_OF_RANGE
+                    || part.log_start_offset > self.start
+                {
+                    self.begin_anew();
+                    return Ok(Some(Stage::Start { end }));
+                }
+
+                self.apply(step, part, &doing, producers)?;
+                if self.position == from {
+                    let why =
+                        format!("cannot {doing} at offset {from}: its leader sends no records");
+                    return Err(Failure::Passing(why));
+                }
                 end
             }
             _ => return Err(Failure::incomplete()),
         };
 
-        Ok((self.position < end).then_some(Stage::Records { end }))
+        Ok((self.position < end).then_some(Stage::Records { from: self.position, end }))
     }
 
-    /// Reads the topic anew if its first records are gone.
+    /// Notes where the topic begins. Nothing of it has been read yet.
     fn begin_at(&mut self, step: &mut Step<'_>, start: i64) {
         if start <= self.start {
             return;
         }
 
-        self.begin_anew();
         self.start = start;
         self.position = start;
         self.schemas.lose_beginning();
@@ -238,7 +248,9 @@ impl TopicReader {
             topic: before.topic,
             start: before.start,
             end: before.position,
+            last_batch: before.last_batch,
             is_cut: false,
+            is_shorter: false,
             has_missed_records: false,
         });
 
@@ -259,6 +271,7 @@ impl TopicReader {
         let Some(earlier) = &mut self.earlier else { return };
         let is_another = self.topic != earlier.topic;
         earlier.is_cut |= is_another || self.start > earlier.start;
+        earlier.is_shorter = self.position < earlier.end;
         earlier.has_missed_records = self.start > if is_another { 0 } else { earlier.end };
 
         if !earlier.has_more_than(&self.schemas) {
@@ -269,7 +282,8 @@ impl TopicReader {
         }
     }
 
-    /// Finds out whether the topic exists. A new one in its place would give out the same ids again.
+    /// Returns the next stage: another broker is asked about a missing topic. Begins anew if the topic
+    /// is gone, or is another one of the same name.
     fn check_topic(
         &mut self,
         metadata: &MetadataResponse,
@@ -317,7 +331,6 @@ impl TopicReader {
         doing: &str,
         producers: &mut Vec<Producer>,
     ) -> Result<(), Failure> {
-        self.is_outdated |= part.error_code == ErrorCode::OFFSET_OUT_OF_RANGE;
         calls::check(part.error_code, doing)?;
 
         let listed = part.aborted_transactions.into_iter().flatten();
@@ -328,27 +341,40 @@ impl TopicReader {
             Some(wire::Records::OnDisk(_)) | None => bytes::Bytes::new(),
         };
 
-        let before = self.position;
         let damaged = |at, why| Failure::Passing(format!("cannot {doing} at offset {at}: {why}"));
 
         loop {
             let batch = match Batch::take(&mut bytes) {
                 Ok(batch) => batch,
                 // Brokers may truncate the last batch of a response.
-                Err(BatchError::Truncated) if self.position > before => return Ok(()),
-                Err(BatchError::Truncated) => {
-                    return Err(damaged(self.position, "its leader has sent no records".into()));
-                }
+                Err(BatchError::Truncated) => return Ok(()),
                 Err(error) => return Err(damaged(self.position, error.to_string())),
             };
             let header = batch.header();
             let records = records_of(&batch).map_err(|why| damaged(self.position, why))?;
 
-            if !aborted.hides(header, records.first()) {
+            if self.last_batch.is_some_and(|last| last.is_replaced_by(header)) {
+                self.is_outdated = true;
+                let why = "it has other records than before, as after a restore".into();
+                return Err(damaged(header.base_offset.0, why));
+            }
+
+            // An abort marker that is read again still ends its transaction.
+            let is_aborted = aborted.hides(header, records.first());
+            if header.next_offset().0 <= self.position {
+                continue;
+            }
+            if let Some(earlier) = &mut self.earlier {
+                earlier.is_cut |=
+                    earlier.last_batch.is_some_and(|last| last.is_replaced_by(header));
+            }
+
+            if !is_aborted {
                 records.iter().for_each(|record| self.apply_record(step, record));
                 producers.push((header.producer_id.0, header.producer_epoch));
             }
-            self.position = self.position.max(header.next_offset().0);
+            self.position = header.next_offset().0;
+            self.last_batch = Some(LastBatch::of(header));
         }
     }
 
@@ -378,41 +404,4 @@ pub(crate) fn loss_of(topic: &str) -> String {
         "topic {topic} has lost schemas that this instance still has, so it takes no changes. \
          Do not restart it: run `quipu schema write-back` with its URL"
     )
-}
-
-fn records_of(batch: &Batch) -> Result<Vec<Record>, String> {
-    batch.check_crc().map_err(|error| error.to_string())?;
-
-    Records::open(batch, BATCH_BYTES).and_then(Iterator::collect).map_err(|error| error.to_string())
-}
-
-fn list_offset(name: String, timestamp: i64) -> ListOffsetsRequest {
-    let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
-
-    ListOffsetsRequest {
-        replica_id: -1,
-        isolation_level: READ_COMMITTED,
-        topics: vec![ListOffsetsTopic { name, partitions }],
-        timeout_ms: calls::CALL_MS as i32,
-    }
-}
-
-fn listed_offset(response: &Response, doing: &str) -> Result<i64, Failure> {
-    let Response::ListOffsets(listed) = response else { return Err(Failure::incomplete()) };
-    let mut parts = listed.topics.iter().flat_map(|topic| &topic.partitions);
-    let part = parts.next().ok_or_else(Failure::incomplete)?;
-
-    calls::check(part.error_code, doing).map(|()| part.offset)
-}
-
-fn fetch(topic: String, fetch_offset: i64) -> FetchRequest {
-    let partition =
-        FetchPartition { fetch_offset, partition_max_bytes: FETCH_BYTES, ..Default::default() };
-
-    FetchRequest {
-        max_bytes: FETCH_BYTES,
-        isolation_level: READ_COMMITTED,
-        topics: vec![FetchTopic { topic, partitions: vec![partition], ..Default::default() }],
-        ..Default::default()
-    }
 }

@@ -277,6 +277,13 @@ impl Session {
             }
         };
 
+        if written == 0 && taken.is_empty() {
+            warn(
+                "this instance has nothing that its topic lacks. If schemas are still missing, give \
+                 --schema-registry the URL of an instance that has run since before the loss",
+            );
+        }
+
         match self.format {
             Format::Json => put(json!({ "written": written, "taken": taken })),
             Format::Text => {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::json::documents::{Documents, Node};
 use crate::json::limits::{self, TYPES};
@@ -256,7 +256,12 @@ impl<'a> Comparison<'a> {
         writer: Node<'a>,
         keywords: &[&str],
     ) -> Result<bool, String> {
-        if keywords.iter().any(|it| reader.value.get(it) != writer.value.get(it)) {
+        let is_anything = |value: &Value| *value == true || *value == Value::Object(Map::new());
+        let differ = |keyword: &&str| match (reader.value.get(keyword), writer.value.get(keyword)) {
+            (Some(one), Some(other)) if is_anything(one) => !is_anything(other),
+            (one, other) => one != other,
+        };
+        if keywords.iter().any(differ) {
             return Ok(false);
         }
 

@@ -9,6 +9,7 @@ use protox::Compiler;
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
 use protox::prost::encoding::string;
 
+use crate::protobuf::custom_options::without_custom_options;
 use crate::protobuf::imports;
 
 /// The name that the schema itself gets among those that it imports.
@@ -34,16 +35,40 @@ pub(crate) enum CompileError {
 }
 
 /// The texts of schemas, by the names under which they are imported. No file is ever read.
-struct Sources(BTreeMap<String, String>);
+struct Sources {
+    texts: BTreeMap<String, String>,
+    options: Options,
+}
 
-/// Compiles a schema. Each reference is a name and a text.
+/// The options that are compiled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Options {
+    All,
+    BuiltIn,
+}
+
+/// Compiles a schema, without custom options if one is not defined. Each reference is a name and a text.
 pub(super) fn compile(
     text: &str,
     references: &[(&str, &str)],
 ) -> Result<FileDescriptor, CompileError> {
+    compile_with(Options::All, text, references).or_else(|error| {
+        match error.to_string().ends_with("is not defined") {
+            true => compile_with(Options::BuiltIn, text, references).map_err(|_| error),
+            false => Err(error),
+        }
+    })
+}
+
+pub(super) fn compile_with(
+    options: Options,
+    text: &str,
+    references: &[(&str, &str)],
+) -> Result<FileDescriptor, CompileError> {
     let all = references.iter().copied().chain([(MAIN, text)]);
-    let sources = Sources(all.map(|(name, text)| (name.into(), text.into())).collect());
-    if sources.0.values().any(|text| depth(text.as_bytes()) > DEPTH) {
+    let texts = all.map(|(name, text)| (name.into(), text.into())).collect();
+    let sources = Sources { texts, options };
+    if sources.texts.values().any(|text| depth(text.as_bytes()) > DEPTH) {
         return Err(CompileError::TooLarge);
     }
 
@@ -57,7 +82,7 @@ pub(super) fn compile(
 
 impl FileResolver for Sources {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        let text = self.0.get(name).cloned().or_else(|| imports::text_of(name));
+        let text = self.texts.get(name).cloned().or_else(|| imports::text_of(name));
         let text = &text.ok_or_else(|| protox::Error::file_not_found(name))?;
 
         let file = match Base64::decode_vec(text) {
@@ -66,7 +91,11 @@ impl FileResolver for Sources {
                 string::encode(NAME_FIELD, &name.to_owned(), &mut compiled);
                 File::decode_file_descriptor_proto(&*compiled).map_err(protox::Error::new)?
             }
-            Err(_) => File::from_source(name, text)?,
+            Err(_) if self.options == Options::All => File::from_source(name, text)?,
+            Err(_) => {
+                let whole = File::from_source(name, text)?;
+                without_custom_options(whole.file_descriptor_proto()).into()
+            }
         };
 
         match longest_scope(file.file_descriptor_proto()) <= SCOPE_BYTES {

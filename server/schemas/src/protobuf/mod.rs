@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod compiler;
+mod custom_options;
 mod decoded_size;
 mod imports;
 pub(crate) mod messages;
@@ -13,7 +14,7 @@ use base64ct::{Base64, Encoding};
 use prost_reflect::FileDescriptor;
 use quipu_registry::languages::Resolved;
 
-use crate::protobuf::compiler::{CompileError, compile};
+use crate::protobuf::compiler::{CompileError, Options, compile, compile_with};
 
 /// A text keeps its comments. A descriptor is stored as text, which all clients read.
 pub(crate) fn validate(schema: &Resolved<'_>) -> Result<String, String> {
@@ -22,8 +23,12 @@ pub(crate) fn validate(schema: &Resolved<'_>) -> Result<String, String> {
     Ok(source(schema).map_or_else(|| printer::print(&file, None), str::to_owned))
 }
 
+/// A schema with an undefined option keeps its text, since the printer would leave that out.
 pub(crate) fn normalize(schema: &Resolved<'_>) -> Result<String, String> {
-    Ok(printer::print(&compile_resolved(schema)?, source(schema)))
+    match compile_with(Options::All, schema.text, &schema.references) {
+        Ok(file) => Ok(printer::print(&file, source(schema))),
+        Err(_) => validate(schema),
+    }
 }
 
 pub(crate) fn incompatibilities(

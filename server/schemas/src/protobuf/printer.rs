@@ -34,16 +34,13 @@ pub(super) fn print(file: &FileDescriptor, source: Option<&str>) -> String {
     let mut printer = Printer { out: String::new(), depth: 0, syntax: file.syntax(), source };
     printer.head(file);
 
-    for message in file.messages() {
-        printer.out.push('\n');
-        printer.message(&message);
-    }
-    for enumeration in file.enums() {
-        printer.out.push('\n');
-        printer.enumeration(&enumeration);
-    }
-    file.extensions().for_each(|extension| printer.extension(&extension));
-    file.services().for_each(|service| printer.service(&service));
+    printer.section(|printer| printer.options(&file.options()));
+    printer.section(|printer| {
+        file.messages().for_each(|message| printer.message(&message));
+        file.enums().for_each(|enumeration| printer.enumeration(&enumeration));
+    });
+    printer.section(|printer| file.extensions().for_each(|it| printer.extension(&it)));
+    printer.section(|printer| file.services().for_each(|it| printer.service(&it)));
     printer.out
 }
 
@@ -72,11 +69,22 @@ impl Printer<'_> {
         let mut imports: Vec<_> = proto.dependency.iter().zip(0..).collect();
         imports.sort();
 
-        for (name, index) in imports {
-            let public = if proto.public_dependency.contains(&index) { "public " } else { "" };
-            self.line(&format!("import {public}{};", quote(name.as_bytes())));
+        self.section(|printer| {
+            for (name, index) in imports {
+                let public = if proto.public_dependency.contains(&index) { "public " } else { "" };
+                printer.line(&format!("import {public}{};", quote(name.as_bytes())));
+            }
+        });
+    }
+
+    /// Prints a part of the file after an empty line, as other registries do.
+    fn section(&mut self, body: impl FnOnce(&mut Self)) {
+        let start = self.out.len();
+        body(self);
+
+        if self.out.len() > start {
+            self.out.insert(start, '\n');
         }
-        self.options(&file.options());
     }
 
     fn message(&mut self, message: &MessageDescriptor) {

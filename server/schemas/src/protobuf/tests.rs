@@ -90,6 +90,18 @@ fn invalid_and_deep_schemas_are_refused() {
 }
 
 #[test]
+fn undefined_option_is_accepted_and_kept() {
+    let body = "option (table) = 'orders'; map<string, int32> a = 1 [(rules).min = 1];";
+    let text = message(body);
+
+    assert_eq!(validate(&proto(&text)).unwrap(), text);
+    assert_eq!(normalize(&proto(&text)).unwrap(), text);
+    assert_eq!(reasons(body, "map<string, int32> a = 1;"), [""; 0]);
+    assert_eq!(reasons(body, "int32 a = 1;").len(), 1);
+    assert!(validate(&proto(&message("option (table) = 1; Missing a = 1;"))).is_err());
+}
+
+#[test]
 fn fields_and_maps_may_come_and_go() {
     let all = [
         "",
