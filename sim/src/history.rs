@@ -115,8 +115,8 @@ pub struct History {
     pub deposed_told: Vec<Moment>,
     /// The times at which deposed leaders, not yet aware of it, returned offsets.
     pub deposed_listed: Vec<Moment>,
-    /// The times at which fenced brokers, not yet aware of it, described topics.
-    pub fenced_described: Vec<Moment>,
+    /// The times at which a deposed or fenced broker, not yet aware of it, described the registry's topic.
+    pub schemas_outdated: Vec<Moment>,
     /// How long partitions of the compacted topic keep deletions, in microseconds of true time; 0
     /// if no clock can tell. Partitions that may have lost records are left out.
     pub deletions_kept_us: BTreeMap<TopicPartition, Moment>,

@@ -24,6 +24,7 @@ use crate::claims::{self, Claim, Cluster, Verdict};
 use crate::committed_metadata::CommittedMetadata;
 use crate::committed_partitions::CommittedPartitions;
 use crate::disk::SimDisk;
+use crate::history::schemas::SCHEMAS_TOPIC;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_model::BrokerModel;
 use crate::plan::trigger::Trigger;
@@ -88,8 +89,8 @@ pub struct Watch {
     pub deposed_told: bool,
     /// Whether a deposed leader has returned offsets since the caller last reset this.
     pub deposed_listed: bool,
-    /// Whether a fenced broker has described topics since the caller last reset this.
-    pub fenced_described: bool,
+    /// The same for the registry's topic alone, or whether a fenced broker has denied that it exists.
+    pub schemas_outdated: bool,
     /// Whether no claim is checked, since the models of a vast cluster would not fit into memory.
     is_off: bool,
 }
@@ -122,7 +123,7 @@ impl Watch {
             leader_epochs: LeaderEpochs::new(servers),
             deposed_told: false,
             deposed_listed: false,
-            fenced_described: false,
+            schemas_outdated: false,
             is_off: false,
         }
     }
@@ -336,11 +337,19 @@ impl Watch {
                 self.deposed_told |= self.leader_epochs.is_deposed(scene.broker);
             }
             Effect::Reply { response: Response::ListOffsets(told), .. } => {
-                self.deposed_listed |= self.leader_epochs.tells_what_was(scene.broker, told);
+                let is_deposed = self.leader_epochs.tells_what_was(scene.broker, told);
+
+                self.deposed_listed |= is_deposed;
+                self.schemas_outdated |=
+                    is_deposed && told.topics.iter().any(|it| it.name == SCHEMAS_TOPIC);
             }
-            Effect::Reply { response: Response::Metadata(_), .. } => {
-                self.fenced_described |=
-                    self.leader_epochs.is_fenced_unawares(scene.server, scene.broker);
+            Effect::Reply { response: Response::Metadata(told), .. } => {
+                let denies_schemas = told.topics.iter().any(|it| {
+                    it.name.as_deref() == Some(SCHEMAS_TOPIC) && !it.error_code.is_none()
+                });
+
+                self.schemas_outdated |= denies_schemas
+                    && self.leader_epochs.is_fenced_unawares(scene.server, scene.broker);
             }
             _ => {}
         }

@@ -13,11 +13,22 @@ pub const DOOMED: &str = "doomed";
 #[derive(Debug, Default)]
 pub struct SchemaHistory {
     /// The answers to registrations, in order.
-    pub answered: Vec<SchemaVersion>,
+    pub answered: Vec<AnsweredSchema>,
     /// Requests for ids that had been answered before.
     pub lookups: Vec<SchemaLookup>,
     /// What a new instance has found at the end of the run, if it could read the topic.
     pub found_at_end: Option<Vec<SchemaVersion>>,
+    /// Whether an operator has asked for the deletion of the topic.
+    pub is_topic_deleted: bool,
+}
+
+/// The answer to a registration.
+#[derive(Clone, Debug)]
+pub struct AnsweredSchema {
+    /// What was registered.
+    pub version: SchemaVersion,
+    /// The highest end of the topic that its instance had seen. Its record and its marker are below.
+    pub stored_below: i64,
 }
 
 /// A version of a subject.

@@ -30,6 +30,7 @@ mod registry_instance;
 pub mod replica_mover;
 mod schema_reader;
 pub mod schema_registrar;
+mod schema_write_back;
 pub mod security_operator;
 pub mod share_worker;
 pub(crate) mod streams_requests;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_client::{ClientSettings, Command, Event};
 use quipu_core::time::{Instant, Now};
+use quipu_core::wire::Response;
 use quipu_registry::interface::{Effect, Input, RegistrySettings, RequestId, client_settings};
 use quipu_registry::languages::{Languages, Resolved};
 use quipu_registry::machine::Registry;
@@ -24,6 +25,8 @@ pub(super) struct RegistryInstance<For> {
     pending: BTreeMap<RequestId, For>,
     requests: u64,
     answers: Vec<(For, Answered)>,
+    /// The highest end of the topic that a fetch has shown.
+    pub(super) seen_end: i64,
 }
 
 /// A language in which every text is valid, and compatible with every other.
@@ -38,6 +41,7 @@ impl<For> RegistryInstance<For> {
             pending: BTreeMap::new(),
             requests: 0,
             answers: Vec::new(),
+            seen_end: 0,
         }
     }
 
@@ -58,6 +62,11 @@ impl<For> RegistryInstance<For> {
     pub(super) fn told(&mut self, env: &mut Env<'_>, event: Event) -> Option<Event> {
         match event {
             Event::Answered { tag: tag @ FIRST_TAG.., result } => {
+                if let Ok(Response::Fetch(fetched)) = &result {
+                    let parts = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+                    self.seen_end = parts.map(|it| it.high_watermark).fold(self.seen_end, i64::max);
+                }
+
                 self.step(env, Input::Answered { tag: tag - FIRST_TAG, result });
                 None
             }

@@ -2,6 +2,7 @@
 //! and look up the ids that other instances have answered. Claim H19 judges the answers.
 
 use quipu_client::{ClientSettings, Command, Event, Target};
+use quipu_core::wire::Response;
 use quipu_core::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -9,9 +10,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::registry_instance::{self, Answered, RegistryInstance};
+use super::schema_write_back::{DELETION, WriteBack};
 use super::{Env, Workload};
-use crate::history::schemas::{DOOMED, SCHEMAS_TOPIC, SchemaLookup, SchemaVersion};
+use crate::history::schemas::{AnsweredSchema, DOOMED, SCHEMAS_TOPIC, SchemaLookup, SchemaVersion};
 
+/// The number of instances in a plan.
+pub(crate) const INSTANCES: usize = 3;
+/// The subject that each instance registers a schema in once the load has ended.
+const LAST: &str = "last";
 /// The most requests that wait for one instance.
 const PENDING: usize = 4;
 /// The number of schemas that users choose from. So some are registered again.
@@ -28,6 +34,9 @@ pub struct SchemaRegistrarPlan {
     pub every_ms: u64,
     /// The configs that they give the topic, once it exists.
     pub topic_configs: Vec<(String, String)>,
+    /// Whether its operator deletes the topic in the end, and has this instance write it back.
+    #[serde(default)]
+    pub deletes_topic: bool,
 }
 
 /// The instance and its users.
@@ -40,11 +49,13 @@ pub struct SchemaRegistrar {
     has_configured: bool,
     /// Whether it has registered a schema since the load has ended.
     has_finished: bool,
+    write_back: WriteBack,
 }
 
 enum Asked {
     Registration { is_last: bool },
     Deletion,
+    WriteBack,
     Lookup { id: i64, at: u64 },
 }
 
@@ -52,6 +63,7 @@ impl SchemaRegistrar {
     /// Creates the workload.
     pub fn new(plan: SchemaRegistrarPlan) -> SchemaRegistrar {
         SchemaRegistrar {
+            write_back: if plan.deletes_topic { WriteBack::CatchUp } else { WriteBack::Done },
             plan,
             instance: None,
             next_request_at: 0,
@@ -71,7 +83,12 @@ impl SchemaRegistrar {
             // Once all faults are healed, each instance must take a change.
             if pending == 0 && !self.has_finished {
                 let text = format!("last of user {}", env.user);
-                self.register(env, "last", &text);
+                self.register(env, LAST, &text);
+            } else if let Some(line) = self.write_back.request()
+                && pending == 0
+                && have_all_finished(env)
+            {
+                self.instance().ask(env, Asked::WriteBack, line, &Value::Null);
             }
             return;
         }
@@ -106,11 +123,11 @@ impl SchemaRegistrar {
     /// Looks up the id that any instance has answered last.
     fn look_up(&mut self, env: &mut Env<'_>) {
         let answered = &env.history.schemas.answered;
-        let newest = answered[self.looked_up..].iter().rfind(|it| it.subject != DOOMED);
-        let newest = newest.map(|it| it.id);
+        let newest = answered[self.looked_up..].iter().rfind(|it| it.version.subject != DOOMED);
+        let newest = newest.map(|it| it.version.id);
         self.looked_up = answered.len();
 
-        if let Some(id) = newest {
+        if let Some(id) = newest.filter(|_| !env.history.schemas.is_topic_deleted) {
             let asked = Asked::Lookup { id, at: env.now };
             self.instance().ask(env, asked, &format!("GET /schemas/ids/{id}"), &Value::Null);
         }
@@ -146,14 +163,23 @@ impl SchemaRegistrar {
     fn note(&mut self, env: &mut Env<'_>, asked: Asked, answer: Answered) {
         let found = match (asked, answer) {
             (Asked::Registration { is_last }, Ok(json)) => {
-                env.history.schemas.answered.push(SchemaVersion::of(&json));
+                let version = SchemaVersion::of(&json);
+                let stored_below = self.instance().seen_end;
+
+                env.history.schemas.answered.push(AnsweredSchema { version, stored_below });
                 self.has_finished |= is_last;
                 return self.configure_topic(env);
+            }
+            (Asked::WriteBack, answer) => {
+                self.write_back = self.write_back.after(env, answer);
+                return;
             }
             (Asked::Lookup { id, at }, Ok(json)) => {
                 (id, at, json["schema"].as_str().map(Into::into))
             }
-            (Asked::Lookup { id, at }, Err(404)) => (id, at, None),
+            (Asked::Lookup { id, at }, Err(404)) if !env.history.schemas.is_topic_deleted => {
+                (id, at, None)
+            }
             _ => return,
         };
 
@@ -170,6 +196,12 @@ impl SchemaRegistrar {
         let next = self.instance().wakes_at().unwrap_or(u64::MAX).min(self.next_request_at);
         env.tick_in = Some(next.saturating_sub(env.now).max(1));
     }
+}
+
+fn have_all_finished(env: &Env<'_>) -> bool {
+    let answered = &env.history.schemas.answered;
+
+    answered.iter().filter(|answer| answer.version.subject == LAST).count() >= INSTANCES
 }
 
 impl Workload for SchemaRegistrar {
@@ -190,7 +222,7 @@ impl Workload for SchemaRegistrar {
     fn tick(&mut self, env: &mut Env<'_>) {
         self.instance().wake(env);
 
-        if !env.loading && !self.has_finished {
+        if !env.loading && !self.is_at_rest() {
             self.next_request_at = self.next_request_at.min(env.now + LAST_PAUSE_US);
         }
         if env.now >= self.next_request_at {
@@ -204,7 +236,12 @@ impl Workload for SchemaRegistrar {
     }
 
     fn told(&mut self, env: &mut Env<'_>, event: Event) {
-        self.instance().told(env, event);
+        if let Some(Event::Answered { tag: DELETION, result }) = self.instance().told(env, event) {
+            let is_deleted = matches!(&result, Ok(Response::DeleteTopics(deleted))
+                if deleted.responses.iter().all(|topic| topic.error_code.is_none()));
+
+            self.write_back = WriteBack::Writing { is_in_doubt: !is_deleted };
+        }
         self.settle(env);
     }
 
@@ -213,10 +250,10 @@ impl Workload for SchemaRegistrar {
     }
 
     fn is_at_rest(&self) -> bool {
-        self.has_finished
+        self.has_finished && self.write_back == WriteBack::Done
     }
 
     fn waits_for(&self) -> String {
-        "its last registration".into()
+        if self.has_finished { "its write-back" } else { "its last registration" }.into()
     }
 }

@@ -488,8 +488,8 @@ impl World {
         if std::mem::take(&mut self.watch.deposed_listed) {
             self.history.deposed_listed.push(at);
         }
-        if std::mem::take(&mut self.watch.fenced_described) {
-            self.history.fenced_described.push(at);
+        if std::mem::take(&mut self.watch.schemas_outdated) {
+            self.history.schemas_outdated.push(at);
         }
 
         self.look_for_betrayal(server);

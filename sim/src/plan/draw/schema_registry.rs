@@ -5,10 +5,10 @@ use crate::plan::fault::{Fault, FaultPlan};
 use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, Plan, UserPlan};
 use crate::rng::Rng;
-use crate::workload::schema_registrar::SchemaRegistrarPlan;
+use crate::workload::schema_registrar::{INSTANCES, SchemaRegistrarPlan};
 
 const REGISTRY_PERCENT: u64 = 8;
-const INSTANCES: usize = 3;
+const DELETION_PERCENT: u64 = 30;
 const STATE_PARTITIONS: &str = "transaction.state.log.num.partitions";
 
 /// Adds the instances. They have their own random numbers, so the rest of the plan does not change.
@@ -21,9 +21,15 @@ pub(crate) fn with_drawn_registry(mut plan: Plan) -> Plan {
     let every_ms = (plan.load_ms / between(rng, 20, 100)).max(20);
     let topic_configs = if rng.percent(60) { eager_compaction(rng) } else { Vec::new() };
 
-    for _ in 0..INSTANCES {
+    let has_deletion = Rng::new(plan.seed ^ 0x736c_6970).percent(DELETION_PERCENT);
+
+    for index in 0..INSTANCES {
         let user = plan.users.len();
-        let own = SchemaRegistrarPlan { every_ms, topic_configs: topic_configs.clone() };
+        let own = SchemaRegistrarPlan {
+            every_ms,
+            topic_configs: topic_configs.clone(),
+            deletes_topic: has_deletion && index == 0,
+        };
         let does = Deeds::RegisterSchemas(own);
 
         plan.users.push(UserPlan { drift_ppm: draw_drift(rng), off_ms: 0, does, login: None });
