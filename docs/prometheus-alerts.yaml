@@ -35,7 +35,7 @@ groups:
           summary: "The cluster has no active controller, so no leader can be elected."
           action: >-
             Start the voters that `quipu cluster health` names. If a majority of them is lost for good,
-            recover the quorum as docs/operating.md describes.
+            recover the quorum as docs/guides/repairing.md describes.
 
       - alert: QuipuBrokerFenced
         expr: sum by (job) (kafka_controller_kafkacontroller_fencedbrokercount{job="quipu"}) > 0
@@ -91,7 +91,7 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are offline."
           action: >-
             Run `quipu cluster health` for the reason, and delete no files: the replica may be the only copy
-            of some records. If no replica is intact, follow docs/operating.md.
+            of some records. If no replica is intact, follow docs/guides/repairing.md.
 
       - alert: QuipuUncleanElection
         expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="quipu"}[15m]) > 0

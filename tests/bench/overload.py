@@ -26,7 +26,7 @@ PRODUCERS = (("all", 1), ("all", 50), ("all", 200), ("1", 1))
 
 CALM_S = 45
 IN_SYNC_LIMIT_S = 30
-# As in docs/limits.md.
+# As in docs/reference/limits.md.
 MEMORY_LIMIT_MIB = 400
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from server import Server, free_port, make_certificates
 
 RULES = Path(__file__).resolve().parents[2] / "docs" / "prometheus-alerts.yaml"
-MANUAL = RULES.with_name("monitoring.md")
+MANUAL = RULES.parent / "reference" / "problems.md"
 # Prometheus adds these labels to every series, and makes the metric `up` itself.
 TARGET_LABELS = {"job", "instance"}
 # Every other word of an expression that is no function or label counts as a metric.

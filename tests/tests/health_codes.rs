@@ -2,7 +2,7 @@
 
 use quipu_core::health::code::Code;
 
-const MANUAL: &str = include_str!("../../docs/monitoring.md");
+const MANUAL: &str = include_str!("../../docs/reference/problems.md");
 const ALERTS: &str = include_str!("../../docs/prometheus-alerts.yaml");
 
 #[test]

@@ -270,6 +270,6 @@ mod tests {
 
     #[test]
     fn a_document_affects_no_package() {
-        check("docs/operating.md", &[], &["tidy *"]);
+        check("docs/guides/operating.md", &[], &["tidy *"]);
     }
 }

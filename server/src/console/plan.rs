@@ -118,7 +118,7 @@ impl ConsolePlan {
         if !is_loopback && self.has_logins() && !has_tls {
             tracing::warn!(
                 address = %self.listen,
-                "the console at {} takes passwords without TLS; see docs/console.md",
+                "the console at {} takes passwords without TLS; see docs/guides/console.md",
                 self.listen
             );
         }

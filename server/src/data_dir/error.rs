@@ -47,7 +47,7 @@ pub(crate) enum DataDirError {
         "the directory {path} belongs to Apache Kafka ({logs} topic partitions). Quipu cannot run \
          on it, and has left it as it is. To migrate, start Quipu with another --data-dir and \
          copy the topics with Kafka's MirrorMaker 2 while both run: \"Coming from Apache Kafka\" \
-         in docs/operating.md has the steps"
+         in docs/guides/migrating.md has the steps"
     )]
     OfKafka { path: PathBuf, logs: usize },
     #[error("cannot watch the data directory {path}: {cause}")]

@@ -84,7 +84,7 @@ impl Protection {
             {
                 protection.warnings.push(format!(
                     "listener {}://{at}: whoever reaches it can read, write and delete \
-                     everything; see docs/security.md",
+                     everything; see docs/guides/security.md",
                     at.name
                 ));
             }

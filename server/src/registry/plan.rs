@@ -140,7 +140,7 @@ impl RegistryPlan {
         if !is_loopback && has_logins && self.options.tls.is_none() {
             tracing::warn!(
                 address = %self.listen,
-                "the schema registry at {} takes passwords without TLS; see docs/schema-registry.md",
+                "the schema registry at {} takes passwords without TLS; see docs/guides/schema-registry.md",
                 self.listen
             );
         }

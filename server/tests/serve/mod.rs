@@ -362,7 +362,7 @@ fn repeated_stop_signals_do_not_interrupt_the_shutdown() {
 
 #[test]
 fn recipe_for_mirror_maker_copies_only_committed_records() {
-    let manual = include_str!("../../../docs/operating.md");
+    let manual = include_str!("../../../docs/guides/migrating.md");
     let (_, recipe) = manual.split_once("clusters = kafka, quipu").unwrap();
     let (recipe, _) = recipe.split_once("```").unwrap();
 

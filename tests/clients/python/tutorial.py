@@ -1,4 +1,4 @@
-"""Follows docs/tutorial.md against a real server.
+"""Follows docs/start/tutorial.md against a real server.
 
 A `python` block is saved under the name in its first line. Each command of a `console` block is run, and its standard
 output must be what the page shows. `sh` blocks install programs and start the broker, which tests/clients/run has done.
@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "tutorial.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "start" / "tutorial.md"
 RESTART = "<!-- The test kills and restarts the broker here. -->"
 STEP = re.compile(rf"^```(?P<language>\w*)\n(?P<text>.*?)^```$|^{re.escape(RESTART)}$", re.MULTILINE | re.DOTALL)
 COMMAND_SECONDS = 60

@@ -1,4 +1,4 @@
-//! The limits on requests in docs/limits.md, each at its value and beyond it. The brokers have little
+//! The limits on requests in docs/reference/limits.md, each at its value and beyond it. The brokers have little
 //! memory, and the one that is asked is not the controller.
 
 use std::io::{Read, Write};

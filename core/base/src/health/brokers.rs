@@ -33,7 +33,7 @@ pub(super) fn of_lost_quorum(view: &Observations, none: &str) -> Finding {
         (all, _) => format!(
             "the metadata quorum has no leader: {lost}. {} of the voters {} must run; {} {}: \
              start them. If they are lost for good, `quipu serve --recover-quorum` continues \
-             without them (docs/operating.md)",
+             without them (docs/guides/repairing.md)",
             all / 2 + 1,
             list(&voters),
             list(&silent),

@@ -150,7 +150,7 @@ fn way_out(lost: &[BrokerId], kept: &[BrokerId]) -> String {
         "the metadata quorum cannot elect a leader: these voters run on empty data directories or \
          on older copies, which have no vote: {}. Start those brokers on their newest \
          directories. If these are lost: start {newest} once with --recover-quorum, while the \
-         others run (\"Backups\" in docs/operating.md). If all voters are copies, it is enough \
+         others run (docs/guides/backups.md). If all voters are copies, it is enough \
          to start all nodes",
         lost.join(", ")
     )

@@ -1,5 +1,5 @@
 //! The reasons for which a broker deletes or truncates records. No other file of the broker builds
-//! such an operation; `tests/tidy` enforces that, and docs/storage.md has the same list.
+//! such an operation; `tests/tidy` enforces that, and docs/internals/storage.md has the same list.
 
 use quipu_protocol::ids::{LeaderEpoch, LogId, Offset};
 use quipu_storage::ops::{CleanedSegment, StoreOp};

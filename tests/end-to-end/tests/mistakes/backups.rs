@@ -1,4 +1,4 @@
-//! The backups of all brokers are restored, by the steps in "Backups" of docs/operating.md.
+//! The backups of all brokers are restored, by the steps in docs/guides/backups.md.
 
 use std::fs;
 use std::time::Duration;
