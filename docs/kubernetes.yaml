@@ -1,5 +1,7 @@
 # Three brokers. Push the image to your registry, name it below, and run: kubectl apply -f kubernetes.yaml
 # Clients in the cluster use quipu:9092. Pods beyond the third join as brokers without a vote.
+# Before you remove pods, run `quipu cluster decommission` for their brokers.
+# This file has no TLS, authentication or racks. For production, use the Helm chart: see guides/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -55,8 +57,15 @@ spec:
             matchLabels: {app.kubernetes.io/name: quipu}
       containers:
         - name: quipu
-          image: registry.example/quipu:0.1.0
-          command: [sh, -c, 'exec quipu serve --node-id "${POD##*-}"']
+          image: registry.example/quipu:1.0.0
+          command:
+            - sh
+            - -c
+            - |
+              id=${POD##*-}
+              # The address of a voter is in the list of voters.
+              [ "$id" -lt 3 ] || export QUIPU_PEER_ADVERTISE="$POD.$DOMAIN:9192"
+              exec quipu serve --node-id "$id"
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
