@@ -1,44 +1,36 @@
-"""Follows docs/start/tutorial.md against a real server.
+"""Runs the programs and console blocks of docs/start/tutorial.md against the server of tests/clients/run.
 
-A `python` block is saved under the name in its first line. Each command of a `console` block is run, and its standard
-output must be what the page shows. `sh` blocks install programs and start the broker, which tests/clients/run has done.
+This needs no root, and shows that the tutorial works on its own and with QUIPU_BOOTSTRAP. tests/manual/run.py, whose parser
+reads the page, also runs its other blocks, after the first steps of the README.
 """
 
 import os
-import re
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "start" / "tutorial.md"
-RESTART = "<!-- The test kills and restarts the broker here. -->"
-STEP = re.compile(rf"^```(?P<language>\w*)\n(?P<text>.*?)^```$|^{re.escape(RESTART)}$", re.MULTILINE | re.DOTALL)
+ROOT = Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "tests" / "manual"))
+
+from pages import PageError, Step, is_shown, program_name, read_steps  # noqa: E402
+
 COMMAND_SECONDS = 60
 
 
-class TutorialError(Exception):
-    """The page cannot be followed, or a command does not do what the page shows."""
-
-
-def follow(page: str, directory: Path) -> None:
+def follow(directory: Path) -> None:
     """Takes the steps of the page in order, with `directory` as the reader's working directory."""
-    if RESTART not in page:
-        raise TutorialError(f"the page lacks the line {RESTART}")
-
     (directory / "quipu").symlink_to(os.environ["SERVER"])
     os.environ["PATH"] = os.pathsep.join([str(directory), str(Path(sys.executable).parent), os.environ["PATH"]])
     os.environ["QUIPU_BOOTSTRAP"] = os.environ["BOOTSTRAP"]
 
-    for step in STEP.finditer(page):
-        if step[0] == RESTART:
+    for step in read_steps(ROOT / "docs" / "start" / "tutorial.md"):
+        if step.is_background:
             restart_broker()
-        elif step["language"] == "python":
-            save_program(step["text"], directory, page)
-        elif step["language"] == "console":
-            run_session(step["text"], directory)
-        elif step["language"] != "sh":
-            raise TutorialError(f"a block is not marked as python, console or sh: {step['text']!r}")
+        elif step.kind == "python":
+            (directory / program_name(step.text, step.place)).write_text(step.text)
+        elif step.kind == "console":
+            run_command(step, directory)
 
 
 def restart_broker() -> None:
@@ -48,44 +40,29 @@ def restart_broker() -> None:
         sys.stdin.readline()
 
 
-def save_program(source: str, directory: Path, page: str) -> None:
-    """Saves a program, which the page must also run."""
-    name = re.match(r"# (\w+\.py)\n", source)
-    if not name:
-        raise TutorialError(f"a program does not begin with its file name: {source[:60]!r}")
-    if f"$ python {name[1]}" not in page:
-        raise TutorialError(f"the page never runs {name[1]}")
+def run_command(step: Step, directory: Path) -> None:
+    # With `exec`, a timeout ends the program and not only its shell.
+    done = subprocess.run(
+        ["sh", "-c", f"exec {step.text}"],
+        cwd=directory,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=COMMAND_SECONDS,
+    )
+    if done.returncode != 0:
+        raise PageError(f"`{step.text}` exited with {done.returncode}: {done.stderr!r}")
+    if not is_shown(step.shown, done.stdout, done.stderr):
+        raise PageError(f"`{step.text}` printed {done.stdout!r}, but the page shows {step.shown!r}")
 
-    (directory / name[1]).write_text(source)
-
-
-def run_session(session: str, directory: Path) -> None:
-    """Runs each `$ command`, and compares its output with the lines below it."""
-    for entry in re.split(r"^\$ ", session, flags=re.MULTILINE)[1:]:
-        command, _, shown = entry.partition("\n")
-
-        # With `exec`, a timeout ends the program and not only its shell.
-        done = subprocess.run(
-            ["sh", "-c", f"exec {command}"],
-            cwd=directory,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=COMMAND_SECONDS,
-        )
-        if done.returncode != 0:
-            raise TutorialError(f"`{command}` exited with {done.returncode}: {done.stderr!r}")
-        if done.stdout != shown:
-            raise TutorialError(f"`{command}` printed {done.stdout!r}, but the page shows {shown!r}")
-
-        print(f"ok   {command}", flush=True)
+    print(f"ok   {step.text}", flush=True)
 
 
 def main() -> int:
     with tempfile.TemporaryDirectory(prefix="quipu-tutorial-") as directory:
         try:
-            follow(PAGE.read_text(), Path(directory))
-        except (TutorialError, subprocess.TimeoutExpired) as error:
+            follow(Path(directory))
+        except (PageError, subprocess.TimeoutExpired) as error:
             print(f"FAIL the tutorial: {error}")
             return 1
     return 0
