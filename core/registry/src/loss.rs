@@ -38,7 +38,9 @@ pub(crate) struct LostVersion<'a> {
     pub(crate) subject: &'a str,
     pub(crate) number: i32,
     pub(crate) version: Version,
-    /// Whether another schema has got its id or its number since.
+    /// The subject and the number under which it can be written back.
+    pub(crate) place: (String, i32),
+    /// Whether another schema has got its id since.
     pub(crate) is_taken: bool,
 }
 
@@ -65,7 +67,8 @@ impl Earlier {
         let lacks_records =
             || self.versions(now).next().is_some() || self.settings(now).next().is_some();
 
-        now.has_forgotten_ids_of(&self.schemas)
+        now.highest_id() < self.schemas.highest_id()
+            || self.versions(now).any(|lost| lost.is_taken)
             || (self.is_cut || self.is_shorter) && lacks_records()
     }
 
@@ -79,18 +82,39 @@ impl Earlier {
         });
 
         all.filter_map(|(subject, number, version)| {
-            let schema = &self.schemas.of(version).schema;
-            let in_its_place = now.version(subject, number);
-            let is_taken = in_its_place.is_some_and(|it| it.id != version.id)
-                || now.get(version.id).is_some_and(|it| it.schema != *schema);
+            let place = self.place(now, subject, number, version);
+            let is_taken = self.is_taken(now, version);
 
-            (is_taken || in_its_place.is_none()).then_some(LostVersion {
-                subject,
-                number,
-                version,
-                is_taken,
-            })
+            let is_missing = now.version(&place.0, place.1).is_none();
+            is_missing.then_some(LostVersion { subject, number, version, place, is_taken })
         })
+    }
+
+    /// Returns the subject and the number under which the topic has a version, or can take it. One whose
+    /// number or id another schema has got goes to the subject `lost-SUBJECT`, numbered by its id.
+    pub(crate) fn place(
+        &self,
+        now: &Schemas,
+        subject: &str,
+        number: i32,
+        version: Version,
+    ) -> (String, i32) {
+        let guid = self.schemas.of(version).guid;
+        let own = now.version(subject, number);
+        if own.is_none_or(|own| own.id == version.id) && !self.is_taken(now, version) {
+            return (subject.into(), number);
+        }
+
+        let mut refuge = format!("lost-{subject}");
+        while now.version(&refuge, version.id).is_some_and(|other| now.of(other).guid != guid) {
+            refuge.insert_str(0, "lost-");
+        }
+        (refuge, version.id)
+    }
+
+    /// GUIDs are compared, since a schema that was written back may have other references.
+    fn is_taken(&self, now: &Schemas, version: Version) -> bool {
+        now.get(version.id).is_some_and(|it| it.guid != self.schemas.of(version).guid)
     }
 
     /// Returns the records of the configs and modes that are missing `now`.

@@ -41,6 +41,7 @@ pub(crate) struct Version {
 }
 
 /// A schema that has an id.
+#[derive(Clone)]
 pub(crate) struct StoredSchema {
     pub(crate) schema: Schema,
     pub(crate) guid: Guid,
@@ -130,16 +131,6 @@ impl Schemas {
     /// Returns the same record, which also skips the ids up to this one.
     pub(crate) fn skip_ids_record(&self, last: i32, is_sure: bool) -> NewRecord {
         Key::HighestId.with(&json!({ "id": self.highest_id.max(last), "sure": is_sure }))
-    }
-
-    /// Returns whether this state has given, or would give, an id of an `earlier` one to another
-    /// schema.
-    pub(crate) fn has_forgotten_ids_of(&self, earlier: &Schemas) -> bool {
-        let differs = |(id, then): (&i32, &StoredSchema)| {
-            self.get(*id).is_some_and(|now| now.schema != then.schema)
-        };
-
-        self.highest_id < earlier.highest_id || earlier.by_id.iter().any(differs)
     }
 
     /// Returns a version of a subject whose record cannot be read.

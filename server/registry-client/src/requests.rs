@@ -89,7 +89,9 @@ pub struct WrittenBack {
     pub written: usize,
     /// The number of those that are left for the next request.
     pub left: usize,
-    /// Versions whose id or number another schema has got since.
+    /// Versions that are in another subject now, since another schema has got their number.
+    pub moved: Vec<Value>,
+    /// Versions that also have another id now, since another schema has got theirs.
     pub taken: Vec<Value>,
 }
 

@@ -63,7 +63,7 @@ pub(crate) enum RegistryError {
     #[error(transparent)]
     Pem(#[from] PemError),
     #[error(
-        "{0} would have no effect on this registry; remove it. docs/guides/schema-registry.md lists the variables"
+        "{0} would have no effect on this registry; remove it. docs/reference/schema-registry.md lists the variables"
     )]
     ImageVariable(String),
     #[error("SCHEMA_REGISTRY_LISTENERS: '{0}' is not one URL such as http://0.0.0.0:8081")]

@@ -1,48 +1,97 @@
 //! Writes to the topic what it has lost, and this instance still has. It replaces nothing.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::api::view::{Decision, View};
-use crate::loss::LostVersion;
+use crate::loss::{Earlier, LostVersion};
+use crate::records::NewRecord;
+use crate::schemas::{Schemas, StoredSchema, Version};
 
 /// The bytes after which the further records are left to the next request.
 const BYTES: usize = 256 << 10;
-/// The most versions in an answer that cannot be written back.
-const NAMED: usize = 100;
 /// The ids that are left unused, since other instances may have given them out just before the loss.
 const SKIPPED_IDS: i32 = 1_000;
 
+/// The records of one request, and the versions among them that have another place or id now.
+struct Part {
+    records: Vec<NewRecord>,
+    bytes: usize,
+    last_id: i32,
+    moved: Vec<Value>,
+    taken: Vec<Value>,
+}
+
 pub(super) fn write_back(view: View<'_>) -> Decision {
     let Some(earlier) = view.earlier else {
-        return Decision::json(&json!({ "written": 0, "left": 0, "taken": [] }));
+        return Decision::json(&json!({ "written": 0, "left": 0, "moved": [], "taken": [] }));
     };
-    let (taken, free): (Vec<_>, Vec<_>) =
-        earlier.versions(view.schemas).partition(|lost| lost.is_taken);
+    let now = view.schemas;
 
-    let record = |lost: &LostVersion<'_>| {
-        earlier.schemas.of(lost.version).record(lost.subject, lost.number, lost.version)
-    };
-    let total = earlier.settings(view.schemas).count() + free.len();
-    let mut records = Vec::new();
-    let mut bytes = 0;
+    // A schema then follows those that it refers to.
+    let mut versions = Vec::from_iter(earlier.versions(now));
+    versions.sort_by_key(|lost| lost.version.id);
+    let total = earlier.settings(now).count() + versions.len();
 
-    for (key, value) in earlier.settings(view.schemas).chain(free.iter().map(record)) {
-        bytes += key.len() + value.as_ref().map_or(0, |value| value.len());
-        if bytes > BYTES && !records.is_empty() {
-            break;
-        }
-        records.push((key, value));
+    let last_id = earlier.schemas.highest_id().saturating_add(SKIPPED_IDS).max(now.highest_id());
+    let mut part =
+        Part { records: Vec::new(), bytes: 0, last_id, moved: Vec::new(), taken: Vec::new() };
+
+    let mut has_room = earlier.settings(now).all(|record| part.add(record));
+    for lost in &versions {
+        has_room = has_room && part.add_version(earlier, now, lost);
     }
 
-    let name = |lost: &LostVersion<'_>| json!({ "subject": lost.subject, "version": lost.number, "id": lost.version.id });
-    let taken = Vec::from_iter(taken.iter().take(NAMED).map(name));
-    let answer = json!({ "written": records.len(), "left": total - records.len(), "taken": taken });
+    let Part { mut records, moved, taken, .. } = part;
+    let written = records.len();
+    let answer =
+        json!({ "written": written, "left": total - written, "moved": moved, "taken": taken });
 
     // With the first records, so that no instance gives out the ids of the others.
-    if !records.is_empty() || view.schemas.highest_id() < earlier.schemas.highest_id() {
+    if written > 0 || now.highest_id() < earlier.schemas.highest_id() {
         let is_sure = !earlier.schemas.may_lack_ids() && !earlier.has_missed_records;
-        let last = earlier.schemas.highest_id().saturating_add(SKIPPED_IDS);
-        records.insert(0, view.schemas.skip_ids_record(last, is_sure));
+        records.insert(0, now.skip_ids_record(part.last_id, is_sure));
     }
     Decision::json(&answer).after(records)
+}
+
+impl Part {
+    /// Returns whether the record has room.
+    fn add(&mut self, record: NewRecord) -> bool {
+        self.bytes += record.0.len() + record.1.as_ref().map_or(0, |value| value.len());
+
+        let has_room = self.bytes <= BYTES || self.records.is_empty();
+        self.records.extend(has_room.then_some(record));
+        has_room
+    }
+
+    /// A schema whose id is taken is kept under a new one.
+    fn add_version(&mut self, earlier: &Earlier, now: &Schemas, lost: &LostVersion<'_>) -> bool {
+        let (subject, number) = &lost.place;
+        let id = if lost.is_taken { self.last_id.saturating_add(1) } else { lost.version.id };
+
+        let stored = with_moved_references(earlier, now, lost.version);
+        if !self.add(stored.record(subject, *number, Version { id, ..lost.version })) {
+            return false;
+        }
+        self.last_id = self.last_id.max(id);
+
+        if subject != lost.subject {
+            let list = if lost.is_taken { &mut self.taken } else { &mut self.moved };
+            let new = json!({ "subject": subject, "version": number, "id": id });
+            list.push(json!({ "subject": lost.subject, "version": lost.number, "id": lost.version.id, "now": new }));
+        }
+        true
+    }
+}
+
+/// Returns a schema whose references lead to the same schemas as before the loss.
+fn with_moved_references(earlier: &Earlier, now: &Schemas, version: Version) -> StoredSchema {
+    let mut stored = earlier.schemas.of(version).clone();
+
+    for to in &mut stored.schema.references {
+        if let Some(target) = earlier.schemas.version(&to.subject, to.version) {
+            (to.subject, to.version) = earlier.place(now, &to.subject, to.version, target);
+        }
+    }
+    stored
 }

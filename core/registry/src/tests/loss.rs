@@ -48,7 +48,10 @@ fn instance_keeps_what_the_topic_has_lost_and_writes_it_back() {
         assert_eq!(world.ask("GET /health/ready")["error_code"], 50301);
         assert_eq!(world.ask(ALL), before);
 
-        assert_eq!(world.ask("POST /write-back"), json!({ "written": 3, "left": 0, "taken": [] }));
+        assert_eq!(
+            world.ask("POST /write-back"),
+            json!({ "written": 3, "left": 0, "moved": [], "taken": [] })
+        );
         assert_eq!(
             world.ask_with(1, "PUT /mode", json!({ "mode": "READWRITE" }))["mode"],
             "READWRITE"
@@ -71,11 +74,38 @@ fn id_that_was_given_out_again_is_named_and_not_replaced() {
 
     let answer = world.ask("POST /write-back");
 
-    assert_eq!(answer["taken"], json!([{ "subject": "a", "version": 1, "id": 1 }]));
-    assert_eq!(world.ask("GET /schemas/ids/1")["schema"], "one");
-    assert_eq!(world.ask_with(1, "GET /schemas/ids/1", Value::Null)["schema"], "other");
-    assert_eq!(world.ask_with(1, "GET /schemas/ids/2", Value::Null)["schema"], "two");
-    assert_eq!(world.register("d", "four")["error_code"], 50301);
+    let now = json!({ "subject": "lost-a", "version": 1, "id": 1004 });
+    assert_eq!(answer["taken"], json!([{ "subject": "a", "version": 1, "id": 1, "now": now }]));
+    assert_eq!(world.register("d", "four")["id"], 1005);
+
+    world.restart(0);
+    for (id, schema) in [(1, "other"), (2, "two"), (1004, "one")] {
+        assert_eq!(world.ask(&format!("GET /schemas/ids/{id}"))["schema"], schema);
+    }
+}
+
+#[test]
+fn version_whose_number_is_taken_keeps_its_id_and_its_referrers() {
+    let mut world = world();
+    let references = json!([{ "name": "A", "subject": "a", "version": 2 }]);
+    world.ask_with(1, "PUT /config/a", json!({ "compatibility": "NONE" }));
+    world.ask("GET /health/ready");
+    world.ask_with(1, "POST /subjects/a/versions", json!({ "schema": "one more" }));
+    let referrer = json!({ "schema": "order", "references": references });
+    world.ask_with(1, "POST /subjects/o/versions", referrer);
+
+    replace(&mut world.brokers, 2);
+    world.ask("POST /write-back");
+    assert_eq!(world.register("a", "another")["version"], 2);
+    let answer = world.ask_with(1, "POST /write-back", Value::Null);
+
+    assert_eq!(answer["moved"][0]["now"], json!({ "subject": "lost-a", "version": 4, "id": 4 }));
+    assert_eq!(world.ask_with(1, "GET /health/ready", Value::Null), json!({}));
+    assert_eq!(world.ask("GET /subjects/lost-a/versions/4")["schema"], "one more");
+    assert_eq!(
+        world.ask("GET /schemas/ids/5")["references"],
+        json!([{ "name": "A", "subject": "lost-a", "version": 4 }])
+    );
 }
 
 #[test]
@@ -110,7 +140,7 @@ fn id_that_only_another_instance_knows_is_not_given_out_again() {
     assert_ne!(world.register("e", "five")["id"], known["id"]);
     assert_eq!(
         world.ask_with(1, "POST /write-back", Value::Null),
-        json!({ "written": 1, "left": 0, "taken": [] })
+        json!({ "written": 1, "left": 0, "moved": [], "taken": [] })
     );
 }
 

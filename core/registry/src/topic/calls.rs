@@ -64,6 +64,10 @@ pub(crate) fn response(called: Called, doing: &str) -> Result<wire::Response, Fa
             Failure::Final(ApiError::store(format!("cannot {doing}: {error}")))
         }
         CallError::Failed(failure) if is_denial(failure.code) => denied(doing),
+        CallError::Failed(failure) if failure.connection.is_some() => Failure::Passing(format!(
+            "cannot {doing}: {error}. If the listener needs TLS or SASL, check the registry's \
+             --command-config, or quipu.schema.registry.client.config"
+        )),
         CallError::Failed(_) | CallError::Unknown(_) => {
             Failure::Passing(format!("cannot {doing}: {error}"))
         }

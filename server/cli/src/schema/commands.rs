@@ -268,16 +268,21 @@ impl Session {
 
     async fn write_back(&self) -> Result<(), SchemaError> {
         let mut written = 0;
-        let taken = loop {
+        let mut moved = Vec::new();
+        let mut taken = Vec::new();
+
+        loop {
             let part = self.client.write_back().await.map_err(failed(&self.client))?;
             written += part.written;
+            moved.extend(part.moved);
+            taken.extend(part.taken);
 
             if part.left == 0 || part.written == 0 {
-                break part.taken;
+                break;
             }
-        };
+        }
 
-        if written == 0 && taken.is_empty() {
+        if written == 0 {
             warn(
                 "this instance has nothing that its topic lacks. If schemas are still missing, give \
                  --schema-registry the URL of an instance that has run since before the loss",
@@ -285,10 +290,11 @@ impl Session {
         }
 
         match self.format {
-            Format::Json => put(json!({ "written": written, "taken": taken })),
+            Format::Json => put(json!({ "written": written, "moved": moved, "taken": taken })),
             Format::Text => {
                 put(format_args!("versions, configs and modes written back: {written}"));
-                taken.iter().for_each(|version| put(format_args!("not written: {version}")));
+                moved.iter().for_each(|version| put(format_args!("in another subject: {version}")));
+                taken.iter().for_each(|version| put(format_args!("with another id: {version}")));
             }
         }
         if taken.is_empty() { Ok(()) } else { Err(SchemaError::Taken) }

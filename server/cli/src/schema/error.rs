@@ -35,8 +35,8 @@ pub enum SchemaError {
     #[error("version {version} of {subject} has none before it; name two versions, or a --file")]
     NothingToCompare { subject: String, version: i32 },
     #[error(
-        "other schemas have got these ids or versions since. Save the old ones with `quipu schema \
-         show --id`, which their records need, and then restart this instance"
+        "other schemas have got these ids since the loss, so older records with them are decoded \
+         wrongly. Their schemas are saved under the new ids above"
     )]
     Taken,
     #[error("{partition}, offset {offset}: the {part} is not decoded with schema {id}: {why}")]

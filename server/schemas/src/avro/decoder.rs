@@ -1,12 +1,15 @@
-//! Reads Avro's binary encoding, and writes JSON. A union is written as its value alone, unless
-//! that would not tell which of several named types it is, or bytes from a string.
+//! Reads Avro's binary encoding, and writes JSON.
 
 use base64ct::{Base64, Encoding};
 use serde_json::Value;
 
 use crate::avro::logical_types::{Decimal, Time};
 use crate::avro::model::{Attributes, Field, Model, Shape, Type};
+use crate::avro::unions;
 use crate::json_text::{DECODED_BYTES, DECODED_DEPTH};
+
+/// The most branches of unions that one record may make the decoder look at.
+const BRANCHES: usize = 16 << 20;
 
 /// The reason why bytes do not fit a schema.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,10 +28,11 @@ struct Reader<'a> {
     schema: &'a Model,
     rest: &'a [u8],
     out: String,
+    looked_at: usize,
 }
 
 pub(crate) fn decode(schema: &Model, bytes: &[u8]) -> Result<String, AvroError> {
-    let mut reader = Reader { schema, rest: bytes, out: String::new() };
+    let mut reader = Reader { schema, rest: bytes, out: String::new(), looked_at: 0 };
 
     match &schema.root {
         root if root.is_bare_bytes() => reader.bytes(bytes, &Attributes::new()),
@@ -58,7 +62,9 @@ impl<'a> Reader<'a> {
 
                 match &definition.shape {
                     Shape::Record(fields) => self.record(fields, depth + 1),
-                    Shape::Enum(symbols) => self.one_of(symbols).map(|it| self.write(it.as_str())),
+                    Shape::Enum(symbols) => {
+                        self.index(symbols.len()).map(|at| self.write(symbols[at].as_str()))
+                    }
                     Shape::Fixed(size) => {
                         let bytes = self.take(Some(*size as usize))?;
                         self.bytes(bytes, &definition.attributes);
@@ -83,32 +89,20 @@ impl<'a> Reader<'a> {
     }
 
     fn union(&mut self, branches: &'a [Type], depth: usize) -> Result<(), AvroError> {
-        let branch = self.one_of(branches)?;
-        let mut others = branches
-            .iter()
-            .filter(|it| !std::ptr::eq(*it, branch))
-            .filter_map(Type::name)
-            .peekable();
-        let is_like_text = self.schema.is_binary(branch)
-            && branches.iter().any(|it| matches!(it, Type::Primitive("string", _)));
+        let index = self.index(branches.len())?;
+        let start = self.out.len();
+        self.value(&branches[index], depth)?;
 
-        let name = match (branch, branch.name()) {
-            (Type::Named(full_name), Some(name)) if is_like_text || others.peek().is_some() => {
-                if others.any(|other| other == name) {
-                    full_name
-                } else {
-                    name
-                }
-            }
-            _ if is_like_text => "bytes",
-            _ => return self.value(branch, depth),
-        };
+        // Each value looks at all branches.
+        self.looked_at += branches.len();
+        if self.looked_at > BRANCHES {
+            return Err(AvroError::TooLarge);
+        }
 
-        self.out.push('{');
-        self.write(name);
-        self.out.push(':');
-        self.value(branch, depth)?;
-        self.out.push('}');
+        if let Some(name) = unions::wrapper(self.schema, branches, index, &self.out[start..]) {
+            self.out.insert_str(start, &format!("{{{}:", Value::from(name)));
+            self.out.push('}');
+        }
         Ok(())
     }
 
@@ -150,9 +144,9 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn one_of<T>(&mut self, options: &'a [T]) -> Result<&'a T, AvroError> {
+    fn index(&mut self, options: usize) -> Result<usize, AvroError> {
         let index = usize::try_from(self.long()?).ok();
-        index.and_then(|index| options.get(index)).ok_or(AvroError::Invalid("index"))
+        index.filter(|index| *index < options).ok_or(AvroError::Invalid("index"))
     }
 
     fn string(&mut self) -> Result<(), AvroError> {

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::avro::logical_types::{Decimal, Time};
 use crate::avro::model::{Attributes, Field, Model, Shape, Type};
+use crate::avro::unions::{self, is_called};
 use crate::json_text::DECODED_DEPTH;
 
 /// The most bytes of JSON that are looked at. Each level and each branch reads its value again.
@@ -138,8 +139,7 @@ impl<'a> Writer<'a> {
         written
     }
 
-    /// Writes the branch that the value names, or else the first that it fits. Those that may
-    /// round it, or take a text for base64, are tried last.
+    /// Writes the branch that the value names, or else the first that it fits.
     fn union(&mut self, branches: &'a [Type], value: &RawValue, depth: usize) -> Written {
         let members = read::<BTreeMap<String, &RawValue>>(value, "").unwrap_or_default();
         let wrapped = members.first_key_value().filter(|_| members.len() == 1 && !self.is_default);
@@ -147,14 +147,10 @@ impl<'a> Writer<'a> {
             Some((branches.iter().position(|branch| is_called(branch, name))?, *inner))
         });
 
-        let mut order = Vec::from_iter(0..branches.len());
-        if !self.is_default {
-            order.sort_by_key(|index| match &branches[*index] {
-                Type::Primitive("double", _) => 1,
-                Type::Primitive("float", _) => 2,
-                branch => 2 * u8::from(self.schema.is_binary(branch)),
-            });
-        }
+        let order = match self.is_default {
+            true => Vec::from_iter(0..branches.len()),
+            false => unions::order(self.schema, branches),
+        };
 
         let start = self.out.len();
         let mut closest: Option<Misfit> = None;
@@ -284,14 +280,4 @@ fn float<T: std::str::FromStr + Into<f64> + Copy>(value: &RawValue) -> Result<T,
     };
 
     text.parse().ok().filter(is_right).ok_or_else(|| expected("a number"))
-}
-
-fn is_called(branch: &Type, name: &str) -> bool {
-    match branch {
-        Type::Primitive(own, _) => *own == name,
-        Type::Array(..) => name == "array",
-        Type::Map(..) => name == "map",
-        Type::Named(own) => own == name || branch.name() == Some(name),
-        Type::Union(_) => false,
-    }
 }

@@ -9,6 +9,7 @@ mod model;
 mod printer;
 #[cfg(test)]
 mod tests;
+mod unions;
 
 use quipu_registry::languages::Resolved;
 
