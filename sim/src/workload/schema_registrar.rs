@@ -54,7 +54,7 @@ pub struct SchemaRegistrar {
 
 enum Asked {
     Registration { is_last: bool },
-    Deletion,
+    Deletion { is_permanent: bool },
     WriteBack,
     Lookup { id: i64, at: u64 },
 }
@@ -97,11 +97,8 @@ impl SchemaRegistrar {
         }
 
         match env.rng.below(10) {
-            0 | 1 => {
-                let line = format!("DELETE /subjects/{DOOMED}?permanent={}", env.rng.percent(50));
-                self.instance().ask(env, Asked::Deletion, &line, &Value::Null);
-            }
-            2..=4 => {
+            0 => self.delete(env, false),
+            1..=4 => {
                 let text = format!("{DOOMED} {}", env.rng.below(TEXTS));
                 self.register(env, DOOMED, &text);
             }
@@ -118,6 +115,12 @@ impl SchemaRegistrar {
         let line = format!("POST /subjects/{subject}/versions");
 
         self.instance().ask(env, asked, &line, &json!({ "schema": text }));
+    }
+
+    fn delete(&mut self, env: &mut Env<'_>, is_permanent: bool) {
+        let line = format!("DELETE /subjects/{DOOMED}?permanent={is_permanent}");
+
+        self.instance().ask(env, Asked::Deletion { is_permanent }, &line, &Value::Null);
     }
 
     /// Looks up the id that any instance has answered last.
@@ -166,9 +169,19 @@ impl SchemaRegistrar {
                 let version = SchemaVersion::of(&json);
                 let stored_below = self.instance().seen_end;
 
+                // The highest id is the one that a registry may give out again.
+                if version.subject == DOOMED && env.loading && env.rng.percent(50) {
+                    self.delete(env, false);
+                }
+
                 env.history.schemas.answered.push(AnsweredSchema { version, stored_below });
                 self.has_finished |= is_last;
                 return self.configure_topic(env);
+            }
+            (Asked::Deletion { is_permanent: false }, Ok(_))
+                if env.loading && env.rng.percent(70) =>
+            {
+                return self.delete(env, true);
             }
             (Asked::WriteBack, answer) => {
                 self.write_back = self.write_back.after(env, answer);
