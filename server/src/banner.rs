@@ -81,7 +81,9 @@ fn for_testcontainers(node_id: i32) -> String {
 fn durability(durability: Durability) -> &'static str {
     match durability {
         Durability::Synced => "synced: records are acknowledged once they are on disk",
-        Durability::None => "none: records are acknowledged at once; a crash loses the last ones",
+        Durability::None => {
+            "none: records are acknowledged at once; a power loss takes the last ones"
+        }
     }
 }
 

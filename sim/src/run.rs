@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::claims::of_runs::{NO_PANIC, SURVIVES_POWER_LOSS};
 use crate::claims::{applied, history};
 use crate::coverage::{self, Counts};
 use crate::history::{Fate, History};
@@ -66,8 +67,8 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
     let broken = match ran {
         Ok(broken) => broken.or_else(|| check_history(&world)),
         Err(panic) => Some(Broken {
-            claim: "P1",
-            says: "nothing panics",
+            claim: NO_PANIC.0,
+            says: NO_PANIC.1,
             story: panics::last().unwrap_or_else(|| told(&*panic)),
         }),
     };
@@ -129,6 +130,11 @@ pub(crate) fn check_history(world: &World) -> Option<Broken> {
         Some(Broken { claim: claim.id, says: claim.says, story })
     });
     // If power was lost, a lost record breaks the headline claim H12.
-    broken
-        .map(|b| if b.claim == "H1" && world.lost_power { Broken { claim: "H12", ..b } } else { b })
+    broken.map(|b| {
+        if b.claim == "H1" && world.lost_power {
+            Broken { claim: SURVIVES_POWER_LOSS.0, ..b }
+        } else {
+            b
+        }
+    })
 }

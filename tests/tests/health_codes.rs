@@ -1,20 +1,8 @@
-//! Each code of health is in the manual and in the shipped alerts.
+//! Each code of health is in the shipped alerts.
 
 use quipu_core::health::code::Code;
 
-const MANUAL: &str = include_str!("../../docs/reference/problems.md");
 const ALERTS: &str = include_str!("../../docs/prometheus-alerts.yaml");
-
-#[test]
-fn each_code_has_its_line_in_the_manual() {
-    for code in Code::ALL {
-        let mark = if code.needs_a_tool() { " *" } else { "" };
-        let start = format!("| `{}`{mark} | {} |", code.name(), code.severity().name());
-        let line = MANUAL.lines().find(|line| line.starts_with(&start));
-
-        assert!(line.is_some_and(|line| line.contains(code.remedy())), "{code:?}: {line:?}");
-    }
-}
 
 #[test]
 fn each_code_about_the_cluster_has_an_alert() {

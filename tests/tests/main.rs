@@ -6,6 +6,7 @@ mod health_codes;
 mod net;
 mod own_process;
 mod port;
+mod reference;
 mod server;
 mod storm;
 mod wire;

@@ -27,6 +27,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
     let quorum_voters = membership.quorum().into_iter().flat_map(|it| it.voters().nodes());
     let factor =
         config.settings().get(OFFSETS_FACTOR).map(|_| config.groups.offsets_replication_factor);
+    let scrubbed_at = replicas.scrub_progress().completed;
 
     let all = [
         readiness(metadata, replicas, membership),
@@ -42,6 +43,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         quorum_voters: quorum_voters.map(|id| id.0).collect(),
         offsets_factor: factor.and_then(|factor| usize::try_from(factor).ok()),
         restore_point_age_ms: quipu_remote::restore_point_age_ms(metadata, now),
+        scrub_age_ms: scrubbed_at.map(|at| now.wall.0.saturating_sub(at.0).max(0)),
         problems: all.into_iter().flatten().chain(of_cluster(metadata)).collect(),
     }
 }

@@ -17,7 +17,7 @@ use quipu_base::health::finding::{AddedReplicas, Expectations, MIN_INSYNC};
 use quipu_base::health::verdict;
 use quipu_client::Address;
 use quipu_protocol::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
 use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::resource_type::TOPIC;
@@ -45,14 +45,38 @@ async fn expectations(
     cluster: &Connection,
     metadata: &MetadataResponse,
 ) -> Result<Expectations, AdminError> {
+    let mut expected = Expectations::default();
+
+    for topic in of_all_topics(cluster, metadata, &[MIN_INSYNC]).await? {
+        if is_denial(topic.error_code) {
+            expected.denied_topics.push(topic.resource_name);
+            continue;
+        }
+
+        let value =
+            topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
+        expected
+            .min_insync
+            .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
+    }
+
+    Ok(expected)
+}
+
+/// Requests some configs of each topic.
+pub(crate) async fn of_all_topics(
+    cluster: &Connection,
+    metadata: &MetadataResponse,
+    configs: &[&str],
+) -> Result<Vec<DescribeConfigsResult>, AdminError> {
     let names: Vec<&String> = metadata.topics.iter().filter_map(|t| t.name.as_ref()).collect();
     let resource = |name: &&String| DescribeConfigsResource {
         resource_type: TOPIC,
         resource_name: name.to_string(),
-        configuration_keys: Some(vec![MIN_INSYNC.into()]),
+        configuration_keys: Some(configs.iter().map(|name| name.to_string()).collect()),
     };
 
-    let mut expected = Expectations::default();
+    let mut all = Vec::new();
     let mut pace = Pace::default();
     for some in names.chunks(TOPICS_AT_ONCE) {
         pace.next_request().await;
@@ -60,24 +84,13 @@ async fn expectations(
         let request = DescribeConfigsRequest { resources, ..Default::default() };
         let response = call_any(cluster, metadata, request).await?;
         let api = response.key();
-        let r: DescribeConfigsResponse =
+        let described: DescribeConfigsResponse =
             response.into_answer().ok_or(AdminError::UnexpectedResponse { api })?;
 
-        for topic in r.results {
-            if is_denial(topic.error_code) {
-                expected.denied_topics.push(topic.resource_name);
-                continue;
-            }
-
-            let value =
-                topic.configs.iter().find(|c| c.name == MIN_INSYNC).and_then(|c| c.value.clone());
-            expected
-                .min_insync
-                .extend(value.and_then(|v| v.parse().ok()).map(|n: i32| (topic.resource_name, n)));
-        }
+        all.extend(described.results);
     }
 
-    Ok(expected)
+    Ok(all)
 }
 
 /// Returns `min.insync.replicas` of the topics whose configs the user may read.

@@ -36,6 +36,7 @@ mod older_status;
 pub mod pace;
 pub mod paged_metadata;
 mod probe;
+pub mod production;
 pub mod quotas;
 pub mod reassignments;
 pub mod record_deletion;

@@ -12,6 +12,7 @@ pub(crate) fn status_of(report: &BrokerReport) -> BrokerStatus {
         quorum_voters: report.quorum_voters.clone(),
         offsets_factor: report.offsets_factor,
         restore_point_age_ms: None,
+        scrub_age_ms: None,
         problems: of_machine(report).into_iter().flatten().chain(of_lists(report)).collect(),
     })
 }

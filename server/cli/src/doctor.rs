@@ -13,6 +13,7 @@ use quipu_admin::connection::Connection;
 use quipu_admin::error::AdminError;
 use quipu_admin::health::Health;
 use quipu_admin::health::finding::UNREACHABLE;
+use quipu_admin::production::{self, Finding, Level, Remedy};
 use quipu_admin::text::counted;
 use quipu_admin::text::host_and_port;
 use quipu_client::{Address, ClientSettings, Target};
@@ -37,6 +38,11 @@ pub(crate) struct DoctorArgs {
     /// cluster; for a broker that does not start
     #[arg(long)]
     local: bool,
+
+    /// Also check that the cluster is set up for production: replicas, racks, ports, room to heal,
+    /// scrubbing and the restore point. Each finding has the command that mends it
+    #[arg(long, conflicts_with = "local")]
+    production: bool,
 
     /// The broker's config file, for --local
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
@@ -84,6 +90,12 @@ impl DoctorArgs {
             exam.cluster(&metadata, &view, health);
             for broker in metadata.brokers.iter().filter(|broker| !view.is_down(broker.node_id)) {
                 exam.broker(&cluster, &from, broker, &metadata).await;
+            }
+
+            if self.production {
+                let findings = production::examine(&cluster, &view, &metadata).await?;
+                exam.production(findings);
+                return exam.verdict("no check for production has failed; read any warnings above");
             }
         }
 
@@ -314,6 +326,29 @@ impl Examination {
 
         if is_another_broker(connection, &addr, id).await {
             self.note(Status::Bad, "another_broker", advice::another_broker(&addr, id));
+        }
+    }
+
+    /// Reports the checks for production, with their commands.
+    fn production(&mut self, findings: Vec<(&str, Finding)>) {
+        self.headline("production");
+
+        for (check, Finding { level, text, remedies }) in findings {
+            let status = match level {
+                Level::Passed => Status::Good,
+                Level::Warning => Status::Warning,
+                Level::Failed => Status::Bad,
+            };
+            self.note(status, check, text);
+
+            let command = |remedy| match remedy {
+                Remedy::Run(command) => format!("{command} {}", self.remote.cluster_flags),
+                Remedy::Start { command, place } => format!("{command}  # {place}"),
+            };
+            let commands = Vec::from_iter(remedies.into_iter().map(command));
+
+            commands.iter().for_each(|command| self.headline(&format!("          {command}")));
+            self.findings.last_mut().expect("it was noted")["commands"] = json!(commands);
         }
     }
 

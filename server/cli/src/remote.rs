@@ -38,6 +38,8 @@ pub(crate) struct Remote {
     pub(crate) timeout: Duration,
     /// True if the user has chosen the timeout. It then applies to refused connections too.
     has_own_timeout: bool,
+    /// The flags that name the cluster, for commands that are suggested.
+    pub(crate) cluster_flags: String,
     file: ClientFile,
 }
 
@@ -98,9 +100,11 @@ impl FromArgMatches for Remote {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Remote, clap::Error> {
         let flags = RemoteFlags::from_arg_matches(matches)?;
         let file = flags.command_config.unwrap_or_default();
+        let bootstrap = choose_bootstrap(matches, flags.bootstrap, &file)?;
 
         Ok(Remote {
-            bootstrap: choose_bootstrap(matches, flags.bootstrap, &file)?,
+            cluster_flags: cluster_flags(&bootstrap, matches),
+            bootstrap,
             format: flags.format,
             timeout: flags.timeout,
             has_own_timeout: matches.value_source("timeout") == Some(ValueSource::CommandLine),
@@ -112,6 +116,15 @@ impl FromArgMatches for Remote {
         *self = Remote::from_arg_matches(matches)?;
         Ok(())
     }
+}
+
+/// Returns the flags with which any command, also one of Kafka's scripts, reaches the same cluster.
+fn cluster_flags(bootstrap: &[Address], matches: &ArgMatches) -> String {
+    let brokers = Vec::from_iter(bootstrap.iter().map(Address::to_string)).join(",");
+    let file = matches.get_raw("command_config").and_then(|mut paths| paths.next()?.to_str());
+
+    let flags = [Some(["-b", &brokers]), file.map(|path| ["--command-config", path])];
+    shlex::try_join(flags.into_iter().flatten().flatten()).unwrap_or_default()
 }
 
 /// Chooses between the brokers of the flag or its variable, and those of the file. Fails if either
@@ -199,7 +212,14 @@ impl Remote {
         security: Security,
     ) -> Remote {
         let file = ClientFile { security, ..ClientFile::default() };
-        Remote { bootstrap, format: Format::Text, timeout, has_own_timeout: true, file }
+        Remote {
+            bootstrap,
+            format: Format::Text,
+            timeout,
+            has_own_timeout: true,
+            cluster_flags: String::new(),
+            file,
+        }
     }
 
     /// Returns a client of the cluster's schema registry.

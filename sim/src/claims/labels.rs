@@ -1,6 +1,7 @@
 //! The name of each claim, which the simulator prints beside its id.
 
-const NAMES: &[(&str, &str)] = &[
+/// The id and the name of each claim.
+pub const NAMES: &[(&str, &str)] = &[
     ("B1", "bounded-backlog"),
     ("B2", "catch-up-is-quick"),
     ("B3", "no-fault-no-election"),

@@ -7,10 +7,11 @@ pub(crate) mod connections;
 pub mod history;
 mod labels;
 pub(crate) mod load;
+pub(crate) mod of_runs;
 pub mod state;
 pub(crate) mod tiering;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::{Effect, Input};
@@ -24,7 +25,7 @@ use crate::disk::SimDisk;
 use crate::log_model::BrokerModel;
 use crate::scene::Scene;
 
-pub use labels::label;
+pub use labels::{NAMES, label};
 
 /// The result of a check. An error names the records, offsets and members involved.
 pub type Verdict = Result<(), String>;
@@ -118,32 +119,31 @@ pub trait Claim {
     fn ended(&mut self, _server: usize, _in_order: bool) {}
 }
 
-/// Claims that are checked elsewhere. H12 is H1 after a power loss. Once all faults are healed,
-/// everything completes (L), all replicas are in sync and stay so (L3), no broker keeps a log that
-/// it is no replica of (L4), and the metadata quorum elects one leader that stays (L5). Nothing
-/// panics (P1), the same seed gives the same run (P10), and no broker runs apart from its cluster
-/// (P12). Partitions work while a minority is faulty (L6) and after the healing (L7), or health
-/// reports a problem (L8). Moves between disks end (L9). No last copy is destroyed (S39).
-/// A restored copy never calls its original cluster (P15).
-const ELSEWHERE: [&str; 14] =
-    ["H12", "L", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "P1", "P10", "P12", "P15", "S39"];
+/// Returns the sentence of each claim, by its id.
+pub fn statements() -> BTreeMap<&'static str, &'static str> {
+    let single = [
+        load::bounded_backlog::CLAIM,
+        load::metadata_does_not_wait::CLAIM,
+        load::syncs_in_series::CLAIM,
+        load::work_per_step::CLAIM,
+        state::last_copies_stay::CLAIM,
+    ];
 
-/// The claims about heavy load.
-const OF_LOAD: [&str; 7] = ["B1", "B2", "B3", "B4", "B5", "B6", "B7"];
+    state_claims(3, 0)
+        .iter()
+        .map(|claim| (claim.id(), claim.says()))
+        .chain(history::ALL.iter().map(|claim| (claim.id, claim.says)))
+        .chain(connections::all(0).iter().map(|claim| claim.name()))
+        .chain(single)
+        .chain(of_runs::ALL)
+        .chain(balancing::ALL)
+        .chain(tiering::ALL)
+        .collect()
+}
 
 /// Returns the ids of all claims.
 pub fn names() -> BTreeSet<&'static str> {
-    let state = state_claims(3, 0);
-    state
-        .iter()
-        .map(|c| c.id())
-        .chain(history::ALL.iter().map(|c| c.id))
-        .chain(connections::all(0).iter().map(|c| c.name().0))
-        .chain(ELSEWHERE)
-        .chain(OF_LOAD)
-        .chain(balancing::IDS)
-        .chain(tiering::IDS)
-        .collect()
+    statements().into_keys().collect()
 }
 
 /// Returns all claims about state for `servers` brokers, which may forget producers that are silent

@@ -10,6 +10,7 @@ use super::claim_coverage::{RARE_PROBES, Shares};
 use super::coverage::{self, Coverage};
 use super::failure;
 use crate::claims::label;
+use crate::claims::of_runs::IS_DETERMINISTIC;
 use crate::coverage::Counts;
 use crate::plan::brokers::Brokers;
 use crate::plan::trigger::Trigger;
@@ -91,8 +92,8 @@ fn one(seed: u64, options: &Options, swept: &Mutex<Swept>, stop: &AtomicBool) {
         let again = run::run(plan.clone(), false);
         if again.hash != outcome.hash {
             outcome.broken = Some(Broken {
-                claim: "P10",
-                says: "the same seed gives the same run",
+                claim: IS_DETERMINISTIC.0,
+                says: IS_DETERMINISTIC.1,
                 story: format!(
                     "the hashes of two runs are {:016x} and {:016x}",
                     outcome.hash, again.hash

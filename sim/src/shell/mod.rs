@@ -26,6 +26,7 @@ use madsim::runtime::Runtime;
 use quipu_net::chaos;
 
 use crate::claims::history;
+use crate::claims::of_runs::{CLIENTS_FINISH, NO_PANIC};
 use crate::history::{Fate, History};
 use crate::panics;
 use crate::plan::Plan;
@@ -98,7 +99,7 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
     match ran.join().expect("panics are caught in there") {
         Ok(remains) => judged(&remains),
         Err(story) => Outcome {
-            broken: Some(Broken { claim: "P1", says: "nothing panics", story }),
+            broken: Some(Broken { claim: NO_PANIC.0, says: NO_PANIC.1, story }),
             hash: 0,
             seconds: 0.0,
             acknowledged: 0,
@@ -112,8 +113,8 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
 fn judged(remains: &Remains) -> Outcome {
     let Remains { history, wrong, stuck, .. } = remains;
     let stuck = stuck.clone().map(|story| Broken {
-        claim: "L",
-        says: "after all faults are healed, every client finishes",
+        claim: CLIENTS_FINISH.0,
+        says: CLIENTS_FINISH.1,
         story,
     });
     Outcome {

@@ -8,13 +8,11 @@ use super::event::Event;
 use super::event_queue::{EventQueue, Moment};
 use super::network::Network;
 use super::server::{Around, Server, Started};
-use crate::claims::load::Named;
+use crate::claims::of_runs::SPARES_ORIGINAL;
 use crate::plan::Plan;
 use crate::plan::mistake::CopyKind;
 use crate::trace::Trace;
 use crate::watch::Watch;
-
-const SPARES_ORIGINAL: Named = ("P15", "a restored copy never calls its original cluster");
 
 /// How long the copy runs, in microseconds.
 const RUNS_FOR: Moment = 3_000_000;

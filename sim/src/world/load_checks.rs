@@ -9,17 +9,12 @@ use crate::claims::balancing::ALL_ARE_HEALED;
 use crate::claims::load::metadata_does_not_wait::MetadataDoesNotWait;
 use crate::claims::load::work_per_step::WorkAccount;
 use crate::claims::load::{Named, bounded_backlog};
+use crate::claims::of_runs::{CATCHES_UP, GIVES_THROUGHPUT, STAYS_STABLE};
 use crate::history::{Fate, History};
 use crate::plan::Plan;
 use crate::plan::costs::Expectations;
 use crate::plan::heavy_load::{STARTS_AT_MS, TOPIC};
 use crate::watch::Watch;
-
-const CATCHES_UP: Named =
-    ("B2", "a broker that returns is in sync in the time that its missing bytes take");
-const STAYS_STABLE: Named =
-    ("B3", "without a fault, no leader changes and no replica leaves the ISR");
-const GIVES_THROUGHPUT: Named = ("B4", "overload gives a good part of what disks and links allow");
 
 /// The interval between samples, in microseconds.
 const SAMPLE_US: Moment = 10_000;

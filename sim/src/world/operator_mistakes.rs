@@ -11,6 +11,7 @@ use super::event::Event;
 use super::replica_convergence::out_of_sync;
 use super::server::Server;
 use super::{Phase, World};
+use crate::claims::of_runs::NO_SPLIT_CLUSTER;
 use crate::committed_partitions::{id, place};
 use crate::coverage::sometimes;
 use crate::disk::SimDisk;
@@ -255,7 +256,8 @@ impl World {
             self.kill(server, false, 100);
         } else {
             let story = format!("broker {} runs, and its list lacks a voter", server + 1);
-            self.watch.breaks("P12", "no broker runs apart from its cluster", story);
+            let (claim, says) = NO_SPLIT_CLUSTER;
+            self.watch.breaks(claim, says, story);
         }
     }
 

@@ -24,6 +24,7 @@ use super::server::Server;
 use super::settling::PATIENCE;
 use super::shards::shard_of;
 use super::{Phase, World};
+use crate::claims::of_runs::{HEALTH_SHOWS_OUTAGES, WORKS_AFTER_HEALING, WORKS_BESIDE_FAULTS};
 use crate::committed_partitions::place;
 use crate::workload::progress_probe::{ProgressProbe, Step, Task, Tasks};
 
@@ -190,7 +191,8 @@ impl World {
             let (claim, says) = self.progress_claim();
             self.watch.breaks(claim, says, story);
         } else if healthy_for >= RETRIES_IN {
-            self.watch.breaks("L8", "health reports a problem while clients cannot work", failing);
+            let (claim, says) = HEALTH_SHOWS_OUTAGES;
+            self.watch.breaks(claim, says, failing);
         }
         demanded.is_none() && healthy_for == 0
     }
@@ -201,12 +203,7 @@ impl World {
     }
 
     fn progress_claim(&self) -> (&'static str, &'static str) {
-        match self.faults_last() {
-            true => {
-                ("L6", "while a minority is faulty, partitions with enough healthy replicas work")
-            }
-            false => ("L7", "after all faults are healed, partitions work without a restart"),
-        }
+        if self.faults_last() { WORKS_BESIDE_FAULTS } else { WORKS_AFTER_HEALING }
     }
 
     /// Ends a trial. After the first one, the lasting faults are healed and the second one begins.

@@ -8,11 +8,8 @@ use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;
 use super::server::Server;
 use super::servers::Servers;
-use crate::claims::load::Named;
+use crate::claims::of_runs::ONE_LEADER_STAYS;
 use crate::committed_partitions::place;
-
-const ONE_LEADER_STAYS: Named =
-    ("L5", "after all faults are healed, one quorum leader is elected, and stays");
 
 /// The time in which a leader must be elected and all metadata logs must be equal, once all faults
 /// are healed. It is a few dozen times the longest election timeout, because a wiped or restarted

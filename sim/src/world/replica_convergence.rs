@@ -8,14 +8,9 @@ use super::event_queue::Moment;
 use super::healed_cluster::HealedCluster;
 use super::log_directory::log_of;
 use super::servers::Servers;
-use crate::claims::load::Named;
+use crate::claims::of_runs::{NO_STRAY_LOGS, REPLICAS_SYNC};
 use crate::history::History;
 use crate::plan::Plan;
-
-const REPLICAS_SYNC: Named =
-    ("L3", "after all faults are healed, all replicas get in sync, and stay so");
-const NO_STRAY_LOGS: Named =
-    ("L4", "no broker keeps the log of a partition that it does not replicate");
 
 /// The time in which all replicas must be in sync and all other logs be removed, once all faults
 /// are healed.

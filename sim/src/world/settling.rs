@@ -14,6 +14,7 @@ use super::server::Server;
 use super::tiering::{self, BucketChecks};
 use super::{LOOK, Phase, World, tombstone_retention};
 use crate::claims::history::well_behaved_clients::first_unanswered;
+use crate::claims::of_runs::CLIENTS_FINISH;
 use crate::plan::Deeds;
 use crate::workload::final_reader::FinalReader;
 
@@ -77,7 +78,8 @@ impl World {
                 let up: Vec<bool> = self.servers.iter().map(Server::is_up).collect();
                 let story =
                     format!("{:?}, brokers up: {up:?}; {}", self.phase, self.waiting().join("; "));
-                self.watch.breaks("L", "after all faults are healed, every client finishes", story);
+                let (claim, says) = CLIENTS_FINISH;
+                self.watch.breaks(claim, says, story);
             }
             _ => {}
         }

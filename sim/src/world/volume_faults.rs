@@ -7,12 +7,10 @@ use quipu_core::ids::{LogDirId, LogId};
 use super::event::Event;
 use super::event_queue::Moment;
 use super::{Phase, World};
+use crate::claims::of_runs::MOVES_END;
 use crate::coverage::sometimes;
 use crate::disk::Trouble;
 use crate::plan::fault::VolumeFault;
-
-const MOVES_END: (&str, &str) =
-    ("L9", "after all faults are healed, every move between disks ends");
 
 /// The longest time until an operator restarts a broker with an offline directory.
 const REPAIRED_IN: Moment = 8_000_000;

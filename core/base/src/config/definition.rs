@@ -1,7 +1,7 @@
 //! A row of a config table: the name of a config, its type, default, valid values and effect.
 
 /// The default of a `Long` config that has no limit.
-pub(super) const FOREVER: &str = "9223372036854775807";
+pub const FOREVER: &str = "9223372036854775807";
 
 /// The type of a value, as Kafka's `ConfigDef.Type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

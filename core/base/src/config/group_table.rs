@@ -71,7 +71,7 @@ pub enum OffsetReset {
 }
 
 /// Returns all configs of groups by name.
-pub(super) fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
+pub fn group_defs(s: &Settings) -> BTreeMap<&'static str, GroupDef> {
     let numbers = |default: i32, range| GroupDef {
         default: default.to_string(),
         allowed: Allowed::Numbers(range),

@@ -65,8 +65,8 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
              quipu.durability=none.",
         ),
     def("follower.replication.throttled.replicas", List, "").valid(Valid::ThrottledReplicas).doc(
-        "Followers that take follower.replication.throttled.rate while not in sync: \
-         partition:broker,... or *.",
+        "The followers to which follower.replication.throttled.rate applies: \
+             partition:broker,... or *.",
     ),
     def("index.interval.bytes", Int, "4096")
         .at_least(0)
@@ -77,8 +77,8 @@ pub const TOPIC_CONFIGS: &[ConfigDef] = &[
         .hidden()
         .doc("segment.bytes without its lower limit, for tests (Kafka 4.1)."),
     def("leader.replication.throttled.replicas", List, "").valid(Valid::ThrottledReplicas).doc(
-        "Leaders that send leader.replication.throttled.rate to who is not in sync: \
-         partition:broker,... or *.",
+        "The leaders to which leader.replication.throttled.rate applies: partition:broker,... \
+             or *.",
     ),
     def("local.retention.bytes", Long, "-2")
         .at_least(-2)

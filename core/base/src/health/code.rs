@@ -23,11 +23,11 @@ impl Severity {
 }
 
 macro_rules! codes {
-    ($($(#[$doc:meta])* $code:ident: $name:literal, $severity:ident, $remedy:literal;)*) => {
+    ($($(#[doc = $doc:literal])* $code:ident: $name:literal, $severity:ident, $remedy:literal;)*) => {
         /// The kind of a finding. Causes come before the effects that they may have.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Code {
-            $($(#[$doc])* $code,)*
+            $($(#[doc = $doc])* $code,)*
         }
 
         impl Code {
@@ -38,6 +38,13 @@ macro_rules! codes {
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Code::$code => $name,)*
+                }
+            }
+
+            /// Returns what it means, in a sentence.
+            pub fn meaning(self) -> &'static str {
+                match self {
+                    $(Code::$code => concat!($($doc),*).trim_start(),)*
                 }
             }
 

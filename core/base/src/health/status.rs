@@ -29,6 +29,9 @@ pub struct BrokerStatus {
     pub offsets_factor: Option<usize>,
     /// The age of the cluster's restore point in milliseconds, if it makes copies and has one.
     pub restore_point_age_ms: Option<i64>,
+    /// How many milliseconds ago it has last read all its replicas, if it ever has.
+    #[serde(skip)]
+    pub scrub_age_ms: Option<i64>,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -36,12 +39,16 @@ pub struct BrokerStatus {
 
 impl BrokerStatus {
     /// Returns the values of the config. Each problem has its own length, so that a tool can pass
-    /// over those of a newer release.
+    /// over those of a newer release. New fields go after the problems, where older tools ignore them.
     pub fn encode(&self) -> Vec<String> {
         let encoded = |problem| postcard::to_extend(problem, Vec::new());
         let problems: Result<Vec<Vec<u8>>, _> = self.problems.iter().map(encoded).collect();
         let bytes =
             problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
+        let bytes = match self.scrub_age_ms {
+            Some(age_ms) => bytes.and_then(|bytes| postcard::to_extend(&age_ms, bytes)),
+            None => bytes,
+        };
 
         let bytes = bytes.expect("a status has a postcard form");
         bytes.chunks(VALUE_BYTES).map(Base64::encode_string).collect()
@@ -50,11 +57,15 @@ impl BrokerStatus {
     /// Reads the values of the config. `None` if there are none, or they have another format.
     pub fn decode<'a>(values: impl Iterator<Item = &'a str>) -> Option<BrokerStatus> {
         let bytes = Base64::decode_vec(&values.collect::<String>()).ok()?;
-        let (status, problems): (BrokerStatus, Vec<&[u8]>) =
-            postcard::from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
+        let ((status, problems), later): ((BrokerStatus, Vec<&[u8]>), _) =
+            postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
 
         let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
-        Some(BrokerStatus { problems: problems.into_iter().map(decoded).collect(), ..status })
+        Some(BrokerStatus {
+            scrub_age_ms: postcard::from_bytes(later).ok(),
+            problems: problems.into_iter().map(decoded).collect(),
+            ..status
+        })
     }
 
     /// Returns whether the broker has a problem that meets a condition.
@@ -90,8 +101,11 @@ mod tests {
     #[test]
     fn long_status_is_read_from_several_values() {
         let partitions = (0..20_000).map(|index| ("orders".to_owned(), index)).collect();
-        let status =
-            BrokerStatus { problems: vec![Problem::LogDamaged { partitions }], ..status() };
+        let status = BrokerStatus {
+            problems: vec![Problem::LogDamaged { partitions }],
+            scrub_age_ms: Some(9),
+            ..status()
+        };
         let values = status.encode();
 
         assert!(values.len() > 1 && values.iter().all(|value| value.len() <= 32_767));

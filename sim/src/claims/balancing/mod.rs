@@ -24,5 +24,15 @@ pub(crate) const DRAINS_END: Named = ("R8", "every possible drain ends");
 pub(crate) const ALL_ARE_HEALED: Named =
     ("R9", "every replica of a dead broker or disk is made again, also an operator's");
 
-/// The ids of these claims.
-pub(super) const IDS: [&str; 9] = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9"];
+/// All of them.
+pub(super) const ALL: [Named; 9] = [
+    KEEPS_REPLICAS,
+    OPERATORS_FIRST,
+    HEALS_LATE,
+    RESTARTS_MOVE_NOTHING,
+    FEW_AT_ONCE,
+    MOVES_CEASE,
+    ENDS_EVEN,
+    DRAINS_END,
+    ALL_ARE_HEALED,
+];

@@ -10,10 +10,13 @@ use quipu_core::ids::{LaneId, LogId, WriteSequence};
 use quipu_core::storage::ops::StoreOp;
 use quipu_core::time::Instant;
 
+use super::Named;
 use crate::claims::{Claim, Verdict};
 use crate::log_model::BrokerModel;
 use crate::plan::costs::{Costs, transfer_us};
 use crate::scene::Scene;
+
+pub(crate) const CLAIM: Named = ("B7", "metadata does not wait behind records");
 
 /// The syncs of the round under way and of the next one, if both have a checkpoint or a truncation.
 const SYNCS: u64 = 16;
@@ -47,11 +50,11 @@ impl MetadataDoesNotWait {
 
 impl Claim for MetadataDoesNotWait {
     fn id(&self) -> &'static str {
-        "B7"
+        CLAIM.0
     }
 
     fn says(&self) -> &'static str {
-        "metadata does not wait behind records"
+        CLAIM.1
     }
 
     fn asking(&mut self, server: usize, _: &Broker, input: &Input) {

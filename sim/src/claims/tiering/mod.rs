@@ -41,9 +41,22 @@ pub(crate) const DAMAGE_IS_LOCAL: Named =
     ("T12", "a damaged object costs a restore only its own records, and commits nothing");
 pub(crate) const RESTORES_UNTIL: Named = ("T13", "a restore until a time ends at that time");
 
-/// The ids of these claims.
-pub(crate) const IDS: [&str; 13] =
-    ["T1", "T2", "T3", "T4", "T5", "T6", "T7", "T8", "T9", "T10", "T11", "T12", "T13"];
+/// All of them.
+pub(super) const ALL: [Named; 13] = [
+    IN_SOME_TIER,
+    DELETED_WHEN_DUE,
+    CATCHES_UP,
+    NO_LEAKS,
+    RESTORES_PREFIXES,
+    RESTORES_TRANSACTIONS,
+    RESTORES_KEYS,
+    KEEPS_LAST_COPIES,
+    DELAYS_DELETIONS,
+    COPY_ONLY_READS,
+    RESTORED_GOES_ON,
+    DAMAGE_IS_LOCAL,
+    RESTORES_UNTIL,
+];
 
 /// Returns whether a topic keeps its old records only in the remote storage.
 pub(crate) fn is_tiered(topic: &Topic) -> bool {

@@ -36,7 +36,7 @@ pub(super) const CLASSIC: &[ConfigDef] = &[
         .doc("How long committed offsets outlive their group's last member."),
     def("offsets.retention.check.interval.ms", Long, "600000")
         .at_least(1)
-        .doc("How often to look for offsets whose time is over."),
+        .doc("How often a coordinator looks for expired offsets."),
     def("offset.metadata.max.bytes", Int, "4096")
         .at_least(0)
         .doc("The most text that may go with a committed offset."),
@@ -56,10 +56,10 @@ pub(super) const STREAMS: &[ConfigDef] = &[
         .doc("The least time between two assignments of a group."),
     def("group.streams.min.assignment.interval.ms", Int, "0")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest streams.assignment.interval.ms that a group may set."),
     def("group.streams.max.assignment.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest streams.assignment.interval.ms that a group may set."),
     def("group.streams.acceptable.recovery.lag", Long, "10000")
         .at_least(0)
         .at_start()
@@ -73,20 +73,20 @@ pub(super) const STREAMS: &[ConfigDef] = &[
         .doc("How long a new group waits for more members."),
     def("group.streams.max.heartbeat.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest streams.heartbeat.interval.ms that a group may set."),
     def("group.streams.max.session.timeout.ms", Int, "60000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest streams.session.timeout.ms that a group may set."),
     def("group.streams.max.size", Int, "2147483647").at_start().doc("The most members of a group."),
     def("group.streams.max.standby.replicas", Int, "2")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest streams.num.standby.replicas that a group may set."),
     def("group.streams.min.heartbeat.interval.ms", Int, "5000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest streams.heartbeat.interval.ms that a group may set."),
     def("group.streams.min.session.timeout.ms", Int, "45000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest streams.session.timeout.ms that a group may set."),
     def("group.streams.num.standby.replicas", Int, "0")
         .at_start()
         .doc("Standby tasks for each task with state."),
@@ -113,10 +113,10 @@ pub(super) const SHARE: &[ConfigDef] = &[
         .doc("The least time between two assignments of a group."),
     def("group.share.min.assignment.interval.ms", Int, "0")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.assignment.interval.ms that a group may set."),
     def("group.share.max.assignment.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.assignment.interval.ms that a group may set."),
     def("group.share.delivery.count.limit", Int, "5")
         .at_start()
         .doc("How often a record is delivered before it is given up."),
@@ -125,38 +125,38 @@ pub(super) const SHARE: &[ConfigDef] = &[
         .doc("How often a member sends heartbeats."),
     def("group.share.max.delivery.count.limit", Int, "10")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.delivery.count.limit that a group may set."),
     def("group.share.max.heartbeat.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.heartbeat.interval.ms that a group may set."),
     def("group.share.max.partition.max.record.locks", Int, "4000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.partition.max.record.locks that a group may set."),
     def("group.share.max.record.lock.duration.ms", Int, "60000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.record.lock.duration.ms that a group may set."),
     def("group.share.max.session.timeout.ms", Int, "60000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest share.session.timeout.ms that a group may set."),
     def("group.share.max.share.sessions", Int, "2000")
         .at_start()
         .doc("The most share sessions of a broker."),
     def("group.share.max.size", Int, "200").at_start().doc("The most members of a group."),
     def("group.share.min.delivery.count.limit", Int, "2")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.delivery.count.limit that a group may set."),
     def("group.share.min.heartbeat.interval.ms", Int, "5000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.heartbeat.interval.ms that a group may set."),
     def("group.share.min.partition.max.record.locks", Int, "100")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.partition.max.record.locks that a group may set."),
     def("group.share.min.record.lock.duration.ms", Int, "15000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.record.lock.duration.ms that a group may set."),
     def("group.share.min.session.timeout.ms", Int, "45000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest share.session.timeout.ms that a group may set."),
     def("group.share.partition.max.record.locks", Int, "2000")
         .at_start()
         .doc("The most unfinished records of a group in a partition."),
@@ -191,16 +191,17 @@ pub(super) const CONSUMER: &[ConfigDef] = &[
         .doc("The least time between two assignments of a group."),
     def("group.consumer.min.assignment.interval.ms", Int, "0")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest consumer.assignment.interval.ms that a group may set."),
     def("group.consumer.max.assignment.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest consumer.assignment.interval.ms that a group may set."),
     def("group.consumer.assignors", List, "uniform,range")
         .at_start()
         .doc("Any of uniform and range; the first is the default."),
-    def("group.consumer.migration.policy", String, "bidirectional")
-        .at_start()
-        .doc("Or upgrade, downgrade, disabled."),
+    def("group.consumer.migration.policy", String, "bidirectional").at_start().doc(
+        "Whether groups may change between the classic and the consumer protocol: \
+             bidirectional, upgrade, downgrade or disabled.",
+    ),
     def("group.consumer.max.size", Int, "2147483647")
         .at_start()
         .doc("The most members of a group."),
@@ -212,14 +213,14 @@ pub(super) const CONSUMER: &[ConfigDef] = &[
         .doc("How often a member sends heartbeats."),
     def("group.consumer.min.session.timeout.ms", Int, "45000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest consumer.session.timeout.ms that a group may set."),
     def("group.consumer.max.session.timeout.ms", Int, "60000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest consumer.session.timeout.ms that a group may set."),
     def("group.consumer.min.heartbeat.interval.ms", Int, "5000")
         .at_start()
-        .doc("The least that a group may set."),
+        .doc("The lowest consumer.heartbeat.interval.ms that a group may set."),
     def("group.consumer.max.heartbeat.interval.ms", Int, "15000")
         .at_start()
-        .doc("The most that a group may set."),
+        .doc("The highest consumer.heartbeat.interval.ms that a group may set."),
 ];

@@ -76,7 +76,7 @@ pub(super) const TOPICS: &[ConfigDef] = &[
     def("log.retention.bytes", Long, "-1").at_least(-1).doc("Default of retention.bytes."),
     def("log.retention.check.interval.ms", Long, "300000")
         .at_least(1)
-        .doc("How often to look for segments whose time is over."),
+        .doc("How often a broker looks for expired segments."),
     def("quipu.cleanup.paused", Boolean, "false").doc(
         "Whether retention and compaction leave all topics of users alone. A recovery or a \
          restore may set this.",
@@ -87,7 +87,7 @@ pub(super) const TOPICS: &[ConfigDef] = &[
         .doc("How often every replica is read to find damage; 0 is never."),
     def("quipu.scrub.bytes.per.second", Long, "8388608")
         .at_least(1)
-        .doc("The most bytes that are read for that in a second."),
+        .doc("The most bytes that the scrubber reads in a second."),
     def("log.flush.offset.checkpoint.interval.ms", Int, "60000")
         .at_least(1)
         .doc("How often the recovery point is moved forward."),
@@ -109,8 +109,8 @@ pub(super) const COMPACTION: &[ConfigDef] = &[
     def("log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308")
         .doc("The most bytes that compaction reads and writes in a second."),
     def("quipu.cleaner.replica.timeout.ms", Long, "86400000").at_least(0).doc(
-        "How long a replica whose broker is away keeps tombstones and markers. After that, it \
-         copies the log anew.",
+        "How long compaction keeps tombstones for a replica that is away. Then that replica \
+             copies the log anew.",
     ),
     def("log.cleaner.delete.retention.ms", Long, "86400000")
         .at_least(0)

@@ -19,7 +19,7 @@ pub(super) const IDENTITY: &[ConfigDef] = &[
     ),
     unset("advertised.listeners", List)
         .at_start()
-        .doc("The address that clients are told; that of listeners when unset."),
+        .doc("The addresses that clients are told to connect to. The default is listeners."),
     def("log.dir", List, "./quipu-data")
         .valid(Valid::NonEmpty)
         .at_start()
@@ -72,10 +72,10 @@ pub(super) const REQUESTS: &[ConfigDef] = &[
     ),
     def("fetch.max.bytes", Int, "57671680")
         .at_least(1024)
-        .doc("The most bytes in the answer to one fetch."),
+        .doc("The most bytes in the response to one fetch."),
     def("max.incremental.fetch.session.cache.slots", Int, "1000")
         .at_least(0)
-        .doc("Clients at most that need not name all their partitions in each fetch."),
+        .doc("The most fetch sessions of a broker."),
     def("max.request.partition.size.limit", Int, "2000")
         .at_least(1)
         .doc("The most partitions in one page of DescribeTopicPartitions."),
@@ -88,8 +88,8 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
         .refuse(NOT_ALONE)
         .at_start()
         .doc(
-            "synced: records are acknowledged once they are on disk. none: at once; a crash loses \
-             the last ones.",
+            "synced: records are acknowledged once they are on disk. none: at once; a power loss \
+             takes the last ones.",
         ),
     def("quipu.validate.records", String, "full")
         .valid(Valid::OneOf(&["full", "header"]))
@@ -101,7 +101,7 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
     def("quipu.max.decompressed.bytes", Int, "134217728")
         .at_least(1)
         .at_start()
-        .doc("The most bytes that one compressed batch may unpack to."),
+        .doc("The largest size of a compressed batch after decompression."),
     def("quipu.hot.tail.bytes", Long, "16777216")
         .at_least(0)
         .at_start()
@@ -119,23 +119,24 @@ pub(super) const RESOURCES: &[ConfigDef] = &[
     def("quipu.connection.max.requests", Int, "128")
         .valid(Valid::Between(1, 65_536))
         .at_start()
-        .doc("The most unanswered requests of one connection; beyond it is not read."),
+        .doc("The most requests in progress on one connection. Further ones wait in the socket."),
     def("quipu.connection.max.bytes", Int, "16777216").at_least(1).at_start().doc(
-        "The most bytes of unanswered requests of one connection; a larger one is taken alone.",
-    ),
+            "The most bytes of requests in progress on one connection. A larger request is \
+             handled alone.",
+        ),
 ];
 
 /// The HTTP endpoint, the console, TLS and the addresses of the other brokers.
 pub(super) const ENDPOINTS: &[ConfigDef] = &[
     unset("quipu.http.listen", String)
         .at_start()
-        .doc("Where /metrics and /health are served, as host:port; nowhere."),
+        .doc("The host:port of /metrics and /health. Without it, they are off."),
     def("quipu.http.tls", Boolean, "false")
         .at_start()
         .doc("Whether /metrics and /health are served with TLS."),
     unset("quipu.console.listen", String)
         .at_start()
-        .doc("Where the web console is served, as host:port; nowhere."),
+        .doc("The host:port of the web console. Without it, the console is off."),
     unset("quipu.console.url", String)
         .at_start()
         .doc("The URLs at which browsers reach the console by a name or through a proxy."),
@@ -147,10 +148,11 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
         .doc("Whether the console refuses all changes."),
     def("quipu.console.allow.anonymous", Boolean, "false")
         .at_start()
-        .doc("Whether a console without logins may listen beyond loopback."),
-    unset("quipu.console.listener", String)
-        .at_start()
-        .doc("The listener that the console connects to; the first one with SASL, if any."),
+        .doc("Whether the console may listen beyond loopback without authentication."),
+    unset("quipu.console.listener", String).at_start().doc(
+        "The listener that the console connects to. By default, it prefers the first one with \
+             SASL.",
+    ),
     unset("quipu.console.client.config", String)
         .at_start()
         .doc("A file of client properties with which the console connects."),
@@ -159,9 +161,10 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
         .doc("The URL of the schema registry with which the console decodes records."),
     unset("quipu.schema.registry.listen", String)
         .at_start()
-        .doc("Where the schema registry is served, as host:port; nowhere."),
+        .doc("The host:port of the schema registry. Without it, the registry is off."),
     def("quipu.schema.registry.allow.anonymous", Boolean, "false").at_start().doc(
-        "Whether the schema registry asks for no login, and may still listen beyond loopback.",
+        "Whether the schema registry skips authentication, and may still listen beyond \
+             loopback.",
     ),
     def("quipu.schema.registry.tls", Boolean, "false")
         .at_start()
@@ -172,9 +175,10 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
     def("quipu.schema.registry.topic", String, "_schemas")
         .at_start()
         .doc("The topic in which the schema registry keeps the schemas."),
-    def("quipu.schema.registry.foreign.group", String, "schema-registry")
-        .at_start()
-        .doc("The group of a schema registry of another make, beside which this one only reads."),
+    def("quipu.schema.registry.foreign.group", String, "schema-registry").at_start().doc(
+        "The group of another make of schema registry. While it has members, this registry \
+             only reads.",
+    ),
     def("quipu.schema.registry.compatibility", String, "BACKWARD")
         .at_start()
         .doc("The compatibility level of the schema registry, until one is set in its topic."),
@@ -186,8 +190,8 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
         .valid(Valid::OneOf(&["off", "allow", "prefer", "require"]))
         .at_start()
         .doc(
-            "Mutual TLS between nodes; require if the controller or inter-broker listener has \
-             SSL, else off.",
+            "Mutual TLS between nodes. The default is require if the controller or inter-broker \
+             listener has TLS, or else off.",
         ),
     unset("quipu.ssl.crl.location", String)
         .at_start()
@@ -197,15 +201,15 @@ pub(super) const ENDPOINTS: &[ConfigDef] = &[
         .doc("Whether dynamic configs can replace keystores and truststores."),
     unset("quipu.peer.listen", String)
         .at_start()
-        .doc("Where other brokers connect; needs a cluster."),
+        .doc("The address at which a broker of a cluster listens for other brokers."),
     unset("quipu.peer.advertised", String).at_start().doc(
-        "Where other brokers reach one that is not among the voters; the address that it listens \
-         at.",
+        "The address at which other brokers reach a broker that is not in the list of voters.",
     ),
     unset("quipu.join", List)
         .at_start()
         .doc("Peer addresses of members of the cluster to join, in place of quipu.voters."),
-    unset("quipu.voters", List)
-        .at_start()
-        .doc("The brokers that elect the controller, as id@host:port; this one alone."),
+    unset("quipu.voters", List).at_start().doc(
+        "The voters of the metadata quorum, as id@host:port. Without it or quipu.join, the \
+             broker runs alone.",
+    ),
 ];

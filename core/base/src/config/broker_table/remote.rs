@@ -11,13 +11,14 @@ pub(super) const STORE: &[ConfigDef] = &[
         .doc("The remote storage: s3://bucket/prefix or file:///path, the same on every broker."),
     unset("quipu.remote.s3.endpoint", String)
         .at_start()
-        .doc("The URL of an S3 server other than Amazon's; else AWS_ENDPOINT_URL."),
+        .doc("The URL of an S3 server other than Amazon's. The default is AWS_ENDPOINT_URL."),
     unset("quipu.remote.s3.region", String)
         .at_start()
-        .doc("The bucket's region; else AWS_REGION, else us-east-1."),
-    unset("quipu.remote.s3.access.key.id", String).doc("The access key; else AWS_ACCESS_KEY_ID."),
+        .doc("The bucket's region. The default is AWS_REGION, or else us-east-1."),
+    unset("quipu.remote.s3.access.key.id", String)
+        .doc("The access key. The default is AWS_ACCESS_KEY_ID."),
     unset("quipu.remote.s3.secret.access.key", Password)
-        .doc("Its secret; else AWS_SECRET_ACCESS_KEY."),
+        .doc("The secret of the access key. The default is AWS_SECRET_ACCESS_KEY."),
     unset("quipu.remote.s3.credentials.file", String)
         .valid(Valid::NonEmpty)
         .at_start()
@@ -27,7 +28,7 @@ pub(super) const STORE: &[ConfigDef] = &[
     ),
     unset("quipu.remote.s3.ca.file", String)
         .at_start()
-        .doc("A PEM file with the authorities of the S3 server, in place of the system's."),
+        .doc("A PEM file with the CAs of the S3 server, in place of the system's."),
     def("quipu.remote.request.timeout.ms", Int, "30000")
         .at_least(1)
         .at_start()
@@ -36,12 +37,13 @@ pub(super) const STORE: &[ConfigDef] = &[
 
 /// Uploads and reads.
 pub(super) const TIERING: &[ConfigDef] = &[
-    unset("quipu.remote.upload.interval.ms", Long)
-        .at_least(1000)
-        .at_start()
-        .doc("If set, the store has all that is older than this, of every topic, for a restore."),
+    unset("quipu.remote.upload.interval.ms", Long).at_least(1000).at_start().doc(
+        "If it is set, the records of all topics are copied to the bucket within this time, \
+             for a restore.",
+    ),
     unset("quipu.remote.delete.delay.ms", Long).at_least(0).at_start().doc(
-        "How long deleted records stay in the store: a day, or 0 in a store of an earlier release.",
+        "How long deleted records stay in the bucket. The default is a day, or 0 in a bucket \
+             of an earlier release.",
     ),
     def("quipu.remote.object.bytes", Int, "67108864")
         .valid(Valid::Between(1024, 1 << 30))

@@ -27,17 +27,19 @@ pub(super) const SECURITY: &[ConfigDef] = &[
         .doc("How long a token lasts at most."),
     def("quota.window.num", Int, "11")
         .at_start()
-        .doc("A client may use its quota of so many windows at once."),
-    def("quota.window.size.seconds", Int, "1").at_start().doc("The length of such a window."),
+        .doc("The number of windows of its quota that a client may use at once."),
+    def("quota.window.size.seconds", Int, "1")
+        .at_start()
+        .doc("The length of a window of client quotas."),
     def("controller.quota.window.num", Int, "11")
         .at_start()
-        .doc("The same for controller_mutation_rate."),
+        .doc("The number of windows of controller_mutation_rate that a client may use at once."),
     def("controller.quota.window.size.seconds", Int, "1")
         .at_start()
-        .doc("The length of its windows."),
+        .doc("The length of a window of controller_mutation_rate."),
     def("quipu.acl.max.staleness.ms", Long, "60000").at_least(1000).at_start().doc(
-        "How long a broker with an authorizer serves others than super users without the \
-         controller.",
+        "How long a broker that cannot reach the controller applies its ACLs. Then it serves \
+             only super users.",
     ),
     unset("quipu.scram.initial.users", Password)
         .at_start()
