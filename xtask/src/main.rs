@@ -16,6 +16,7 @@ mod programs;
 mod progress;
 mod prove;
 mod quick;
+mod release_log;
 mod report;
 mod requirements;
 mod schedule;
@@ -39,7 +40,9 @@ cargo xtask COMMAND
   test quick                    only what the changed files affect: since the last commit, or since main if all is committed
   test STEP..                   only the named steps and their builds (`cargo xtask steps` lists them)
   test --except STEP..          all but the named steps
-  release [[--except] STEP..]   `test` with the packages' server, slow tests, and searches from FIRST_SEED or the commit's seed
+  release [[--except] STEP..]   `test` with the packages' server, slow tests, and searches from FIRST_SEED or the commit's seed;
+                                it continues an interrupted run, and SEEDS=A..B gives a search other seeds
+  release --table               the results of `release` so far, as the manual shows them
   prove --minutes N             long searches share N minutes: chaos, fuzzing, planted bugs, drawn seeds of both simulators
   prove --minutes N --except SEARCH..  all but the named searches
   steps                         the steps of `test` and `release`, and those that run only when named
@@ -77,10 +80,12 @@ fn main() -> ExitCode {
 fn run(words: &[&str]) -> Result<(), String> {
     // A mistyped seed is refused before the builds.
     simulators::given_seed()?;
+    simulators::given_range()?;
 
     match words {
         ["test", "quick"] => quick::run(),
         ["test", rest @ ..] => suite::test(rest),
+        ["release", "--table"] => suite::print_release_table(),
         ["release", rest @ ..] => suite::release(rest),
         ["step", name, profile] => step_process::perform(name, profile),
         ["prove", rest @ ..] => prove::prove(rest),

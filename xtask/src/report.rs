@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::process::{Tally, cpu_time};
 
 /// How a step ended.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// The step succeeded.
     Passed,
@@ -26,7 +26,7 @@ impl From<Result<(), String>> for Outcome {
 }
 
 /// One line of the table.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Line {
     pub(crate) name: String,
     pub(crate) outcome: Outcome,

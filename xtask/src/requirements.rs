@@ -41,12 +41,23 @@ pub(crate) fn object_stores() -> Result<(), String> {
     require(has_server, "SeaweedFS, such as conda-forge's seaweedfs in target/seaweedfs")
 }
 
+pub(crate) fn root_user() -> Result<(), String> {
+    require(output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0"), "root")
+}
+
+pub(crate) fn helm() -> Result<(), String> {
+    let has_helm = exists("helm", &["version"]) || root().join("target/helm/bin").exists();
+
+    root_user()?;
+    require(has_helm, "Helm, such as conda-forge's kubernetes-helm in target/helm")
+}
+
 pub(crate) fn containers() -> Result<(), String> {
-    let is_root = output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0");
     let has_tools =
         ["podman-compose", "buildah", "debootstrap"].iter().all(|tool| exists(tool, &["--help"]));
 
-    require(is_root && has_tools, "root, podman-compose, buildah and debootstrap")
+    root_user()?;
+    require(has_tools, "podman-compose, buildah and debootstrap")
 }
 
 pub(crate) fn other_targets() -> Result<(), String> {

@@ -116,6 +116,15 @@ impl Taker {
         }
     }
 
+    /// Returns the most seeds that an interrupted release has to run again.
+    pub(crate) fn piece(self) -> usize {
+        match self {
+            Taker::Chaos => 1,
+            Taker::Madsim => 100,
+            Taker::Sweep(_) => 1_000,
+        }
+    }
+
     /// Returns the command line that runs these seeds again.
     fn again(self, Range { start, end }: &Range<u64>) -> String {
         match self {

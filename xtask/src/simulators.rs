@@ -19,6 +19,18 @@ pub(crate) fn given_seed() -> Result<Option<u64>, String> {
     std::env::var("FIRST_SEED").ok().map(parse).transpose()
 }
 
+/// Returns the seeds in `SEEDS`, if that is set.
+pub(crate) fn given_range() -> Result<Option<Range<u64>>, String> {
+    let parse = |text: &str| {
+        let (first, end) = text.split_once("..")?;
+        Some(first.parse().ok()?..end.parse().ok()?).filter(|range| !range.is_empty())
+    };
+    let checked =
+        |text: String| parse(&text).ok_or(format!("SEEDS={text} is no range such as 0..500"));
+
+    std::env::var("SEEDS").ok().map(checked).transpose()
+}
+
 /// Returns the first `count` seeds of a search.
 pub(crate) fn drawn(count: u64) -> Range<u64> {
     let first = first_drawn();

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 
 use crate::builds::{Profile, target};
 use crate::process::command;
+use crate::release_log::ReleaseLog;
 use crate::report::{Line, Outcome};
 use crate::schedule::Turn;
+use crate::step::Work;
 use crate::{steps, work};
 
 /// When the output of a step is shown.
@@ -61,7 +63,13 @@ fn spawn(turn: Turn<'_>, profile: Profile, output: Output) -> io::Result<Line> {
 pub(crate) fn perform(name: &str, profile: &str) -> Result<(), String> {
     let step = steps::named(name)?;
     let profile = Profile::named(profile)?;
+    let log = (profile == Profile::Packaging).then(ReleaseLog::read);
     let line = Line::measure(name, || work::perform(step, profile));
+
+    // A search has logged its pieces.
+    if let Some(log) = log.filter(|_| !matches!(step.work, Work::NewSeeds(..))) {
+        log.add(&line, None)?;
+    }
 
     let path = file(name, "json");
     let json = serde_json::to_vec(&line).expect("a line is plain data");

@@ -106,6 +106,21 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .requires(requirements::minio)
     .counts(64),
     waits(
+        "manual",
+        "the commands of the README and the guides",
+        Run("python3 tests/manual/run.py --binary SERVER"),
+    )
+    .holds(&[Pytest])
+    .requires(requirements::root_user)
+    .counts(100),
+    waits(
+        "helm",
+        "the Helm chart, with its containers as processes",
+        Run("python3 tests/helm/run.py --binary SERVER"),
+    )
+    .requires(requirements::helm)
+    .counts(70),
+    waits(
         "chaos",
         "three brokers with real clients, one fault of each kind",
         Programs(|server| Ok(vec![CHAOS.built(0, server)?])),
@@ -317,7 +332,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     )
     .needs(&["fuzzers"])
     .counts(3),
-    computes("madsim", "whole nodes on madsim, 100 new seeds", NewSeeds(Madsim, 100))
+    computes("madsim", "whole nodes on madsim, 1,000 new seeds", NewSeeds(Madsim, 1_000))
         .needs(&["nodes"])
         .holds(&[Processors, ReleaseLock])
         .counts(1),
@@ -327,6 +342,8 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     simulates("sim", "one broker, 600 new seeds", NewSeeds(Sweep("1"), 600)).counts(400),
     simulates("sim3", "three brokers, 1,500 new seeds", NewSeeds(Sweep("3"), 1_500)).counts(1_000),
     simulates("sim5", "five brokers, 600 new seeds", NewSeeds(Sweep("5"), 600)).counts(350),
+    simulates("mixed", "all features mixed, 50,000 new seeds", NewSeeds(Sweep("mixed"), 50_000))
+        .counts(16_000),
 ];
 
 /// Quick parts of other steps. They run only when they are named.

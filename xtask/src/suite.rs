@@ -5,6 +5,7 @@ use std::sync::mpsc;
 
 use crate::builds::Profile;
 use crate::progress::Progress;
+use crate::release_log::ReleaseLog;
 use crate::report::{self, Line, Outcome};
 use crate::schedule::Schedule;
 use crate::simulators::first_drawn;
@@ -27,21 +28,41 @@ pub(crate) fn list() -> Result<(), String> {
 
 /// Runs `cargo xtask test [[--except] STEP..]`.
 pub(crate) fn test(args: &[&str]) -> Result<(), String> {
-    run(args, &[EVERY_RUN], Profile::Release)
+    run(args, &chosen(args, &[EVERY_RUN])?, Profile::Release)
 }
 
-/// Runs `cargo xtask release [[--except] STEP..]`.
+/// Runs `cargo xtask release [[--except] STEP..]`. A step that has passed at this commit runs again
+/// only if it is named, or builds something for another one.
 pub(crate) fn release(args: &[&str]) -> Result<(), String> {
+    let log = ReleaseLog::read();
+    let mut steps = chosen(args, &[EVERY_RUN, BEFORE_A_RELEASE])?;
+
+    let is_open = |step: &&&Step| args.contains(&step.name) || !log.has_passed(step);
+    let open = with_needs(&Vec::from_iter(steps.iter().filter(is_open).map(|step| step.name)))?;
+    steps.retain(|step| open.iter().any(|it| it.name == step.name));
+
     println!("FIRST_SEED={} repeats the searches of this run", first_drawn());
-    run(args, &[EVERY_RUN, BEFORE_A_RELEASE], Profile::Packaging)
+    if !log.is_kept() {
+        println!("the work tree has changes, so this run cannot be continued, and is in no table");
+    }
+
+    let result = run(args, &steps, Profile::Packaging);
+    print_release_table().and(result)
 }
 
-fn run(args: &[&str], whole: &[&'static [Step]], profile: Profile) -> Result<(), String> {
-    let steps = chosen(args, whole)?;
+/// Runs `cargo xtask release --table`.
+pub(crate) fn print_release_table() -> Result<(), String> {
+    let steps = Vec::from_iter(EVERY_RUN.iter().chain(BEFORE_A_RELEASE));
+
+    print!("\n{}", ReleaseLog::read().table(&steps));
+    Ok(())
+}
+
+fn run(args: &[&str], steps: &[&Step], profile: Profile) -> Result<(), String> {
     let output = if args.len() == 1 { Output::Live } else { Output::Collected };
 
     let progress = Progress::of(steps.len());
-    let lines = progress.shown(|| perform_all(&steps, profile, output, &progress));
+    let lines = progress.shown(|| perform_all(steps, profile, output, &progress));
     report::finish(&lines, progress.elapsed())
 }
 

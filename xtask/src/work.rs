@@ -5,14 +5,19 @@ use std::time::Duration;
 
 use crate::builds::{Profile, built_simulator};
 use crate::process::{self, Tally, cargo, command};
-use crate::report::Outcome;
-use crate::simulators::drawn;
+use crate::release_log::{ReleaseLog, pieces};
+use crate::report::{Line, Outcome};
+use crate::seeds::Taker;
+use crate::simulators::{drawn, given_range};
 use crate::step::{Step, Work};
 
 /// Performs a step with the server of this profile.
 pub(crate) fn perform(step: &Step, profile: Profile) -> (Tally, Outcome) {
     let (tally, outcome) = match (step.requires)() {
-        Ok(()) => run(&step.work, profile),
+        Ok(()) => match step.work {
+            Work::NewSeeds(taker, count) => return search(step, taker, count, profile),
+            ref work => run(work, profile),
+        },
         Err(why) => (Tally::default(), Outcome::Skipped(why)),
     };
 
@@ -35,17 +40,42 @@ fn run(work: &Work, profile: Profile) -> (Tally, Outcome) {
             Ok(commands) => run_all(commands),
             Err(why) => (Tally::default(), Outcome::Failed(why)),
         },
-        Work::NewSeeds(taker, count) => {
-            let seeds = drawn(*count);
-            println!("seeds {seeds:?}; FIRST_SEED={} repeats them", seeds.start);
-            run_all(vec![taker.command(&seeds)])
-        }
+        Work::NewSeeds(..) => unreachable!("a search is performed in pieces"),
         Work::Lint(linter) => (Tally::default(), linter.run()),
         Work::Check(check) => {
             (Tally::default(), check().map(|summary| println!("{summary}")).into())
         }
         Work::Counted(count) => count(),
     }
+}
+
+/// Runs the seeds of a search in pieces. A release logs each piece, and leaves out those that it has.
+fn search(step: &Step, taker: Taker, count: u64, profile: Profile) -> (Tally, Outcome) {
+    let log = (profile == Profile::Packaging).then(ReleaseLog::read);
+    let done = log.as_ref().map(|log| log.passed_seeds(step.name)).unwrap_or_default();
+    let (range, wanted) = match given_range().ok().flatten() {
+        Some(range) => (range, usize::MAX),
+        None => (drawn(count), (count as usize).saturating_sub(done.len())),
+    };
+
+    let mut tally = Tally::default();
+    for seeds in pieces(range, &done, wanted, taker.piece()) {
+        println!("seeds {seeds:?}; SEEDS={seeds:?} cargo xtask test {} repeats them", step.name);
+
+        let least = step.least_tests * (seeds.end - seeds.start) as usize / count as usize;
+        let line = Line::measure(step.name, || {
+            let (tally, outcome) = run_commands(vec![taker.command(&seeds)], limit(profile));
+            (tally, judge(tally, outcome, least.max(1), !process::in_ci()))
+        });
+
+        tally.add(line.tally);
+        match log.as_ref().map_or(Ok(()), |log| log.add(&line, Some(seeds))) {
+            Ok(()) if matches!(line.outcome, Outcome::Passed) => {}
+            Ok(()) => return (tally, line.outcome),
+            Err(why) => return (tally, Outcome::Failed(why)),
+        }
+    }
+    (tally, Outcome::Passed)
 }
 
 /// Returns the time after which a command hangs. Before a release, a command shares the processors

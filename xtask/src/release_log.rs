@@ -1,0 +1,199 @@
+//! The results of `cargo xtask release`, so that a run can be continued, and spread over machines.
+//!
+//! The file has a line for each step, and for each piece of a search. Lines name their commit, so the
+//! files of several machines can be joined with `cat`.
+
+use std::collections::BTreeSet;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::builds::target;
+use crate::process::{command, output};
+use crate::report::{Line, Outcome};
+use crate::step::{Step, Work};
+
+/// The results so far.
+pub(crate) struct ReleaseLog {
+    /// The commit that is tested. A work tree with changes has none, and its results are not kept.
+    commit: Option<String>,
+    entries: Vec<Entry>,
+}
+
+/// The result of a step, or of some of its seeds.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    commit: String,
+    seeds: Option<Range<u64>>,
+    line: Line,
+}
+
+impl ReleaseLog {
+    /// Reads the file. A line that an interruption has torn is ignored, so its work is done again.
+    pub(crate) fn read() -> ReleaseLog {
+        let git = |arguments| output(command("git", arguments)).ok();
+        let is_clean = git(&["status", "--porcelain"]).is_some_and(|changes| changes.is_empty());
+        let commit = git(&["rev-parse", "HEAD"]).filter(|_| is_clean);
+
+        let text = fs::read_to_string(path()).unwrap_or_default();
+        let entries = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        ReleaseLog { commit: commit.map(|hash| hash.trim().into()), entries }
+    }
+
+    /// Returns whether results are kept.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.commit.is_some()
+    }
+
+    /// Appends a result, unless the sources have changed since the log was read.
+    pub(crate) fn add(&self, line: &Line, seeds: Option<Range<u64>>) -> Result<(), String> {
+        let now = ReleaseLog::read().commit;
+        let Some(commit) = self.commit.clone().filter(|_| now == self.commit) else {
+            return Ok(());
+        };
+
+        let entry = Entry { commit, seeds, line: line.clone() };
+        let json = serde_json::to_string(&entry).expect("an entry is plain data");
+        let file = OpenOptions::new().create(true).append(true).open(path());
+
+        file.and_then(|mut file| file.write_all(format!("\n{json}\n").as_bytes()))
+            .map_err(|error| format!("{}: {error}", path().display()))
+    }
+
+    /// Returns whether a step has passed whole at this commit.
+    pub(crate) fn has_passed(&self, step: &Step) -> bool {
+        match step.work {
+            Work::NewSeeds(_, count) => self.passed_seeds(step.name).len() as u64 >= count,
+            _ => self.current(step.name).any(Entry::has_passed),
+        }
+    }
+
+    /// Returns the seeds of a search that have passed at this commit.
+    pub(crate) fn passed_seeds(&self, step: &str) -> BTreeSet<u64> {
+        passed_seeds(self.current(step))
+    }
+
+    /// Returns the table of the manual. A failure stays in it even if a later run has passed.
+    pub(crate) fn table(&self, steps: &[&Step]) -> String {
+        let commit = self.commit.as_deref().map_or("a changed work tree", |hash| &hash[..8]);
+        let mut table = format!(
+            "| step | what it checks | result at {commit} | tests or seeds | processor time |\n|---|---|---|--:|--:|\n"
+        );
+
+        table.extend(steps.iter().map(|step| self.row(step)));
+        table
+    }
+
+    fn row(&self, step: &Step) -> String {
+        let has_failed = |entry: &Entry| matches!(entry.line.outcome, Outcome::Failed(_));
+        let result = match (self.has_passed(step), self.current(step.name).any(has_failed)) {
+            (true, false) => "passed",
+            (true, true) => "**failed, and passed when it was repeated**",
+            (false, true) => "**failed**",
+            (false, false) => "not complete",
+        };
+
+        let passed = || self.current(step.name).filter(|entry| entry.has_passed());
+        let count = match (&step.work, passed().last().map(|entry| entry.line.tally.passed)) {
+            (Work::NewSeeds(..), _) => self.passed_seeds(step.name).len().to_string(),
+            (_, Some(tests @ 1..)) => tests.to_string(),
+            _ => String::new(),
+        };
+        let minutes = passed().map(|entry| entry.line.cpu).sum::<Duration>().as_secs_f64() / 60.0;
+
+        format!("| `{}` | {} | {result} | {count} | {minutes:.1} min |\n", step.name, step.says)
+    }
+
+    fn current<'a>(&'a self, step: &'a str) -> impl Iterator<Item = &'a Entry> {
+        let is_current = |entry: &&Entry| Some(&entry.commit) == self.commit.as_ref();
+
+        self.entries.iter().filter(is_current).filter(move |entry| entry.line.name == step)
+    }
+}
+
+impl Entry {
+    fn has_passed(&self) -> bool {
+        matches!(self.line.outcome, Outcome::Passed)
+    }
+}
+
+fn passed_seeds<'a>(entries: impl Iterator<Item = &'a Entry>) -> BTreeSet<u64> {
+    entries
+        .filter(|entry| entry.has_passed())
+        .filter_map(|entry| entry.seeds.clone())
+        .flatten()
+        .collect()
+}
+
+fn path() -> PathBuf {
+    target().join("release-results.jsonl")
+}
+
+/// Returns the first `count` seeds of a range that are not `done`, in pieces of at most `size`.
+pub(crate) fn pieces(
+    range: Range<u64>,
+    done: &BTreeSet<u64>,
+    count: usize,
+    size: usize,
+) -> Vec<Range<u64>> {
+    let seeds = Vec::from_iter(range.filter(|seed| !done.contains(seed)).take(count));
+    let stretches = seeds.chunk_by(|seed, next| seed + 1 == *next);
+
+    stretches
+        .flat_map(|stretch| stretch.chunks(size))
+        .map(|it| it[0]..it[0] + it.len() as u64)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::steps::named;
+
+    const COMMIT: &str = "0123456789";
+
+    fn entry(commit: &str, step: &str, seeds: Option<Range<u64>>, outcome: Outcome) -> Entry {
+        Entry { commit: commit.into(), seeds, line: Line::not_run(step, outcome) }
+    }
+
+    fn log(entries: Vec<Entry>) -> ReleaseLog {
+        ReleaseLog { commit: Some(COMMIT.into()), entries }
+    }
+
+    #[test]
+    fn only_passes_of_this_commit_count() {
+        let has_passed = |entry| log(vec![entry]).has_passed(named("fmt").unwrap());
+
+        assert!(has_passed(entry(COMMIT, "fmt", None, Outcome::Passed)));
+        assert!(!has_passed(entry("other", "fmt", None, Outcome::Passed)));
+        assert!(!has_passed(entry(COMMIT, "fmt", None, Outcome::Skipped("no tool".into()))));
+    }
+
+    #[test]
+    fn seeds_of_several_machines_count_once() {
+        let piece = |seeds| entry(COMMIT, "racks", Some(seeds), Outcome::Passed);
+        let racks = named("racks").unwrap();
+
+        assert!(!log(vec![piece(0..40), piece(20..50)]).has_passed(racks));
+        assert!(log(vec![piece(0..40), piece(900..920)]).has_passed(racks));
+    }
+
+    #[test]
+    fn repetition_does_not_hide_a_failure() {
+        let outcomes = [Outcome::Failed("why".into()), Outcome::Passed];
+        let log = log(outcomes.map(|outcome| entry(COMMIT, "fmt", None, outcome)).into());
+
+        assert!(log.table(&[named("fmt").unwrap()]).contains("**failed, and passed"));
+    }
+
+    #[test]
+    fn search_goes_on_with_the_seeds_that_are_left() {
+        let done = (3..5).collect();
+
+        assert_eq!(pieces(0..20, &done, 8, 4), [0..3, 5..9, 9..10]);
+    }
+}
