@@ -5,7 +5,7 @@ RUN ["/usr/bin/busybox", "sh", "/lay-out-image"]
 
 LABEL org.opencontainers.image.title="Quipu" \
       org.opencontainers.image.description="A replicated commit log that speaks Apache Kafka's protocol"
-# QUIPU_CONTAINER selects the defaults in docs/start/containers.md.
+# QUIPU_CONTAINER selects the defaults in docs/reference/container-image.md.
 ENV PATH=/usr/local/bin:/usr/bin QUIPU_CONTAINER=1
 # The data directories belong to group 0, so the image also runs as any other user id.
 USER 1000:0

@@ -11,7 +11,7 @@ class Listener:
     settings: dict[str, str]
     # By the name of a certificate, or by USER:PASSWORD.
     users: dict[str, str | None]
-    # The deliberate differences, which docs/guides/security.md lists.
+    # The deliberate differences, which docs/reference/security.md lists.
     in_kafka: dict[str, str | None] = field(default_factory=dict)
     protocol: str = "SSL"
     name: str = ""
