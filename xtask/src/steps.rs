@@ -112,7 +112,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Pytest])
     .requires(requirements::root_user)
-    .counts(100),
+    .counts(170),
     waits(
         "helm",
         "the Helm chart, with its containers as processes",

@@ -17,7 +17,8 @@ class Row:
     base: dict[str, str]
 
     _: KW_ONLY
-    # The prefixes with which Kafka reads the setting, or docs/reference/security.md promises it. With others, the log may name it instead.
+    # The prefixes with which Kafka reads the setting, or docs/reference/security.md promises it.
+    # With others, the log may name it instead.
     prefixes: tuple[str, ...] = (NONE, LISTENER)
     listener: str = LISTENER_NAME
     mechanism: str = "plain"
