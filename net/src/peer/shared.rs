@@ -158,9 +158,17 @@ impl Shared {
         self.report(broker, PeerEvent::Absent);
     }
 
-    /// Reports that a broker has answered a handshake.
+    /// Reports that a broker has answered a handshake. The answer may come late, from a run that has
+    /// ended. So the connections of another run are closed, which then sends its handshake again.
     pub(super) fn report_handshake(&self, by: PeerIdentity) {
-        self.report(by.id, PeerEvent::Handshake(by));
+        let PeerIdentity { id, incarnation, .. } = by;
+        self.report(id, PeerEvent::Handshake(by));
+
+        for ((from, _), entry) in &self.table().inbound {
+            if *from == id && entry.incarnation != incarnation {
+                entry.end.notify_one();
+            }
+        }
     }
 
     /// Reports that the link to a broker broke.

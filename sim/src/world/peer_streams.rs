@@ -109,15 +109,15 @@ impl PeerStreams {
         self.heard.insert(link, from);
     }
 
-    /// Records the greeting on an accepted stream. If it comes late, from a run that has ended,
+    /// Records a greeting, or the answer to one. If it comes late, from a run that has ended,
     /// this returns the streams of the broker's later run. The shell closes those, so that the
     /// later run connects and greets again.
-    pub(super) fn greeted(&mut self, link: LinkId, run: u64) -> Vec<LinkId> {
+    pub(super) fn greeted(&mut self, link: LinkId, from: usize, run: u64) -> Vec<LinkId> {
         self.runs.insert(link, run);
 
         let later =
             self.runs.range(link..).filter(|(_, other)| **other != run).map(|(other, _)| *other);
-        later.filter(|other| self.sender(*other) == self.sender(link)).collect()
+        later.filter(|other| self.sender(*other) == Some(from)).collect()
     }
 
     /// Returns the connections of the streams in both directions.

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use quipu_core::ids::{BrokerId, LeaderEpoch, LogId, Offset};
-use quipu_core::peer::handshake::{Hello, Me, Reception};
+use quipu_core::peer::handshake::{Hello, Me, READS, Reception};
 use quipu_core::peer::message::{Carried, Channel, PeerMessage};
 use quipu_core::quorum::messages::{Body, QuorumAnswer};
 use quipu_core::record::Batch;
@@ -214,6 +214,21 @@ fn newer_connection_replaces_the_older_one() {
     newer.say(&bytes(&numbered(2)));
     assert_eq!(number(&broker.hear().1), 2);
     assert_eq!(broker.counts().accepted, 2);
+}
+
+#[test]
+fn late_answer_of_an_ended_run_has_its_successor_greet_again() {
+    let (broker, listener) = listening(|_| {});
+    broker.send(BrokerId(1), numbered(1));
+    let mut ended = Stranger::over(listener.accept().unwrap().0);
+    ended.greeting();
+    let (mut successor, _) = Stranger::greet(1, &broker);
+
+    let earlier = Me { incarnation: 99, ..me(1, "A") };
+    ended.say(&Reception::Welcome(earlier.welcome(*READS.end())).to_bytes());
+
+    assert!(successor.is_closed());
+    assert_eq!(broker.counts().cut, 0, "it was closed for its silence");
 }
 
 #[test]

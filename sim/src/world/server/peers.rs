@@ -74,11 +74,11 @@ impl Server {
                 if process.streams.sender(link) == Some(from) {
                     let answer = Packet::Greeting(process.greeting.clone());
                     around.network.send(around.queue, link, Way::Down, answer);
-
-                    for replaced in process.streams.greeted(link, by.incarnation) {
-                        around.network.reset(around.queue, replaced, (true, true));
-                    }
                 }
+                for replaced in process.streams.greeted(link, from, by.incarnation) {
+                    around.network.reset(around.queue, replaced, (true, true));
+                }
+
                 // Both sides use the newest version that both support.
                 let protocol = by.protocol.min(process.greeting.protocol);
                 self.step(around, [Input::Greeted { by: PeerIdentity { protocol, ..by } }]);
