@@ -129,8 +129,10 @@ fn go_on_restored(
 ) -> Option<Verdict> {
     let now = first.servers.iter().map(|it| it.clock.at(first.queue.now()).wall).max()?;
 
-    // The limits of that time would be inherited, and refuse the load.
-    let goes_back = goes_back && first.plan.servers.iter().all(|it| it.strict_limits.is_none());
+    // The limits and quotas of that time would be inherited, and nobody would lift them.
+    let has_limits = first.plan.servers.iter().any(|it| it.strict_limits.is_some())
+        || first.plan.has_user(|does| matches!(does, Deeds::Secure(_)));
+    let goes_back = goes_back && !has_limits;
     let until =
         first.bucket_operator.rehearsed.as_ref().filter(|_| goes_back).map(|point| point.at);
     let options = RestoreOptions { takes_over, until, ..restore_options(now) };
