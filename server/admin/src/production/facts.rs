@@ -188,7 +188,10 @@ pub(super) fn gaps(facts: &Facts) -> Vec<Finding> {
     let again = || Remedy::Run("quipu doctor --production".into());
 
     let brokers = facts.unseen.iter().map(|(id, why)| {
-        let text = format!("broker {id} was not checked: {why}. Start it, or ask as a super user");
+        let why = why.trim_end_matches('.');
+        let text = format!(
+            "broker {id} was not checked: {why}. It must run, and you need a super user's rights"
+        );
         Finding::failed(text, again())
     });
     let topics = facts.topics_where(|topic| topic.min_insync.is_none()).map(|names| {
