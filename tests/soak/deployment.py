@@ -69,7 +69,10 @@ class Deployment:
         first = [self.add_node() for _ in range(BROKERS)]
 
         self.voters = ",".join(f"{node.id}@{node.peer_address}" for node in first[:VOTERS])
-        self.bootstrap = ",".join(f"127.0.0.1:{node.port}" for node in first)
+
+    @property
+    def bootstrap(self) -> str:
+        return ",".join(f"127.0.0.1:{node.port}" for node in self.nodes.values())
 
     def start(self) -> None:
         self.bucket.start()

@@ -11,11 +11,15 @@ from workloads import PARTITIONS
 
 READ_S = 300
 
+# A level of syslog. librdkafka logs errors when it closes a connection that it is still opening.
+CRITICAL = 2
+
 
 def read_topic(deployment: Deployment, topic: str) -> list[Record]:
     """Raises an error if offset 0 is gone, or if a transaction stays open."""
     settings = security.librdkafka_settings(deployment.work, deployment.bootstrap, security.ADMIN)
     settings |= {"group.id": "final-read", "enable.auto.commit": False, "auto.offset.reset": "error", "check.crcs": True}
+    settings["log_level"] = CRITICAL
     partitions = [TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)]
 
     # A consumer of committed records would only learn the last stable offsets.

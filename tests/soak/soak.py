@@ -77,7 +77,7 @@ class Soak:
 
         for kind, times in self.recoveries_s.items():
             alerts = ", ".join(sorted(self.alerts[kind])) or "none"
-            self.report.figure(kind, f"{len(times)} times; well again within {max(times):.0f} s; alerts: {alerts}")
+            self.report.figure(kind, f"{len(times)} injected; well again within {max(times):.0f} s; alerts: {alerts}")
 
         with self.report.step("all topics can be read from offset 0 to their ends"):
             check_records(self.applications, self.report, begin_s, time.time())
@@ -134,13 +134,21 @@ class Soak:
                 it.stop()
 
         for name, it in usages.items():
-            files = f"open segments {usage.thirds(it.segments)}; other descriptors {usage.thirds(it.descriptors)}"
-            self.report.figure(f"{name} early, middle, late", f"RSS {usage.thirds(it.memory_mib)} MiB; {files}")
-            self.report.check(f"the memory of {name} levels off", usage.growth_problems(it.memory_mib, usage.SLACK_MIB))
+            self.check_usage(name, it)
 
-            problems = usage.growth_problems(it.descriptors, usage.SLACK_DESCRIPTORS)
-            problems += usage.cache_problems(it.segments, OPEN_FILES // 4)
-            self.report.check(f"the descriptors of {name} level off", problems)
+    def check_usage(self, name: str, it: usage.Usage) -> None:
+        files = f"open segments {usage.thirds(it.segments)}; other descriptors {usage.thirds(it.descriptors)}"
+        self.report.figure(f"{name} early, middle, late", f"RSS {usage.thirds(it.memory_mib)} MiB; {files}")
+
+        if not it.is_past_warm_up():
+            say(f"the growth of {name} is not checked, because that takes {usage.SHORTEST_MINUTES} minutes of faults")
+            return
+
+        self.report.check(f"the memory of {name} levels off", usage.growth_problems(it.memory_mib, usage.SLACK_MIB))
+
+        problems = usage.growth_problems(it.descriptors, usage.SLACK_DESCRIPTORS)
+        problems += usage.cache_problems(it.segments, OPEN_FILES // 4)
+        self.report.check(f"the descriptors of {name} level off", problems)
 
     def check_calm(self) -> None:
         """Runs while the workloads still do, because a group that has stopped may count as stuck."""

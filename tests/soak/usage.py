@@ -12,6 +12,9 @@ from timeline import elapsed_s
 
 INTERVAL_S = 2
 
+# A broker's memory grows for some minutes after its start, which must not reach far into the middle third.
+SHORTEST_MINUTES = 15
+
 # From the middle third of the samples to the last one, the median may grow by this share and by the slack.
 GROWTH = 0.1
 SLACK_MIB = 2
@@ -30,8 +33,8 @@ class Thirds(NamedTuple):
 
 
 def thirds(samples: list[float]) -> Thirds:
-    size = len(samples) // 3
-    return Thirds(*map(statistics.median, [samples[:size], samples[size:-size], samples[-size:]]))
+    size = max(len(samples) // 3, 1)
+    return Thirds(*map(statistics.median, [samples[:size], samples[size:-size] or samples, samples[-size:]]))
 
 
 def growth_problems(samples: list[float], slack: float) -> list[str]:
@@ -68,6 +71,9 @@ class Usage:
 
     def stop(self) -> None:
         self.stopped.set()
+
+    def is_past_warm_up(self) -> bool:
+        return len(self.memory_mib) * INTERVAL_S >= SHORTEST_MINUTES * 60
 
     def sample_all(self) -> None:
         while not self.stopped.wait(INTERVAL_S):
