@@ -49,7 +49,8 @@ final class Counting {
     // Notes the committed output, which is the application's progress.
     static void watch(Workload workload) {
         try (var consumer = workload.consumer(null)) {
-            consumer.assign(IntStream.range(0, Workload.PARTITIONS).mapToObj(it -> new TopicPartition(workload.output, it)).toList());
+            var partitions = IntStream.range(0, Workload.PARTITIONS).mapToObj(it -> new TopicPartition(workload.output, it));
+            consumer.assign(partitions.toList());
 
             while (workload.isRunning()) {
                 for (var it : consumer.poll(Duration.ofSeconds(1))) {

@@ -59,7 +59,7 @@ final class Members {
         }
     }
 
-    private static void commit(Workload workload, Consumer<String, String> consumer, Map<TopicPartition, OffsetAndMetadata> offsets) {
+    private static void commit(Workload workload, Consumer<?, ?> consumer, Map<TopicPartition, OffsetAndMetadata> offsets) {
         try {
             consumer.commitSync(offsets);
             offsets.forEach((it, next) -> workload.note("committed", List.of(it.topic(), it.partition(), next.offset())));

@@ -57,7 +57,9 @@ final class Writers {
                 records.forEach(it -> numbers.add(Workload.numberOf(it.value())));
 
                 Runnable send = () -> {
-                    records.forEach(it -> producer.send(new ProducerRecord<>(workload.output, it.partition(), it.key(), it.value())));
+                    for (var it : records) {
+                        producer.send(new ProducerRecord<>(workload.output, it.partition(), it.key(), it.value()));
+                    }
                     producer.sendOffsetsToTransaction(records.nextOffsets(), consumer.groupMetadata());
                 };
 
