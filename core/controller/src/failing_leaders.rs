@@ -48,7 +48,7 @@ pub(crate) fn hand_over(
             (logs, HAND_OVER_REPEAT_MS + metadata.config().cluster.session_ms, "its disk is full")
         }
         HandOver::Failing(logs) => {
-            (BTreeSet::from_iter(logs), UNREADABLE_MS, "it cannot read them")
+            (BTreeSet::from_iter(logs), UNREADABLE_MS, "it cannot read them, or their disk is full")
         }
     };
     if let Some(active) = &mut controller.active {

@@ -120,8 +120,10 @@ impl Remote {
                 // The next scan tries again. If the cause is damage, the scrubber finds it too, and
                 // has it repaired.
                 Some(Err(error)) => {
+                    // The records may have been deleted since the upload was ordered.
                     let remote = metadata.image().remote().log(log);
-                    let is_wanted = remote.is_some_and(|remote| remote.start <= upload.id.base);
+                    let is_wanted = remote.is_some_and(|remote| remote.start <= upload.id.base)
+                        && replicas.get(log).is_some_and(|it| it.log.start() <= upload.id.base);
 
                     led.unreadable_at = Some(upload.id.base);
                     replicas.scrub_now(step.now.mono, log, upload.id.base..upload.below);
