@@ -74,9 +74,9 @@ def start_as_printed(cluster, node, command):
         "quipu": BINARY,
         "ID": node,
         "EMPTY_DIR": cluster.home / str(node),
-        "HOST:9093": f"127.0.0.1:{cluster.peers[0]}",
-        "1@HOST:9093": f"1@127.0.0.1:{cluster.peers[0]}",
-        "OWN_HOST:9093": f"127.0.0.1:{cluster.peers[node - 1]}",
+        "HOST:9192": f"127.0.0.1:{cluster.peers[0]}",
+        "1@HOST:9192": f"1@127.0.0.1:{cluster.peers[0]}",
+        "OWN_HOST:9192": f"127.0.0.1:{cluster.peers[node - 1]}",
         f"{URL}=NEW_URL": f"{URL}={cluster.url}",
     }
     words = [blanks.get(word, word) for word in shlex.split(command)]

@@ -44,6 +44,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         offsets_factor: factor.and_then(|factor| usize::try_from(factor).ok()),
         restore_point_age_ms: quipu_remote::restore_point_age_ms(metadata, now),
         scrub_age_ms: scrubbed_at.map(|at| now.wall.0.saturating_sub(at.0).max(0)),
+        delete_delay_ms: config.remote.has_store.then(|| metadata.image().delete_delay_ms()),
         problems: all.into_iter().flatten().chain(of_cluster(metadata)).collect(),
     }
 }

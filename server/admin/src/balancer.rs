@@ -164,7 +164,13 @@ impl Progress {
 
     /// Returns the time left at the speed so far, once there is one, unless something is in the way.
     pub fn time_left(self, status: &BalancerStatus) -> Option<Duration> {
-        let fraction = status.obstacles.is_empty().then(|| self.fraction())?;
+        /// A move takes time even if it copies nothing: about as much as these bytes.
+        const MOVE_BYTES: f64 = 8e6;
+
+        let done = self.copied_bytes as f64 + self.completed_moves as f64 * MOVE_BYTES;
+        let all = self.bytes as f64 + self.moves as f64 * MOVE_BYTES;
+        let fraction = status.obstacles.is_empty().then_some(done / all)?;
+
         let seconds = status.elapsed_ms as f64 / 1000.0 * (1.0 - fraction) / fraction;
         Duration::try_from_secs_f64(seconds).ok()
     }

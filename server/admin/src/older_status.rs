@@ -13,6 +13,7 @@ pub(crate) fn status_of(report: &BrokerReport) -> BrokerStatus {
         offsets_factor: report.offsets_factor,
         restore_point_age_ms: None,
         scrub_age_ms: None,
+        delete_delay_ms: None,
         problems: of_machine(report).into_iter().flatten().chain(of_lists(report)).collect(),
     })
 }

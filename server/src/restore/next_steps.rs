@@ -31,10 +31,10 @@ pub(super) fn print(args: &RestoreArgs, report: &RestoreReport) {
         return say(format_args!("next: {serve} {store}"));
     }
 
-    say(format_args!("next: {serve} --voters {id}@HOST:9093 {store}"));
+    say(format_args!("next: {serve} --voters {id}@HOST:9192 {store}"));
     say(format_args!(
-        "then, for {}: quipu serve --data-dir EMPTY_DIR --node-id ID --peer-listen OWN_HOST:9093 --join \
-         HOST:9093 {store}",
+        "then, for {}: quipu serve --data-dir EMPTY_DIR --node-id ID --peer-listen OWN_HOST:9192 --join \
+         HOST:9192 {store}",
         counted(report.brokers - 1, "more broker")
     ));
     say(

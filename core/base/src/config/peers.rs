@@ -120,6 +120,8 @@ fn check_own(peers: Peers<'_>) -> Result<(), AddressError> {
     let is_voter = peers.voters.contains_key(&id);
 
     match given(peers.settings, ADVERTISED) {
+        // A broker that has joined, and become a voter, keeps its flags.
+        Some(address) if peers.voters.get(&id).is_some_and(|own| own == address) => Ok(()),
         Some(_) if is_voter => Err(AddressError::AdvertisedByVoter(id)),
         Some(_) if is_alone => Err(AddressError::AdvertisedAlone),
         _ if is_alone || is_voter => Ok(()),
@@ -228,6 +230,9 @@ mod tests {
         let twice =
             [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "x:9192")];
         assert!(config(&twice).check().join("; ").contains("not among the voters"));
+
+        let same = [("node.id", "2"), ("quipu.voters", THREE), ("quipu.peer.advertised", "b:9192")];
+        assert!(config(&same).check().is_empty());
 
         let alone = config(&[("quipu.peer.advertised", "x:9192")]);
         assert!(alone.check().join("; ").contains("joins others") && alone.peer_address.is_none());

@@ -32,6 +32,9 @@ pub struct BrokerStatus {
     /// How many milliseconds ago it has last read all its replicas, if it ever has.
     #[serde(skip)]
     pub scrub_age_ms: Option<i64>,
+    /// How many milliseconds deleted records stay in the bucket, if the cluster has one.
+    #[serde(skip)]
+    pub delete_delay_ms: Option<i64>,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -45,9 +48,9 @@ impl BrokerStatus {
         let problems: Result<Vec<Vec<u8>>, _> = self.problems.iter().map(encoded).collect();
         let bytes =
             problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
-        let bytes = match self.scrub_age_ms {
-            Some(age_ms) => bytes.and_then(|bytes| postcard::to_extend(&age_ms, bytes)),
-            None => bytes,
+        let bytes = match (self.scrub_age_ms, self.delete_delay_ms) {
+            (None, None) => bytes,
+            later => bytes.and_then(|bytes| postcard::to_extend(&later, bytes)),
         };
 
         let bytes = bytes.expect("a status has a postcard form");
@@ -61,8 +64,10 @@ impl BrokerStatus {
             postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
 
         let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
+        let (scrub_age_ms, delete_delay_ms) = postcard::from_bytes(later).unwrap_or_default();
         Some(BrokerStatus {
-            scrub_age_ms: postcard::from_bytes(later).ok(),
+            scrub_age_ms,
+            delete_delay_ms,
             problems: problems.into_iter().map(decoded).collect(),
             ..status
         })
@@ -104,6 +109,7 @@ mod tests {
         let status = BrokerStatus {
             problems: vec![Problem::LogDamaged { partitions }],
             scrub_age_ms: Some(9),
+            delete_delay_ms: Some(0),
             ..status()
         };
         let values = status.encode();

@@ -1,6 +1,7 @@
 //! Checks that the cluster finds damage, replaces a lost broker, and can be restored.
 
 use quipu_base::config::balancer::BalancerMode;
+use quipu_base::config::remote::DELETE_DELAY;
 use quipu_base::health::code::Code;
 
 use crate::production::facts::{Broker, Facts};
@@ -105,7 +106,7 @@ pub(super) fn restore_point(facts: &Facts) -> Vec<Finding> {
         "so the cluster cannot be restored after the loss of all disks or the deletion of a topic";
     let is_late = statuses().any(|it| it.has(|problem| problem.code() == Code::RestorePointOld));
 
-    vec![match statuses().filter_map(|status| status.restore_point_age_ms).max() {
+    let age = match statuses().filter_map(|status| status.restore_point_age_ms).max() {
         Some(age_ms) if is_late => Finding::failed(
             format!("the restore point is {} old: uploads are late", duration(age_ms)),
             look(),
@@ -120,5 +121,12 @@ pub(super) fn restore_point(facts: &Facts) -> Vec<Finding> {
             Remedy::restart(&all, &[&interval]),
         ),
         None => Finding::warning("the first copies in the bucket are not complete yet", look()),
-    }]
+    };
+
+    let no_delay = statuses().any(|status| status.delete_delay_ms == Some(0)).then(|| {
+        let text =
+            "deleted records leave the bucket at once, so a deleted topic cannot be restored";
+        Finding::warning(text, Remedy::restart(&all, &[&format!("{DELETE_DELAY}=86400000")]))
+    });
+    [age].into_iter().chain(no_delay).collect()
 }

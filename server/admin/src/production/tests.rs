@@ -204,4 +204,9 @@ fn old_scrubs_and_restore_points_are_found() {
     check(|it| status(it).scrub_age_ms = Some(3 * WEEK_MS), ("scrub", Level::Failed), "per.second");
     check(|it| status(it).problems.push(late), ("restore_point", Level::Failed), "health");
     check(without_copies, ("restore_point", Level::Warning), "upload.interval.ms=60000");
+    check(
+        |it| status(it).delete_delay_ms = Some(0),
+        ("restore_point", Level::Warning),
+        "delete.delay.ms=",
+    );
 }

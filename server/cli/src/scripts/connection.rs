@@ -31,6 +31,9 @@ const WITHOUT_EFFECT: [&str; 14] = [
     "value.serializer",
 ];
 
+/// The beginnings of the properties in such a file that are for a schema registry.
+const OF_REGISTRIES: [&str; 3] = ["basic.auth.", "bearer.auth.", "schema.registry."];
+
 // No doc comment: clap would show it as the description of each script.
 #[derive(Args, Debug)]
 pub(super) struct ConnectionFlags {
@@ -40,6 +43,7 @@ pub(super) struct ConnectionFlags {
     bootstrap_server: Vec<Address>,
     /// A file with client properties
     #[arg(short, long, aliases = ["producer.config", "consumer.config"], value_name = "FILE")]
+    #[arg(env = "QUIPU_COMMAND_CONFIG")]
     command_config: Option<PathBuf>,
 }
 
@@ -92,6 +96,7 @@ impl ConnectionFlags {
         };
 
         properties.discard(|name| WITHOUT_EFFECT.contains(&name));
+        properties.discard(|name| OF_REGISTRIES.iter().any(|start| name.starts_with(start)));
         properties.finish()?;
         Ok((remote, settings))
     }
