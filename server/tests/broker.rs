@@ -11,7 +11,7 @@ pub(crate) struct Broker {
     pub(crate) dir: PathBuf,
     pub(crate) bootstrap: String,
     process: Process,
-    _parent: tempfile::TempDir,
+    parent: tempfile::TempDir,
 }
 
 pub(crate) fn quipu() -> Command {
@@ -39,7 +39,14 @@ impl Broker {
 
         let process = Process::ready(command);
         let bootstrap = process.banner_value("listening");
-        Broker { dir, bootstrap, process, _parent: parent }
+        Broker { dir, bootstrap, process, parent }
+    }
+
+    /// Shuts the broker down, and returns the parent of its directory.
+    pub(crate) fn stop(mut self) -> tempfile::TempDir {
+        self.process.ask_to_stop();
+        self.process.wait_for_end();
+        self.parent
     }
 
     pub(crate) fn banner_value(&self, name: &str) -> String {

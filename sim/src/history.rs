@@ -72,8 +72,8 @@ pub struct History {
     pub fenced_writes: Vec<FencedWrite>,
     /// The current or last life of each client.
     pub lives: BTreeMap<usize, u64>,
-    /// The time from which producer ids may be handed out a second time, in microseconds. Two
-    /// producers that share an id take each other's records for their own.
+    /// Always `None`.
+    #[deprecated(note = "no fault excuses a producer id that is given out again")]
     pub reissued_at: Option<Moment>,
     /// The minimum time for which offsets of a group without members are kept, in microseconds of
     /// true time.

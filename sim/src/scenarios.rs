@@ -27,6 +27,9 @@ pub use sample_bucket::sample_bucket;
 use cluster::Cluster;
 use stage::Stage;
 
+/// The config that keeps the producer ids in transcripts readable.
+const SHORT_PRODUCER_IDS: (&str, &str) = ("quipu.producer.ids.from.zero", "true");
+
 /// The directories of transcripts below the root of the sources: for several brokers, and for one.
 const PLACES: [(&str, Cast); 2] =
     [("tests/scenarios/cluster", Cast::Cluster), ("tests/scenarios", Cast::Alone)];

@@ -50,6 +50,9 @@ impl ActiveController {
         }
 
         records.push(MetadataRecord::LeaderElected { leader: metadata.me(), epoch });
+        if is_recovery || begins_on_copy(metadata, node) {
+            records.push(MetadataRecord::restored_at(step.now.wall));
+        }
         decide(metadata, self, step, records);
 
         // Lost metadata may name objects, and absent nodes may go on writing with it.
@@ -60,6 +63,11 @@ impl ActiveController {
 
         become_active(metadata, self, node, step);
     }
+}
+
+/// Returns whether this broker is elected on a copy of its directory, before it has served any cluster.
+fn begins_on_copy(metadata: &Metadata, node: NodeView) -> bool {
+    node.is_copy && !metadata.is_ready()
 }
 
 fn become_active(
@@ -90,7 +98,7 @@ fn become_active(
         returning: BTreeMap::new(),
         offered_settings: BTreeMap::new(),
         extends_later: !metadata.draft().safeguards().regrowth.factors.is_empty(),
-        began_on_copy: node.is_copy && !metadata.is_ready(),
+        began_on_copy: begins_on_copy(metadata, node),
         awaits_voters_until: Some(step.now.mono.after_ms(session)),
         comparisons: LogComparisons::default(),
         intact: BTreeMap::new(),

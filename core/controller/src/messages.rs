@@ -107,8 +107,9 @@ fn grant_producer_ids(
     from: BrokerId,
     run: Incarnation,
 ) {
-    let lowest =
-        node.quorum.map_or(0, |quorum| producer_ids::lowest_id(quorum.epoch(), step.now.wall));
+    let lowest = node.quorum.map_or(0, |quorum| {
+        producer_ids::lowest_free_id(metadata.config(), quorum.epoch(), step.now.wall)
+    });
     let granted = if metadata.is_alone() {
         let next = metadata.draft().next_producer_id().max(lowest) + producer_ids::BLOCK;
         Some(MetadataRecord::ProducerIdsAllocated { next })

@@ -38,6 +38,7 @@ pub(crate) fn register(
     let mut records = security_changes::initial_user_records(metadata, step);
     records.extend(reported_settings::of_standalone(metadata));
     records.extend(cordon_checks::own_reports(metadata));
+    records.extend(node.is_copy.then(|| MetadataRecord::restored_at(step.now.wall)));
     records.push(MetadataRecord::BrokerStarted { broker: metadata.me(), incarnation });
     decide(metadata, controller, step, records);
 

@@ -23,6 +23,7 @@ pub mod request;
 pub mod rights;
 mod schema;
 mod schemas;
+mod skipped_ids;
 #[cfg(test)]
 mod tests;
 mod topic;

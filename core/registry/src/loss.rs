@@ -67,9 +67,14 @@ impl Earlier {
         let lacks_records =
             || self.versions(now).next().is_some() || self.settings(now).next().is_some();
 
-        now.highest_id() < self.schemas.highest_id()
+        self.has_higher_id_than(now)
             || self.versions(now).any(|lost| lost.is_taken)
             || (self.is_cut || self.is_shorter) && lacks_records()
+    }
+
+    /// Returns whether an id that was given out is free `now`.
+    pub(crate) fn has_higher_id_than(&self, now: &Schemas) -> bool {
+        now.highest_id() < self.schemas.highest_id()
     }
 
     /// Returns the versions that are missing `now`.

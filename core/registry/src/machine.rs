@@ -12,7 +12,7 @@ use crate::api::view::{Decided, View};
 use crate::error::ApiError;
 use crate::interface::{Answer, Effect, Input, RegistrySettings, RequestId};
 use crate::languages::Languages;
-use crate::request::{Request, Route, SchemaPart};
+use crate::request::{Query, Request, Route, SchemaPart};
 use crate::schemas::Schemas;
 use crate::topic::calls::{Called, Step};
 use crate::topic::reader::{TopicReader, loss_of};
@@ -25,6 +25,8 @@ const PATIENCE_MS: i64 = 2_000;
 /// The longest wait of a read, and of a change.
 const READ_MS: i64 = 8_000;
 const CHANGE_MS: i64 = 25_000;
+/// The least time between two attempts to skip lost ids.
+const SKIP_MS: i64 = 5_000;
 
 /// One instance of the registry.
 pub struct Registry {
@@ -44,10 +46,13 @@ struct Requests {
     changes: VecDeque<Waiting>,
     /// The writer of the first change.
     writer: Option<ChangeWriter>,
+    /// The earliest time for an attempt to skip lost ids.
+    next_skip: Instant,
 }
 
 struct Waiting {
-    id: RequestId,
+    /// `None` for a change that the instance makes by itself.
+    id: Option<RequestId>,
     request: Request,
     since: Instant,
     /// The first run of the reader that begins after its arrival.
@@ -64,6 +69,7 @@ impl Registry {
             overdue: VecDeque::new(),
             changes: VecDeque::new(),
             writer: None,
+            next_skip: Instant::default(),
         };
 
         Registry { settings, last_tag: 0, requests }
@@ -81,6 +87,7 @@ impl Registry {
         }
 
         requests.decide_waiting(step);
+        requests.skip_lost_ids(step.now.mono);
         requests.write_changes(step);
         requests.reader.advance(step);
     }
@@ -115,7 +122,7 @@ impl Requests {
             step.out.push(Effect::Reply(id, Err(ApiError::unavailable(why))));
         } else {
             let run = self.reader.run_within(step.now.mono, 0);
-            self.patient.push_back(Waiting { id, request, since: step.now.mono, run });
+            self.patient.push_back(Waiting { id: Some(id), request, since: step.now.mono, run });
         }
     }
 
@@ -154,9 +161,9 @@ impl Requests {
         while let Some(waiting) =
             self.overdue.pop_front_if(is_served).or_else(|| self.patient.pop_front_if(is_served))
         {
-            match decide(step.settings, &*self.languages, &mut self.reader, &waiting.request) {
+            match decide(step.settings, &*self.languages, &mut self.reader, &waiting.request, 0) {
                 Ok(decision) if !decision.records.is_empty() => self.changes.push_back(waiting),
-                decided => step.out.push(Effect::Reply(waiting.id, decided.map(|it| it.answer))),
+                decided => waiting.reply(step, decided.map(|it| it.answer)),
             }
         }
 
@@ -164,7 +171,7 @@ impl Requests {
         let is_overdue = |it: &mut Waiting| is_failing || it.since.after_ms(PATIENCE_MS) <= now;
         while let Some(waiting) = self.patient.pop_front_if(is_overdue) {
             match self.known_answer(step, &waiting.request) {
-                Some(answer) => step.out.push(Effect::Reply(waiting.id, Ok(answer))),
+                Some(answer) => waiting.reply(step, Ok(answer)),
                 None if matches!(waiting.request.route, Route::Ready) => {
                     self.refuse(step, &waiting)
                 }
@@ -182,7 +189,22 @@ impl Requests {
         let why = self.reader.failure.as_deref().unwrap_or("it is still reading its topic");
         let error = ApiError::unavailable(format!("The registry cannot serve: {why}"));
 
-        step.out.push(Effect::Reply(waiting.id, Err(error)));
+        waiting.reply(step, Err(error));
+    }
+
+    fn skip_lost_ids(&mut self, now: Instant) {
+        if !self.reader.has_lost_ids() || !self.changes.is_empty() || now < self.next_skip {
+            return;
+        }
+
+        let request = Request {
+            route: Route::SkipIds,
+            query: Query::default(),
+            rights: None,
+            has_all_rights: true,
+        };
+        self.changes.push_back(Waiting { id: None, request, since: now, run: 0 });
+        self.next_skip = now.after_ms(SKIP_MS);
     }
 
     fn write_changes(&mut self, step: &mut Step<'_>) {
@@ -195,9 +217,10 @@ impl Requests {
                 Some(Err(writer.time_out(step, &self.reader)))
             } else {
                 let settings = step.settings;
+                let restored_at = writer.restored_at;
 
                 writer.advance(step, &mut self.reader, |reader| {
-                    decide(settings, &*self.languages, reader, &change.request)
+                    decide(settings, &*self.languages, reader, &change.request, restored_at)
                 })
             };
 
@@ -210,7 +233,13 @@ impl Requests {
         let change = self.changes.pop_front().expect("the writer has a change");
         self.writer = None;
 
-        step.out.push(Effect::Reply(change.id, answer));
+        change.reply(step, answer);
+    }
+}
+
+impl Waiting {
+    fn reply(&self, step: &mut Step<'_>, answer: Answer) {
+        step.out.extend(self.id.map(|id| Effect::Reply(id, answer)));
     }
 }
 
@@ -225,17 +254,20 @@ fn decide(
     languages: &dyn Languages,
     reader: &mut TopicReader,
     request: &Request,
+    restored_at: i64,
 ) -> Decided {
     let is_write_back = matches!(request.route, Route::WriteBack);
+    let is_skip = matches!(request.route, Route::SkipIds);
     if let Some(earlier) = &mut reader.earlier {
-        // The first records that are written back hide the loss of the others.
-        earlier.is_cut |= is_write_back;
+        // The first records that are written hide the loss of the others. A shorter topic shows its
+        // loss as it grows, unless a deposed leader has told its end.
+        earlier.is_cut |= is_write_back || is_skip && !earlier.is_shorter;
     }
 
     let earlier = reader.earlier.as_ref();
-    let Some(kept) = earlier.filter(|_| !is_write_back) else {
-        let view = View { earlier, ..view(settings, languages, &reader.schemas, request) };
-        return api::decide(view, request);
+    let Some(kept) = earlier.filter(|_| !is_write_back && !is_skip) else {
+        let view = view(settings, languages, &reader.schemas, request);
+        return api::decide(View { earlier, restored_at, ..view }, request);
     };
 
     match api::decide(view(settings, languages, &kept.schemas, request), request) {
@@ -254,6 +286,7 @@ fn view<'a>(
     View {
         schemas,
         earlier: None,
+        restored_at: 0,
         languages,
         default_level: settings.default_level,
         topic: &settings.topic,

@@ -25,6 +25,8 @@ pub(crate) struct Schemas {
     highest_id: i32,
     /// Whether the beginning of the topic is deleted, and with it perhaps a higher id.
     may_lack_ids: bool,
+    /// The time of the last restore of the cluster after which ids were skipped, or 0.
+    restored_at: i64,
     /// The bytes of keys that another registry has spelt in another way.
     spellings: BTreeMap<Key, BTreeSet<Bytes>>,
     /// The versions whose records cannot be read.
@@ -118,6 +120,10 @@ impl Schemas {
         self.may_lack_ids
     }
 
+    pub(crate) fn restored_at(&self) -> i64 {
+        self.restored_at
+    }
+
     /// Notes that the topic lacks its first records.
     pub(crate) fn lose_beginning(&mut self) {
         self.may_lack_ids = true;
@@ -130,7 +136,12 @@ impl Schemas {
 
     /// Returns the same record, which also skips the ids up to this one.
     pub(crate) fn skip_ids_record(&self, last: i32, is_sure: bool) -> NewRecord {
-        Key::HighestId.with(&json!({ "id": self.highest_id.max(last), "sure": is_sure }))
+        highest_id_record(self.highest_id.max(last), is_sure, self.restored_at)
+    }
+
+    /// Returns the same record, which also says that they are skipped for this restore.
+    pub(crate) fn restore_record(&self, last: i32, restored_at: i64) -> NewRecord {
+        highest_id_record(self.highest_id.max(last), !self.may_lack_ids, restored_at)
     }
 
     /// Returns a version of a subject whose record cannot be read.
@@ -167,7 +178,10 @@ impl Schemas {
             Key::ClearSubject(subject) => self.clear(subject.as_deref()),
             Key::HighestId => {
                 self.highest_id = self.highest_id.max(number(value, "id")?);
-                self.may_lack_ids &= fields()?.get("sure") != Some(&Value::Bool(true));
+
+                let fields = Value::Object(fields()?);
+                self.may_lack_ids &= fields["sure"] != true;
+                self.restored_at = fields["restoredAt"].as_i64().unwrap_or(0);
             }
         }
         Ok(())
@@ -312,6 +326,10 @@ impl StoredSchema {
 
         Key::Schema { subject: subject.into(), version: number }.with(&value)
     }
+}
+
+fn highest_id_record(id: i32, is_sure: bool, restored_at: i64) -> NewRecord {
+    Key::HighestId.with(&json!({ "id": id, "sure": is_sure, "restoredAt": restored_at }))
 }
 
 /// Returns a number in a value.

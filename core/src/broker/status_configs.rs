@@ -11,7 +11,8 @@ use quipu_step::history::History;
 
 use crate::broker::own_status;
 use crate::broker::router::Router;
-use crate::config::{ConfigEntry, Kind, Source};
+use crate::config::broker::RESTORED_AT;
+use crate::config::{BrokerConfig, ConfigEntry, Kind, Source};
 use crate::health::code::Code;
 use crate::health::problem::Problem;
 use crate::health::status::{BrokerStatus, STATUS};
@@ -115,6 +116,8 @@ const HISTORY_DOC: &str =
 const TRAFFIC_DOC: &str =
     "Bytes from and to clients, and durations of produce requests, since the start. Not a setting.";
 
+const RESTORED_AT_DOC: &str = "The broker config of this name. Not a setting of topics.";
+
 const STATUS_DOC: &str =
     "The typed status of this broker, for `quipu cluster health`. Not a setting.";
 
@@ -142,6 +145,15 @@ pub(crate) fn entries(
         entries.push(entry(HISTORY, Kind::String, lines, HISTORY_DOC));
     }
     entries
+}
+
+/// Returns the values that each topic shows, if they are among the `names` that a request has. So a
+/// client needs no right to describe the cluster.
+pub(crate) fn of_topic(config: &BrokerConfig, names: &[String]) -> Option<ConfigEntry> {
+    let value = config.restored_at_ms.to_string();
+    let is_named = names.iter().any(|name| name == RESTORED_AT);
+
+    is_named.then(|| entry(RESTORED_AT, Kind::Long, value, RESTORED_AT_DOC))
 }
 
 fn always_shown(

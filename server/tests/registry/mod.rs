@@ -2,6 +2,7 @@
 
 mod commands;
 mod known_bugs;
+mod restores;
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -113,8 +113,7 @@ fn is_fully_durable(world: &World) -> bool {
 
     let is_read =
         logs.len() == partitions.len() && logs.values().all(|log| log.unreadable.is_none());
-    let is_excused =
-        logs.keys().any(|of| excused.contains_key(of)) || world.history.reissued_at.is_some();
+    let is_excused = logs.keys().any(|of| excused.contains_key(of));
     let is_promised =
         sends.iter().any(|sent| matches!(sent.fate, Fate::Done(_)) && world.history.promises(sent));
 

@@ -98,8 +98,8 @@ pub enum Fault {
     /// wrong is ever served, and what is refused is refused for good or named.
     BetrayWrite { server: usize, operations: u64, elsewhere: bool },
     /// A broker's machine comes back, after `ms`, with the data that its disk had when the fault
-    /// struck, like a restored backup. Records committed since then may be lost, and producer ids
-    /// may be handed out again. Records committed before are there.
+    /// struck, like a restored backup. Records committed since then may be lost.
+    /// Records committed before are there.
     RollBack {
         server: usize,
         ms: u64,

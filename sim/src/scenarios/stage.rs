@@ -18,7 +18,7 @@ use quipu_core::wire::version_flags::VersionFlags;
 use quipu_core::wire::{ApiKey, Response};
 
 use crate::disk::SimDisk;
-use crate::scenarios::{printed, printed_groups};
+use crate::scenarios::{SHORT_PRODUCER_IDS, printed, printed_groups};
 
 /// The wall clock at the beginning of a scenario, in milliseconds since 1970.
 const BEGAN_MS: i64 = 1_800_000_000_000;
@@ -88,7 +88,8 @@ impl Stage {
         };
         found.logs.iter().for_each(|log| self.told.push(printed::found(log)));
         let mut settings = Settings::new();
-        for (name, value) in [("offsets.topic.num.partitions", "1")].iter().chain(configs) {
+        let usual = [("offsets.topic.num.partitions", "1"), SHORT_PRODUCER_IDS];
+        for (name, value) in usual.iter().chain(configs) {
             settings.set(name, value).expect("a config");
         }
         self.lives += 1;

@@ -198,12 +198,6 @@ impl World {
                 self.history.excuse_from(of, from);
             }
             self.damage_metadata();
-
-            // On an empty disk, the broker begins a new cluster. Its clients still have the
-            // producer ids of the old one.
-            if kept.is_empty() {
-                self.history.reissued_at.get_or_insert(self.queue.now());
-            }
         }
 
         if self.servers[server].is_up() {

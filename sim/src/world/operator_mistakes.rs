@@ -140,7 +140,6 @@ impl World {
         }
 
         self.watch.metadata.torn = true;
-        self.history.reissued_at.get_or_insert(self.queue.now());
     }
 
     /// Returns whether an operator has recovered the cluster, and a broker does not serve yet.

@@ -18,6 +18,9 @@ use crate::config::disks::DiskConfig;
 use crate::ids::BrokerId;
 use crate::record::Codec;
 
+/// The config with the time at which the cluster last began on a backup.
+pub const RESTORED_AT: &str = "quipu.restored.at.ms";
+
 /// When a record counts as stored, and can be acknowledged (`quipu.durability`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -49,6 +52,8 @@ pub struct BrokerConfig {
     pub checkpoint_interval_ms: i64,
     /// `producer.id.expiration.ms`.
     pub producer_expiration_ms: i64,
+    /// `quipu.producer.ids.from.zero`.
+    pub counts_producer_ids_from_zero: bool,
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub snapshot_bytes: u64,
     /// `producer.id.expiration.check.interval.ms`.
@@ -103,6 +108,8 @@ pub struct BrokerConfig {
     pub scrub_bytes_per_second: u64,
     /// `quipu.cleanup.paused`.
     pub is_cleanup_paused: bool,
+    /// [`RESTORED_AT`]; 0 for never.
+    pub restored_at_ms: i64,
 }
 
 /// The timeouts of the metadata quorum, in milliseconds.
@@ -207,6 +214,7 @@ impl BrokerConfig {
             retention_check_interval_ms: s.number("log.retention.check.interval.ms"),
             checkpoint_interval_ms: s.number("log.flush.offset.checkpoint.interval.ms"),
             producer_expiration_ms: s.number("producer.id.expiration.ms"),
+            counts_producer_ids_from_zero: s.flag("quipu.producer.ids.from.zero"),
             snapshot_bytes: s.number("metadata.log.max.record.bytes.between.snapshots"),
             producer_expiration_check_ms: s.number("producer.id.expiration.check.interval.ms"),
             fetch_max_bytes: s.number("fetch.max.bytes"),
@@ -231,6 +239,7 @@ impl BrokerConfig {
             scrub_interval_ms: s.number("quipu.scrub.interval.ms"),
             scrub_bytes_per_second: s.number("quipu.scrub.bytes.per.second"),
             is_cleanup_paused: s.flag("quipu.cleanup.paused"),
+            restored_at_ms: s.number(RESTORED_AT),
             settings: Arc::new(settings),
         }
     }

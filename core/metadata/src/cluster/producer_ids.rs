@@ -1,6 +1,7 @@
 //! Producer ids, allocated to brokers in blocks (Kafka: `ProducerIdControlManager`,
 //! `ProducerIdsBlock`).
 
+use quipu_base::config::BrokerConfig;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch};
 use quipu_protocol::time::Timestamp;
 use quipu_protocol::wire::error::ErrorCode;
@@ -19,12 +20,25 @@ const LATEST_MS: i64 = 1 << 43;
 
 /// Returns the lowest id that a controller may allocate in an epoch of the metadata quorum.
 ///
-/// The metadata may have lost allocations, by a faulty disk or a restored backup. A leader would
-/// then take the records of a new producer for retries of an old one with the same id, and
-/// acknowledge them without appending them. So after the first epoch, each millisecond has its own
-/// block.
+/// Running producers may have ids that the metadata does not know: after a faulty disk or a restored
+/// backup, or from a cluster that this one has replaced. A leader would then take the records of a
+/// new producer for retries of an old one with the same id, and acknowledge them without appending
+/// them. So each millisecond has its own block.
+pub fn lowest_free_id(config: &BrokerConfig, epoch: LeaderEpoch, now: Timestamp) -> i64 {
+    let is_new_cluster = epoch <= LeaderEpoch(1);
+
+    if is_new_cluster && config.counts_producer_ids_from_zero { 0 } else { first_id_of(now) }
+}
+
+/// Returns the same for a new cluster that counts from 0.
+#[deprecated(note = "use `lowest_free_id`, which also avoids the ids of a replaced cluster")]
 pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
-    if epoch <= LeaderEpoch(1) { 0 } else { now.0.clamp(0, LATEST_MS) * BLOCK }
+    if epoch <= LeaderEpoch(1) { 0 } else { first_id_of(now) }
+}
+
+/// Returns the first id in the block of a millisecond.
+pub(super) fn first_id_of(now: Timestamp) -> i64 {
+    now.0.clamp(0, LATEST_MS) * BLOCK
 }
 
 /// Allocates the next block of ids to this run of a broker.
@@ -58,7 +72,6 @@ pub fn grant_from(
 mod tests {
     use super::*;
     use crate::cluster::image::MetadataImage;
-    use quipu_base::config::BrokerConfig;
 
     #[test]
     fn no_two_blocks_overlap_and_each_is_for_the_run_that_asked() {

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use quipu_base::config::broker::RESTORED_AT;
 use quipu_base::security::state::SecurityRecord;
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
-use quipu_protocol::time::Instant;
+use quipu_protocol::time::{Instant, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::balancer::state::BalancerRecord;
@@ -263,6 +264,13 @@ pub enum MetadataRecordError {
 }
 
 impl MetadataRecord {
+    /// Returns the record that tells clients that the cluster may have gone back in time.
+    pub fn restored_at(now: Timestamp) -> MetadataRecord {
+        let value = Some(now.0.max(1).to_string());
+
+        MetadataRecord::ConfigSet { of: ConfigOwner::Cluster, name: RESTORED_AT.into(), value }
+    }
+
     /// Returns whether it changes topics, configs, users or ACLs, which a restore until a time takes from
     /// the manifest of that time.
     pub(super) fn changes_rules(&self) -> bool {

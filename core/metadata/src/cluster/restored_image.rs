@@ -13,7 +13,7 @@ use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
 use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
-use crate::cluster::producer_ids::lowest_id;
+use crate::cluster::producer_ids::first_id_of;
 use crate::cluster::records::{ConfigOwner, MetadataRecord};
 use crate::cluster::remote::remote_log::RemoteLog;
 use crate::cluster::topic_names::TRANSACTION_STATE;
@@ -84,7 +84,7 @@ impl MetadataImage {
             client_metrics: self.client_metrics.clone(),
             next_producer_id: self
                 .next_producer_id
-                .max(lowest_id(LeaderEpoch(i32::MAX), now))
+                .max(first_id_of(now))
                 .saturating_add(PRODUCER_ID_GAP),
             ..MetadataImage::default()
         };
@@ -94,6 +94,7 @@ impl MetadataImage {
 
         let for_all = self.broker_configs.get_key_value(&ConfigOwner::Cluster);
         image.broker_configs.extend(for_all.map(|(owner, configs)| (*owner, configs.clone())));
+        image.apply(&MetadataRecord::restored_at(now));
         topics.iter().for_each(|topic| image.restore_topic(topic, broker));
 
         let mut copies = self.safeguards.settings.copies.clone();

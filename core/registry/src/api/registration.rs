@@ -13,6 +13,7 @@ use crate::levels::Mode;
 use crate::request::{NewSchema, Query, is_set};
 use crate::schema::Schema;
 use crate::schemas::{StoredSchema, Version};
+use crate::skipped_ids;
 
 /// The configs of Confluent's registry that decide what a new version gets, or is compared with.
 const UNSUPPORTED_CONFIGS: [&str; 6] = [
@@ -56,8 +57,12 @@ pub(super) fn register(view: View<'_>, subject: &str, new: &NewSchema, query: &Q
     let stored = view.schemas.get(id).unwrap_or(&first);
     let version = Version { id, is_deleted: false };
 
+    let skipped = skipped_ids::after_restore(view.schemas, view.restored_at);
+    let skip = skipped.map(|last| view.schemas.restore_record(last, view.restored_at));
+    let records = skip.into_iter().chain([stored.record(subject, number, version)]).collect();
+
     let answer = describe(view, stored, Some(Place::new(subject, number, version)), query)?;
-    Ok(Decision::json(&answer).after(vec![stored.record(subject, number, version)]))
+    Ok(Decision::json(&answer).after(records))
 }
 
 fn wrong_mode(subject: &str, why: &str) -> ApiError {
@@ -144,7 +149,10 @@ fn id_for(view: View<'_>, subject: &str, schema: &Schema) -> Result<i32, ApiErro
         )));
     }
 
-    known.or(view.schemas.highest_id().checked_add(1)).ok_or_else(|| {
+    let skipped = skipped_ids::after_restore(view.schemas, view.restored_at);
+    let last = skipped.unwrap_or(view.schemas.highest_id());
+
+    known.or(last.checked_add(1)).ok_or_else(|| {
         ApiError::not_permitted("All ids are used up; import further schemas with free ones")
     })
 }

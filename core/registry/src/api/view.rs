@@ -26,6 +26,8 @@ pub(crate) struct View<'a> {
     pub(crate) schemas: &'a Schemas,
     /// What the instance had before, if the topic has lost some of it.
     pub(crate) earlier: Option<&'a Earlier>,
+    /// The time of the cluster's last restore, or 0. Only the last decision of a change knows it.
+    pub(crate) restored_at: i64,
     pub(crate) languages: &'a dyn Languages,
     pub(crate) default_level: Level,
     /// The topic with the schemas.

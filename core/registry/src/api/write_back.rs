@@ -6,11 +6,10 @@ use crate::api::view::{Decision, View};
 use crate::loss::{Earlier, LostVersion};
 use crate::records::NewRecord;
 use crate::schemas::{Schemas, StoredSchema, Version};
+use crate::skipped_ids::SKIPPED_IDS;
 
 /// The bytes after which the further records are left to the next request.
 const BYTES: usize = 256 << 10;
-/// The ids that are left unused, since other instances may have given them out just before the loss.
-const SKIPPED_IDS: i32 = 1_000;
 
 /// The records of one request, and the versions among them that have another place or id now.
 struct Part {
@@ -19,6 +18,15 @@ struct Part {
     last_id: i32,
     moved: Vec<Value>,
     taken: Vec<Value>,
+}
+
+/// Keeps the lost ids from being given out again, even if this instance stops before a write-back.
+pub(super) fn skip_ids(view: View<'_>) -> Decision {
+    let earlier = view.earlier.filter(|earlier| earlier.has_higher_id_than(view.schemas));
+    let last = earlier.map(|earlier| earlier.schemas.highest_id().saturating_add(SKIPPED_IDS));
+    let record = last.map(|last| view.schemas.skip_ids_record(last, false));
+
+    Decision::text("{}").after(Vec::from_iter(record))
 }
 
 pub(super) fn write_back(view: View<'_>) -> Decision {
@@ -47,7 +55,7 @@ pub(super) fn write_back(view: View<'_>) -> Decision {
         json!({ "written": written, "left": total - written, "moved": moved, "taken": taken });
 
     // With the first records, so that no instance gives out the ids of the others.
-    if written > 0 || now.highest_id() < earlier.schemas.highest_id() {
+    if written > 0 || earlier.has_higher_id_than(now) {
         let is_sure = !earlier.schemas.may_lack_ids() && !earlier.has_missed_records;
         records.insert(0, now.skip_ids_record(part.last_id, is_sure));
     }

@@ -60,7 +60,44 @@ fn instance_keeps_what_the_topic_has_lost_and_writes_it_back() {
         world.restart(0);
         assert_eq!(world.ask(ALL), before);
         assert_eq!(world.ask("GET /config/a")["compatibilityLevel"], "FULL");
-        assert_eq!(world.register("d", "four")["id"], 1004);
+        assert_eq!(world.register("d", "four")["id"], 10_004);
+    }
+}
+
+#[test]
+fn lost_ids_stay_unused_although_all_instances_restart() {
+    // An emptied topic gives out no id at all.
+    for lose in &LOSSES[1..] {
+        let mut world = world();
+        lose(&mut world.brokers);
+
+        world.wait(12_000);
+        assert_eq!(world.ask("GET /subjects"), json!(["a"]));
+        assert_eq!(world.ask("GET /health/ready")["error_code"], 50301);
+
+        world.restart(0);
+        world.restart(1);
+        assert_eq!(world.register("d", "four")["id"], 10_004);
+    }
+}
+
+#[test]
+fn each_restore_of_a_backup_goes_on_with_other_ids() {
+    let mut world = world();
+    let backup = world.brokers.end;
+
+    for (restored_at, first) in [(2_000, 30_004), (3_000, 40_004)] {
+        world.brokers.restore(backup);
+        world.brokers.restored_at = restored_at;
+        world.restart(0);
+        world.restart(1);
+        assert_eq!(world.register("d", "four")["id"], first);
+
+        // A permanent delete writes the highest id again.
+        world.ask("DELETE /subjects/d");
+        world.ask("DELETE /subjects/d?permanent=true");
+        world.restart(0);
+        assert_eq!(world.register("e", "five")["id"], first + 1);
     }
 }
 
@@ -68,18 +105,17 @@ fn instance_keeps_what_the_topic_has_lost_and_writes_it_back() {
 fn id_that_was_given_out_again_is_named_and_not_replaced() {
     let mut world = world();
     replace(&mut world.brokers, 1);
-    world.ask("GET /health/ready");
     world.restart(1);
     world.ask_with(1, "POST /subjects/e/versions", json!({ "schema": "other" }));
 
     let answer = world.ask("POST /write-back");
 
-    let now = json!({ "subject": "lost-a", "version": 1, "id": 1004 });
+    let now = json!({ "subject": "lost-a", "version": 1, "id": 10_004 });
     assert_eq!(answer["taken"], json!([{ "subject": "a", "version": 1, "id": 1, "now": now }]));
-    assert_eq!(world.register("d", "four")["id"], 1005);
+    assert_eq!(world.register("d", "four")["id"], 10_005);
 
     world.restart(0);
-    for (id, schema) in [(1, "other"), (2, "two"), (1004, "one")] {
+    for (id, schema) in [(1, "other"), (2, "two"), (10_004, "one")] {
         assert_eq!(world.ask(&format!("GET /schemas/ids/{id}"))["schema"], schema);
     }
 }

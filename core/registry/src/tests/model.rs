@@ -27,6 +27,8 @@ pub(super) struct Brokers {
     pub(super) topic: Option<TopicId>,
     pub(super) deletes_old_records: bool,
     pub(super) has_foreign_registry: bool,
+    /// The value of `quipu.restored.at.ms`.
+    pub(super) restored_at: i64,
     /// If set, the next reads are answered by a deposed leader whose log ends there.
     pub(super) stale_end: Option<i64>,
     log: BTreeMap<i64, Entry>,
@@ -192,7 +194,13 @@ impl Brokers {
             value: Some(if self.deletes_old_records { "delete" } else { "compact" }.into()),
             ..Default::default()
         };
-        let results = vec![DescribeConfigsResult { configs: vec![policy], ..Default::default() }];
+        let restored_at = DescribeConfigsResourceResult {
+            name: "quipu.restored.at.ms".into(),
+            value: Some(self.restored_at.to_string()),
+            ..Default::default()
+        };
+        let configs = vec![policy, restored_at];
+        let results = vec![DescribeConfigsResult { configs, ..Default::default() }];
 
         DescribeConfigsResponse { results, ..Default::default() }.into()
     }

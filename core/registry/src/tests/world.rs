@@ -143,6 +143,15 @@ impl World {
         self.ask_with(0, &format!("POST /subjects/{subject}/versions"), json!({ "schema": schema }))
     }
 
+    /// Lets this time pass without requests.
+    pub(super) fn wait(&mut self, ms: i64) {
+        let until = self.now.after_ms(ms);
+
+        while self.now < until {
+            self.advance();
+        }
+    }
+
     /// Delivers the next message, or wakes the next instance.
     pub(super) fn advance(&mut self) {
         let wakes =

@@ -15,6 +15,7 @@ use quipu_protocol::wire::messages::metadata::MetadataResponse;
 use quipu_protocol::wire::{ErrorCode, Response};
 
 use crate::error::ApiError;
+use crate::skipped_ids::RESTORED_AT;
 use crate::topic::calls::{self, Called, Failure, Step};
 
 /// The topic whose number of replicas the registry's gets.
@@ -32,6 +33,15 @@ pub(super) enum Check {
     Replicas,
     Creation { replicas: usize },
     Compaction,
+}
+
+/// What follows a check that has passed.
+pub(super) enum Passed {
+    Next(Check),
+    /// It was the last one. The cluster was restored at this time, or never if it is 0.
+    All {
+        restored_at: i64,
+    },
 }
 
 impl Check {
@@ -56,7 +66,7 @@ impl Check {
                 let resource = DescribeConfigsResource {
                     resource_type: TOPIC,
                     resource_name: topic,
-                    configuration_keys: Some(vec![CLEANUP_POLICY.into()]),
+                    configuration_keys: Some(vec![CLEANUP_POLICY.into(), RESTORED_AT.into()]),
                 };
                 let request =
                     DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
@@ -65,13 +75,13 @@ impl Check {
         }
     }
 
-    /// Judges its response. Returns the next check, if there is one.
+    /// Judges its response.
     pub(super) fn answered(
         self,
         step: &Step<'_>,
         called: Called,
         has_topic: bool,
-    ) -> Result<Option<Check>, Failure> {
+    ) -> Result<Passed, Failure> {
         let topic = &step.settings.topic;
         let doing = match self {
             Check::ForeignGroup => {
@@ -87,19 +97,24 @@ impl Check {
         match calls::response(called, &doing)? {
             Response::DescribeGroups(groups) => {
                 check_alone(&groups, &doing)?;
-                Ok(Some(if has_topic { Check::Compaction } else { Check::Replicas }))
+                Ok(Passed::Next(if has_topic { Check::Compaction } else { Check::Replicas }))
             }
             Response::Metadata(metadata) => {
-                Ok(Some(Check::Creation { replicas: replicas(&metadata) }))
+                Ok(Passed::Next(Check::Creation { replicas: replicas(&metadata) }))
             }
             Response::CreateTopics(created) => {
                 let code = created.topics.first().ok_or_else(Failure::incomplete)?.error_code;
                 if code != ErrorCode::TOPIC_ALREADY_EXISTS {
                     calls::check(code, &doing)?;
                 }
-                Ok(Some(Check::Compaction))
+                Ok(Passed::Next(Check::Compaction))
             }
-            Response::DescribeConfigs(configs) => check_compacted(&configs, &doing).map(|()| None),
+            Response::DescribeConfigs(configs) => {
+                check_compacted(&configs, &doing)?;
+
+                let restored_at = value_of(&configs, RESTORED_AT).and_then(|it| it.parse().ok());
+                Ok(Passed::All { restored_at: restored_at.unwrap_or(0) })
+            }
             _ => Err(Failure::incomplete()),
         }
     }
@@ -157,12 +172,17 @@ fn creation(name: String, replicas: usize) -> CreateTopicsRequest {
     }
 }
 
+fn value_of<'a>(configs: &'a DescribeConfigsResponse, name: &str) -> Option<&'a str> {
+    let mut all = configs.results.iter().flat_map(|result| &result.configs);
+
+    all.find(|config| config.name == name)?.value.as_deref()
+}
+
 fn check_compacted(configs: &DescribeConfigsResponse, doing: &str) -> Result<(), Failure> {
     let result = configs.results.first().ok_or_else(Failure::incomplete)?;
     calls::check(result.error_code, doing)?;
 
-    let policy = result.configs.iter().find(|config| config.name == CLEANUP_POLICY);
-    match policy.and_then(|config| config.value.as_deref()).ok_or_else(Failure::incomplete)? {
+    match value_of(configs, CLEANUP_POLICY).ok_or_else(Failure::incomplete)? {
         "compact" => Ok(()),
         other => Err(Failure::Final(ApiError::store(format!(
             "topic {0} has {CLEANUP_POLICY}={other}, so retention would delete schemas. If it is \

@@ -92,6 +92,13 @@ impl TopicReader {
         earlier.or(self.completed_at.map(|_| &self.schemas))
     }
 
+    /// Returns whether the topic, read to its end, lacks an id that this instance knows.
+    pub(crate) fn has_lost_ids(&self) -> bool {
+        let earlier = self.earlier.as_ref().filter(|_| self.completed_at.is_some());
+
+        earlier.is_some_and(|earlier| earlier.has_higher_id_than(&self.schemas))
+    }
+
     pub(crate) fn has_seen_topic(&self) -> bool {
         self.topic.is_some()
     }

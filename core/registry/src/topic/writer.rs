@@ -12,7 +12,7 @@ use crate::api::view::{Decided, Decision};
 use crate::error::ApiError;
 use crate::interface::Answer;
 use crate::topic::calls::{Called, Failure, Step};
-use crate::topic::checks::Check;
+use crate::topic::checks::{Check, Passed};
 use crate::topic::reader::{Producer, TopicReader};
 use crate::topic::transaction;
 
@@ -31,6 +31,8 @@ pub(crate) struct ChangeWriter {
     /// The transactions that may have been committed, each with its answer.
     in_doubt: Vec<(Producer, String)>,
     last_failure: Option<String>,
+    /// What the last checks have said of the cluster's last restore.
+    pub(crate) restored_at: i64,
 }
 
 /// What an attempt waits for.
@@ -65,6 +67,7 @@ impl ChangeWriter {
             attempts: 0,
             in_doubt: Vec::new(),
             last_failure: None,
+            restored_at: 0,
         }
     }
 
@@ -157,8 +160,9 @@ impl ChangeWriter {
     ) -> Result<(), Failure> {
         match &self.stage {
             Stage::Check(check) => match check.answered(step, called, reader.has_seen_topic())? {
-                Some(next) => self.check(step, next),
-                None => {
+                Passed::Next(next) => self.check(step, next),
+                Passed::All { restored_at } => {
+                    self.restored_at = restored_at;
                     self.call = Some(transaction::fence(step));
                     self.stage = Stage::Epoch;
                 }

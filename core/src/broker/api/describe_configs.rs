@@ -161,21 +161,21 @@ fn described(
     let Router { metadata, controller, .. } = router;
     let DescribeConfigsResource { resource_type, resource_name: name, configuration_keys } = asked;
     let is_wanted = &|name: &str| wants(asked, name);
+    let named = configuration_keys.as_deref().unwrap_or_default();
 
     let (entries, unknown) =
         match controller.config_owner(metadata, metadata.image(), *resource_type, name)? {
             ConfigOwner::Topic(id) => {
                 let topic = metadata.image().topic_by_id(id);
-                (
-                    topic
-                        .map(|t| describe_some_of_topic(metadata.config(), &t.configs, is_wanted))
-                        .unwrap_or_default(),
-                    Vec::new(),
-                )
+                let mut entries = topic
+                    .map(|t| describe_some_of_topic(metadata.config(), &t.configs, is_wanted))
+                    .unwrap_or_default();
+
+                entries.extend(status_configs::of_topic(metadata.config(), named));
+                (entries, Vec::new())
             }
             ConfigOwner::Broker(id) if id == metadata.me() => {
                 let mut entries = describe_some_of_broker(metadata.config(), is_wanted);
-                let named = configuration_keys.as_deref().unwrap_or_default();
                 entries.extend(status_configs::entries(router, step.history(), step.now, named));
 
                 let mut own =

@@ -91,8 +91,9 @@ impl Router {
         self.metadata.enter(Phase::Ready);
         let delta = self.metadata.startup_delta();
         let epoch = self.membership.quorum().map(Quorum::epoch);
-        let lowest_producer_id =
-            epoch.map_or(0, |epoch| producer_ids::lowest_id(epoch, step.now.wall));
+        let lowest_producer_id = epoch.map_or(0, |epoch| {
+            producer_ids::lowest_free_id(self.metadata.config(), epoch, step.now.wall)
+        });
 
         self.replicas.begin_opening(&self.metadata, step, lowest_producer_id);
         self.apply(step, &delta);

@@ -176,6 +176,7 @@ impl Rig {
         directory_id: [u8; 16],
     ) -> Rig {
         let mut set = Settings::new();
+        set.set("quipu.producer.ids.from.zero", "true").unwrap();
         settings.iter().for_each(|(name, value)| set.set(name, value).unwrap());
         let space = (1 << 40, 1 << 40);
         let mut identity = Identity { directory_id, ..identity() };

@@ -169,6 +169,17 @@ fn producer_ids_are_unique_after_lost_allocations() {
 }
 
 #[test]
+fn new_cluster_has_other_producer_ids_than_the_one_that_it_replaces() {
+    let [old, new] = [0, 1].map(|seconds| {
+        let mut rig = Rig::new(&[("quipu.producer.ids.from.zero", "false")]);
+        rig.now.wall.0 += seconds * 1000;
+        new_producer_id(&mut rig)
+    });
+
+    assert_ne!(old, new);
+}
+
+#[test]
 fn producer_ids_are_unique_over_restarts() {
     let mut rig = Rig::new(&[]);
     let first: Vec<i64> = (0..1500).map(|_| new_producer_id(&mut rig)).collect();

@@ -33,14 +33,12 @@ pub fn check(history: &History) -> Verdict {
             };
             let is_later = history.excused_until.get(of).is_some_and(|until| sent.at > *until);
             let from = history.excused.get(of).filter(|_| !is_later).map_or(i64::MAX, |it| *it);
-            let shared =
-                sent.idempotent && history.reissued_at.is_some_and(|at| sent.done_at >= at);
             let superseded = is_superseded(history, of, number as u64, offset)
                 || may_be_aborted(history, of, number as u64, offset);
             // Without an offset, the record may be anywhere, so it must only be there if nothing
             // may be lost.
             let excused = offset.map_or(from < i64::MAX, |offset| offset >= from);
-            if !deleted && !shared && !superseded && !excused {
+            if !deleted && !superseded && !excused {
                 is_there(number as u64, sent, offset, found.get(&(number as u64)).copied())
                     .map_err(|why| {
                         let there = log.records.iter().find(|r| Some(r.0) == offset);
@@ -246,12 +244,5 @@ mod tests {
         let mut damaged = history(Fate::Done(Some(0)), &[], 0);
         damaged.excused.insert(sent(Fate::Open).partition, 0);
         assert!(check(&damaged).is_ok());
-        let reissued =
-            |at| check(&History { reissued_at: Some(at), ..history(Fate::Done(Some(0)), &[], 0) });
-        assert!(
-            reissued(1).is_ok(),
-            "acknowledged when its producer id may have been another's too"
-        );
-        assert!(reissued(2).is_err(), "acknowledged before");
     }
 }

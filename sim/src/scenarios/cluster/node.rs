@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::disk::SimDisk;
 use crate::plan::settings;
+use crate::scenarios::SHORT_PRODUCER_IDS;
 use crate::scene::Scene;
 use quipu_core::broker::Broker;
 use quipu_core::broker::interface::Client;
@@ -129,7 +130,10 @@ impl Node {
         self.face += 1;
         // Any seed would do. With this one, no two runs draw the same random numbers.
         let seed = 1000 * (self.at as u64 + 1) + self.lives;
-        let broker = Broker::new(BrokerConfig::new(settings(configs)), seed, found);
+        let mut settings = settings(configs);
+        settings.set(SHORT_PRODUCER_IDS.0, SHORT_PRODUCER_IDS.1).expect("a config");
+
+        let broker = Broker::new(BrokerConfig::new(settings), seed, found);
         let broker = broker.supporting(self.supports).started_with(options);
         self.process = Some(Process {
             broker,

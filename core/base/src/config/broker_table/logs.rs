@@ -1,5 +1,6 @@
 //! The broker configs of logs: the defaults of topics, retention and compaction.
 
+use crate::config::broker::RESTORED_AT;
 use crate::config::definition::Kind::{Boolean, Double, Int, List, Long, String};
 use crate::config::definition::{ConfigDef, FOREVER, Valid, def, hours, minutes, same, unset};
 
@@ -80,6 +81,10 @@ pub(super) const TOPICS: &[ConfigDef] = &[
     def("quipu.cleanup.paused", Boolean, "false").doc(
         "Whether retention and compaction leave all topics of users alone. A recovery or a \
          restore may set this.",
+    ),
+    def(RESTORED_AT, Long, "0").at_least(0).doc(
+        "When the cluster last began on a backup. The controller sets it, and a schema registry \
+         then skips ids.",
     ),
     def("quipu.scrub.interval.ms", Long, "604800000")
         .at_least(0)

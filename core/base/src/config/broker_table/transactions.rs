@@ -1,6 +1,6 @@
 //! The broker configs of idempotent producers and transactions.
 
-use crate::config::definition::Kind::{Int, Short};
+use crate::config::definition::Kind::{Boolean, Int, Short};
 use crate::config::definition::{ConfigDef, def};
 
 /// Idempotent producers.
@@ -11,6 +11,10 @@ pub(super) const PRODUCERS: &[ConfigDef] = &[
     def("producer.id.expiration.check.interval.ms", Int, "600000")
         .at_least(1)
         .doc("How often to look for producers to forget."),
+    def("quipu.producer.ids.from.zero", Boolean, "false").at_start().doc(
+        "For tests: a new cluster counts producer ids from 0. Producers of an earlier cluster \
+         can then lose records.",
+    ),
 ];
 
 /// The transaction coordinator.

@@ -141,9 +141,12 @@ const NOT_DRAWN: &[(&str, &[&str])] = &[
         ],
     ),
     ("no simulated operator stops the uploads of a topic", &["remote.log.copy.disable"]),
-    ("the recoveries of the quorum set it", &["quipu.cleanup.paused"]),
+    ("the recoveries of the quorum set it", &["quipu.cleanup.paused", "quipu.restored.at.ms"]),
     ("simulated clients push no metrics", &["telemetry.max.bytes"]),
-    ("it gives up acknowledged records on purpose", &["unclean.leader.election.enable"]),
+    (
+        "it gives up acknowledged records on purpose",
+        &["unclean.leader.election.enable", "quipu.producer.ids.from.zero"],
+    ),
     (
         "the claims assume its default",
         &[

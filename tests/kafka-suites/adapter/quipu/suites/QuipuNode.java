@@ -194,6 +194,7 @@ public final class QuipuNode {
         Properties properties = new Properties();
         properties.putAll(translations.settings());
         properties.put("quipu.cluster.id", server.clusterId());
+        properties.put("quipu.producer.ids.from.zero", "true");
         properties.put("quipu.voters", cluster.voters());
         properties.put("quipu.peer.listen", peerAddress());
         if (!properties.containsKey("log.dirs")) {
