@@ -36,7 +36,7 @@ const NOT_SHIPPED: [(&str, &str); 6] = [
 
 /// Crates that the binary contains in two versions, with the reason. The list grows only if no choice
 /// of versions avoids it.
-const TWICE: [(&str, &str); 12] = [
+const TWICE: [(&str, &str); 13] = [
     (
         "embedded-io",
         "behind weak features of postcard: cargo resolves both versions and builds neither",
@@ -48,11 +48,14 @@ const TWICE: [(&str, &str); 12] = [
     ("cpufeatures", NEWER_RAND),
     ("getrandom", NEWER_RAND),
     ("rand_core", NEWER_RAND),
-    ("fancy-regex", "that of jsonschema matches some principal mapping rules wrongly"),
+    ("jiff", WEAK_JIFF),
+    ("jiff-core", WEAK_JIFF),
     ("lock_api", OLDER_LOCKS),
     ("parking_lot", OLDER_LOCKS),
     ("parking_lot_core", OLDER_LOCKS),
 ];
+const WEAK_JIFF: &str =
+    "behind a weak feature: cargo resolves the newer version and never builds it";
 const OLDER_LOCKS: &str = "the parking_lot of jsonschema is older than that of object_store";
 const NEWER_MD5: &str = "the md-5 of object_store is newer than the crates for keystores";
 const NEWER_RAND: &str = "the rand of object_store is newer than ring and the crates for keystores";

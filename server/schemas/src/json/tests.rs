@@ -143,6 +143,17 @@ fn values() -> Vec<Value> {
     plain.iter().cloned().chain(nested).collect()
 }
 
+#[test]
+fn recursive_schema_with_unevaluated_properties_validates_a_value() {
+    let text = json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "allOf": [{ "$ref": "#" }],
+        "unevaluatedProperties": false,
+    });
+
+    assert_eq!(values::JsonSchema::new(&schema(&text.to_string())).validate("{}"), Ok(()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
