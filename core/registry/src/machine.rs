@@ -211,7 +211,8 @@ impl Requests {
         let now = step.now.mono;
 
         while let Some(change) = self.changes.front() {
-            let writer = self.writer.get_or_insert_with(|| ChangeWriter::new(now));
+            let writer =
+                self.writer.get_or_insert_with(|| ChangeWriter::new(now, &change.request.route));
 
             let answer = if change.since.after_ms(CHANGE_MS) <= now {
                 Some(Err(writer.time_out(step, &self.reader)))

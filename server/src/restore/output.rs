@@ -180,10 +180,8 @@ fn print_warnings(report: &RestoreReport) {
         ));
     }
     if report.partitions.iter().any(|it| it.topic == "_schemas") {
-        say(
-            "warning: schemas that were registered after the restore point are missing, and their ids \
-             would be given out again; see \"After a restore\" in docs/guides/schema-registry.md",
-        );
+        say("warning: schemas that were registered after the restore point are missing, and the \
+             registry skips their ids; see \"After a restore\" in docs/guides/schema-registry.md");
     }
     print_expired(report);
 

@@ -23,8 +23,10 @@ struct Part {
 /// Keeps the lost ids from being given out again, even if this instance stops before a write-back.
 pub(super) fn skip_ids(view: View<'_>) -> Decision {
     let earlier = view.earlier.filter(|earlier| earlier.has_higher_id_than(view.schemas));
-    let last = earlier.map(|earlier| earlier.schemas.highest_id().saturating_add(SKIPPED_IDS));
-    let record = last.map(|last| view.schemas.skip_ids_record(last, false));
+    let record = earlier.map(|Earlier { schemas, .. }| {
+        let last = schemas.highest_id().saturating_add(SKIPPED_IDS);
+        view.schemas.restore_record(last, schemas.restored_at())
+    });
 
     Decision::text("{}").after(Vec::from_iter(record))
 }

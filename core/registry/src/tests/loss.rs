@@ -82,6 +82,18 @@ fn lost_ids_stay_unused_although_all_instances_restart() {
 }
 
 #[test]
+fn lost_ids_are_skipped_in_a_new_topic_that_is_not_compacted() {
+    let mut world = world();
+    replace(&mut world.brokers, 2);
+    world.brokers.deletes_old_records = true;
+    world.wait(12_000);
+
+    world.restart(0);
+    world.brokers.deletes_old_records = false;
+    assert_eq!(world.register("d", "four")["id"], 10_004);
+}
+
+#[test]
 fn each_restore_of_a_backup_goes_on_with_other_ids() {
     let mut world = world();
     let backup = world.brokers.end;

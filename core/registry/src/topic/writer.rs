@@ -11,6 +11,7 @@ use quipu_protocol::time::Instant;
 use crate::api::view::{Decided, Decision};
 use crate::error::ApiError;
 use crate::interface::Answer;
+use crate::request::Route;
 use crate::topic::calls::{Called, Failure, Step};
 use crate::topic::checks::{Check, Passed};
 use crate::topic::reader::{Producer, TopicReader};
@@ -33,6 +34,8 @@ pub(crate) struct ChangeWriter {
     last_failure: Option<String>,
     /// What the last checks have said of the cluster's last restore.
     pub(crate) restored_at: i64,
+    /// Whether the change may go to a topic that is not compacted.
+    takes_any_topic: bool,
 }
 
 /// What an attempt waits for.
@@ -60,7 +63,7 @@ struct Change {
 }
 
 impl ChangeWriter {
-    pub(crate) fn new(now: Instant) -> ChangeWriter {
+    pub(crate) fn new(now: Instant, route: &Route) -> ChangeWriter {
         ChangeWriter {
             stage: Stage::Backoff(now),
             call: None,
@@ -68,6 +71,7 @@ impl ChangeWriter {
             in_doubt: Vec::new(),
             last_failure: None,
             restored_at: 0,
+            takes_any_topic: matches!(route, Route::SkipIds),
         }
     }
 
@@ -160,11 +164,11 @@ impl ChangeWriter {
     ) -> Result<(), Failure> {
         match &self.stage {
             Stage::Check(check) => match check.answered(step, called, reader.has_seen_topic())? {
+                Passed::Next(Check::Compaction) if self.takes_any_topic => self.fence(step),
                 Passed::Next(next) => self.check(step, next),
                 Passed::All { restored_at } => {
                     self.restored_at = restored_at;
-                    self.call = Some(transaction::fence(step));
-                    self.stage = Stage::Epoch;
+                    self.fence(step);
                 }
             },
             Stage::Epoch => {
@@ -195,6 +199,11 @@ impl ChangeWriter {
     fn check(&mut self, step: &mut Step<'_>, check: Check) {
         self.call = Some(check.ask(step));
         self.stage = Stage::Check(check);
+    }
+
+    fn fence(&mut self, step: &mut Step<'_>) {
+        self.call = Some(transaction::fence(step));
+        self.stage = Stage::Epoch;
     }
 
     fn take_change(&mut self) -> Change {
