@@ -10,6 +10,7 @@ from record_checks import Record
 from workloads import PARTITIONS
 
 READ_S = 300
+LEADER_S = 60
 
 # A level of syslog. librdkafka logs errors when it closes a connection that it is still opening.
 CRITICAL = 2
@@ -24,11 +25,25 @@ def read_topic(deployment: Deployment, topic: str) -> list[Record]:
 
     # A consumer of committed records would only learn the last stable offsets.
     with contextlib.closing(Consumer(settings | {"isolation.level": "read_uncommitted"})) as consumer:
-        ends = {it.partition: consumer.get_watermark_offsets(it, timeout=60)[1] for it in partitions}
+        ends = {it.partition: end_offset(consumer, it) for it in partitions}
 
     with contextlib.closing(Consumer(settings | {"isolation.level": "read_committed", "enable.partition.eof": True})) as consumer:
         consumer.assign(partitions)
         return read_until(consumer, topic, ends)
+
+
+def end_offset(consumer: Consumer, partition: TopicPartition) -> int:
+    """librdkafka does not repeat this request when the balancer has just moved the leader."""
+    deadline = time.monotonic() + LEADER_S
+
+    while True:
+        try:
+            return int(consumer.get_watermark_offsets(partition, timeout=LEADER_S)[1])
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION or time.monotonic() > deadline:
+                raise
+            consumer.list_topics(partition.topic, timeout=LEADER_S)
+            time.sleep(1)
 
 
 def read_until(consumer: Consumer, topic: str, ends: dict[int, int]) -> list[Record]:

@@ -77,6 +77,11 @@ pub fn is_moving(status: &BalancerStatus) -> bool {
     status.moves.first().is_some_and(|first| first.is_running)
 }
 
+/// Returns a broker that the plan leaves out because of its disk. That ends a minute after the trouble.
+pub fn with_failing_disk(status: &BalancerStatus) -> Option<BrokerId> {
+    status.brokers.iter().find(|it| it.state == "its disk is full or failing").map(|it| it.id)
+}
+
 /// Returns why a broker is set aside, if it is.
 pub fn exclusion(status: &BalancerStatus, broker: i32) -> Option<Exclusion> {
     status.brokers.iter().find(|it| it.id.0 == broker)?.exclusion
@@ -116,6 +121,9 @@ pub fn verdict(status: &BalancerStatus) -> String {
         }
         Some(wait) => format!("no move is planned; waiting for {wait}"),
         None if status.remaining.moves > 0 => format!("starting: {planned}"),
+        None if let Some(id) = with_failing_disk(status) => {
+            format!("no move is planned while the disk of broker {id} is full or failing")
+        }
         None if status.obstacles.is_empty() => "balanced: no move would help".into(),
         None => "stalled: some replicas cannot move".into(),
     }

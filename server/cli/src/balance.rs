@@ -121,7 +121,9 @@ async fn follow_until_idle(cluster: &Connection) -> Result<(), CommandError> {
 
     loop {
         let status = balancer::fresh_status(cluster).await?;
-        let has_plans = status.remaining.moves > 0 || status.waits_for.is_some();
+        let has_plans = status.remaining.moves > 0
+            || status.waits_for.is_some()
+            || balancer::with_failing_disk(&status).is_some();
         let goes_on = status.is_applying || status.mode == BalancerMode::On && has_plans;
         if !goes_on && !balancer::is_moving(&status) {
             return Ok(());
