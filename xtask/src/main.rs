@@ -25,6 +25,7 @@ mod seeds;
 mod simulators;
 mod step;
 mod step_process;
+mod step_sources;
 mod steps;
 mod suite;
 mod tools;

@@ -1,9 +1,10 @@
 //! The results of `cargo xtask release`, so that a run can be continued, and spread over machines.
 //!
 //! The file has a line for each step, and for each piece of a search. Lines name their commit, so the
-//! files of several machines can be joined with `cat`.
+//! files of several machines can be joined with `cat`. A result counts while the sources of its step
+//! are those of that commit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::ops::Range;
@@ -16,10 +17,12 @@ use crate::builds::target;
 use crate::process::{command, output};
 use crate::report::{Line, Outcome};
 use crate::step::{Step, Work};
+use crate::step_sources::{are_unchanged, sources};
+use crate::steps;
 
-/// The results so far.
+/// The results that count.
 pub(crate) struct ReleaseLog {
-    /// The commit that is tested. A work tree with changes has none, and its results are not kept.
+    /// The commit that is tested, if git knows one.
     commit: Option<String>,
     entries: Vec<Entry>,
 }
@@ -35,26 +38,34 @@ struct Entry {
 impl ReleaseLog {
     /// Reads the file. A line that an interruption has torn is ignored, so its work is done again.
     pub(crate) fn read() -> ReleaseLog {
-        let git = |arguments| output(command("git", arguments)).ok();
-        let is_clean = git(&["status", "--porcelain"]).is_some_and(|changes| changes.is_empty());
-        let commit = git(&["rev-parse", "HEAD"]).filter(|_| is_clean);
+        let commit = output(command("git", &["rev-parse", "HEAD"])).ok();
+        let mut compared = BTreeMap::new();
+        let counts = |entry: &Entry| {
+            steps::named(&entry.line.name).is_ok_and(|step| {
+                let known = compared.entry((entry.commit.clone(), sources(step)));
+                *known.or_insert_with(|| are_unchanged(step, &entry.commit))
+            })
+        };
 
         let text = fs::read_to_string(path()).unwrap_or_default();
-        let entries = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let entries = text.lines().filter_map(|line| serde_json::from_str(line).ok());
+        let entries = entries.filter(counts).collect();
         ReleaseLog { commit: commit.map(|hash| hash.trim().into()), entries }
     }
 
-    /// Returns whether results are kept.
-    pub(crate) fn is_kept(&self) -> bool {
-        self.commit.is_some()
+    /// Returns whether the results of a step are kept: its sources are those of the commit.
+    pub(crate) fn keeps(&self, step: &Step) -> bool {
+        self.commit.as_ref().is_some_and(|commit| are_unchanged(step, commit))
     }
 
-    /// Appends a result, unless the sources have changed since the log was read.
-    pub(crate) fn add(&self, line: &Line, seeds: Option<Range<u64>>) -> Result<(), String> {
-        let now = ReleaseLog::read().commit;
-        let Some(commit) = self.commit.clone().filter(|_| now == self.commit) else {
-            return Ok(());
-        };
+    /// Appends a result, unless the sources of its step have changed since the log was read.
+    pub(crate) fn add(
+        &self,
+        step: &Step,
+        line: &Line,
+        seeds: Option<Range<u64>>,
+    ) -> Result<(), String> {
+        let Some(commit) = self.commit.clone().filter(|_| self.keeps(step)) else { return Ok(()) };
 
         let entry = Entry { commit, seeds, line: line.clone() };
         let json = serde_json::to_string(&entry).expect("an entry is plain data");
@@ -64,7 +75,7 @@ impl ReleaseLog {
             .map_err(|error| format!("{}: {error}", path().display()))
     }
 
-    /// Returns whether a step has passed whole at this commit.
+    /// Returns whether a step has passed whole.
     pub(crate) fn has_passed(&self, step: &Step) -> bool {
         match step.work {
             Work::NewSeeds(_, count) => self.passed_seeds(step.name).len() as u64 >= count,
@@ -72,14 +83,14 @@ impl ReleaseLog {
         }
     }
 
-    /// Returns the seeds of a search that have passed at this commit.
+    /// Returns the seeds of a search that have passed.
     pub(crate) fn passed_seeds(&self, step: &str) -> BTreeSet<u64> {
         passed_seeds(self.current(step))
     }
 
     /// Returns the table of the manual. A failure stays in it even if a later run has passed.
     pub(crate) fn table(&self, steps: &[&Step]) -> String {
-        let commit = self.commit.as_deref().map_or("a changed work tree", |hash| &hash[..8]);
+        let commit = self.commit.as_deref().map_or("no commit", |hash| &hash[..8]);
         let mut table = format!(
             "| step | what it checks | result at {commit} | tests or seeds | processor time |\n|---|---|---|--:|--:|\n"
         );
@@ -109,9 +120,7 @@ impl ReleaseLog {
     }
 
     fn current<'a>(&'a self, step: &'a str) -> impl Iterator<Item = &'a Entry> {
-        let is_current = |entry: &&Entry| Some(&entry.commit) == self.commit.as_ref();
-
-        self.entries.iter().filter(is_current).filter(move |entry| entry.line.name == step)
+        self.entries.iter().filter(move |entry| entry.line.name == step)
     }
 }
 
@@ -139,14 +148,17 @@ pub(crate) fn pieces(
     done: &BTreeSet<u64>,
     count: usize,
     size: usize,
-) -> Vec<Range<u64>> {
-    let seeds = Vec::from_iter(range.filter(|seed| !done.contains(seed)).take(count));
-    let stretches = seeds.chunk_by(|seed, next| seed + 1 == *next);
+) -> impl Iterator<Item = Range<u64>> {
+    let mut seeds = range.filter(|seed| !done.contains(seed)).take(count).peekable();
 
-    stretches
-        .flat_map(|stretch| stretch.chunks(size))
-        .map(|it| it[0]..it[0] + it.len() as u64)
-        .collect()
+    std::iter::from_fn(move || {
+        let first = seeds.next()?;
+        let mut end = first + 1;
+        while end - first < size as u64 && seeds.next_if_eq(&end).is_some() {
+            end += 1;
+        }
+        Some(first..end)
+    })
 }
 
 #[cfg(test)]
@@ -165,11 +177,10 @@ mod tests {
     }
 
     #[test]
-    fn only_passes_of_this_commit_count() {
+    fn only_passes_count() {
         let has_passed = |entry| log(vec![entry]).has_passed(named("fmt").unwrap());
 
         assert!(has_passed(entry(COMMIT, "fmt", None, Outcome::Passed)));
-        assert!(!has_passed(entry("other", "fmt", None, Outcome::Passed)));
         assert!(!has_passed(entry(COMMIT, "fmt", None, Outcome::Skipped("no tool".into()))));
     }
 
@@ -194,6 +205,6 @@ mod tests {
     fn search_goes_on_with_the_seeds_that_are_left() {
         let done = (3..5).collect();
 
-        assert_eq!(pieces(0..20, &done, 8, 4), [0..3, 5..9, 9..10]);
+        assert_eq!(Vec::from_iter(pieces(0..20, &done, 8, 4)), [0..3, 5..9, 9..10]);
     }
 }

@@ -45,6 +45,10 @@ pub(crate) fn root_user() -> Result<(), String> {
     require(output(command("id", &["-u"])).is_ok_and(|id| id.trim() == "0"), "root")
 }
 
+pub(crate) fn soak() -> Result<(), String> {
+    root_user().and_then(|()| minio())
+}
+
 pub(crate) fn helm() -> Result<(), String> {
     let has_helm = exists("helm", &["version"]) || root().join("target/helm/bin").exists();
 

@@ -45,6 +45,9 @@ const HANGS: u32 = 10;
 /// The additional time for `quipu-sim` to shrink a failing plan.
 const SHRINKING: Duration = Duration::from_secs(600);
 
+/// So many seeds reach each rare situation that the floors ask for, wherever they begin.
+const SEEDS_FOR_FLOORS: usize = 5_000;
+
 /// Runs seeds for this time, starting with the first new one. The tally counts the seeds.
 pub(crate) fn search(taker: Taker, time: Duration) -> (Tally, Outcome) {
     let began = Instant::now();
@@ -112,6 +115,9 @@ impl Taker {
                 round
             }
             Taker::Madsim => simulators::madsim(seeds),
+            Taker::Sweep("mixed") if seeds.end - seeds.start >= SEEDS_FOR_FLOORS as u64 => {
+                simulators::with_floors(seeds)
+            }
             Taker::Sweep(brokers) => simulators::sweep(seeds, brokers),
         }
     }
@@ -121,6 +127,7 @@ impl Taker {
         match self {
             Taker::Chaos => 1,
             Taker::Madsim => 100,
+            Taker::Sweep("mixed") => SEEDS_FOR_FLOORS,
             Taker::Sweep(_) => 1_000,
         }
     }

@@ -49,7 +49,12 @@ pub(crate) fn sweep(seeds: &Range<u64>, brokers: &str) -> Command {
 
 /// Runs a fixed range of seeds. Claims must apply in enough of them, and the probes must be hit.
 pub(crate) fn floors() -> Command {
-    let mut command = sweep(&(0..1_500), "mixed");
+    with_floors(&(0..1_500))
+}
+
+/// Runs these seeds in the same way.
+pub(crate) fn with_floors(seeds: &Range<u64>) -> Command {
+    let mut command = sweep(seeds, "mixed");
     command.arg("--floors");
     command
 }

@@ -30,7 +30,8 @@ pub(crate) struct Step {
 
 /// What a step does.
 pub(crate) enum Work {
-    /// Runs a command line. The words `SERVER` and `SIMULATOR` stand for the built programs.
+    /// Runs a command line. The words `SERVER`, `SIMULATOR` and `LAST_RELEASE` stand for the built
+    /// programs.
     Run(&'static str),
     /// Runs a command.
     Command(fn() -> Command),

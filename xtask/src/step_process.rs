@@ -68,7 +68,7 @@ pub(crate) fn perform(name: &str, profile: &str) -> Result<(), String> {
 
     // A search has logged its pieces.
     if let Some(log) = log.filter(|_| !matches!(step.work, Work::NewSeeds(..))) {
-        log.add(&line, None)?;
+        log.add(step, &line, None)?;
     }
 
     let path = file(name, "json");

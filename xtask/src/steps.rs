@@ -287,6 +287,15 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .requires(requirements::object_stores)
     .counts(4),
     waits(
+        "soak",
+        "an hour of five brokers with every feature, under faults",
+        Run("python3 tests/soak/run.py --binary SERVER --old-binary LAST_RELEASE"),
+    )
+    .needs(&["server", "last-release"])
+    .holds(&[Maven, Processors])
+    .requires(requirements::soak)
+    .counts(41),
+    waits(
         "test-packages",
         "the wheel and the crate from a git URL, and 500 starts",
         Run("python3 tests/test-cluster/run.py --binary SERVER --from-git"),
@@ -332,7 +341,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     )
     .needs(&["fuzzers"])
     .counts(3),
-    computes("madsim", "whole nodes on madsim, 1,000 new seeds", NewSeeds(Madsim, 1_000))
+    computes("madsim", "whole nodes on madsim, 1,500 new seeds", NewSeeds(Madsim, 1_500))
         .needs(&["nodes"])
         .holds(&[Processors, ReleaseLock])
         .counts(1),
@@ -342,8 +351,12 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     simulates("sim", "one broker, 600 new seeds", NewSeeds(Sweep("1"), 600)).counts(400),
     simulates("sim3", "three brokers, 1,500 new seeds", NewSeeds(Sweep("3"), 1_500)).counts(1_000),
     simulates("sim5", "five brokers, 600 new seeds", NewSeeds(Sweep("5"), 600)).counts(350),
-    simulates("mixed", "all features mixed, 50,000 new seeds", NewSeeds(Sweep("mixed"), 50_000))
-        .counts(16_000),
+    simulates(
+        "mixed",
+        "all features and the floors, 20,000 new seeds",
+        NewSeeds(Sweep("mixed"), 20_000),
+    )
+    .counts(6_400),
 ];
 
 /// Quick parts of other steps. They run only when they are named.

@@ -31,8 +31,8 @@ pub(crate) fn test(args: &[&str]) -> Result<(), String> {
     run(args, &chosen(args, &[EVERY_RUN])?, Profile::Release)
 }
 
-/// Runs `cargo xtask release [[--except] STEP..]`. A step that has passed at this commit runs again
-/// only if it is named, or builds something for another one.
+/// Runs `cargo xtask release [[--except] STEP..]`. A step that has passed with these sources runs
+/// again only if it is named, or builds something for another one. A search repeats no seed.
 pub(crate) fn release(args: &[&str]) -> Result<(), String> {
     let log = ReleaseLog::read();
     let mut steps = chosen(args, &[EVERY_RUN, BEFORE_A_RELEASE])?;
@@ -42,8 +42,8 @@ pub(crate) fn release(args: &[&str]) -> Result<(), String> {
     steps.retain(|step| open.iter().any(|it| it.name == step.name));
 
     println!("FIRST_SEED={} repeats the searches of this run", first_drawn());
-    if !log.is_kept() {
-        println!("the work tree has changes, so this run cannot be continued, and is in no table");
+    for step in steps.iter().filter(|step| !log.keeps(step)) {
+        println!("`{}` has sources that are not committed, so its result is not kept", step.name);
     }
 
     let result = run(args, &steps, Profile::Packaging);

@@ -48,6 +48,15 @@ pub(crate) fn build_last() -> Result<String, String> {
     built(LAST_RELEASE).map(|server| format!("the last release is {}", server.display()))
 }
 
+/// Returns the place of that server.
+pub(crate) fn last_release() -> PathBuf {
+    kept_server(LAST_RELEASE)
+}
+
+fn kept_server(hash: &str) -> PathBuf {
+    target().join(format!("upgrade/quipu-{hash}"))
+}
+
 /// Returns the test that upgrades a cluster from the last release to `server`.
 pub(crate) fn from_last(server: &Path) -> Result<Vec<Command>, String> {
     let mut test = programs::named(LONG)?.command(server, &TEST);
@@ -68,7 +77,7 @@ fn built(commit: &str) -> Result<PathBuf, String> {
     let hash = hash.trim();
 
     let home = target().join("upgrade");
-    let kept = home.join(format!("quipu-{hash}"));
+    let kept = kept_server(hash);
     if kept.exists() {
         return Ok(kept);
     }

@@ -10,6 +10,7 @@ use crate::report::{Line, Outcome};
 use crate::seeds::Taker;
 use crate::simulators::{drawn, given_range};
 use crate::step::{Step, Work};
+use crate::upgrade;
 
 /// Performs a step with the server of this profile.
 pub(crate) fn perform(step: &Step, profile: Profile) -> (Tally, Outcome) {
@@ -69,7 +70,7 @@ fn search(step: &Step, taker: Taker, count: u64, profile: Profile) -> (Tally, Ou
         });
 
         tally.add(line.tally);
-        match log.as_ref().map_or(Ok(()), |log| log.add(&line, Some(seeds))) {
+        match log.as_ref().map_or(Ok(()), |log| log.add(step, &line, Some(seeds))) {
             Ok(()) if matches!(line.outcome, Outcome::Passed) => {}
             Ok(()) => return (tally, line.outcome),
             Err(why) => return (tally, Outcome::Failed(why)),
@@ -91,6 +92,7 @@ fn command_of(line: &str, profile: Profile) -> Command {
     let mut words = line.split_whitespace().map(|word| match word {
         "SERVER" => profile.server(),
         "SIMULATOR" => built_simulator(),
+        "LAST_RELEASE" => upgrade::last_release(),
         other => other.into(),
     });
 

@@ -1,0 +1,56 @@
+//! The files on which the result of a step depends. So a release that takes hours survives a change
+//! of the manual, or of another step's test.
+
+use crate::process::{command, output};
+use crate::seeds::Taker;
+use crate::step::{Step, Work};
+use crate::steps::EVERY_RUN;
+
+/// What the event simulator is built from.
+const SIMULATOR: [&str; 5] = ["Cargo.lock", "Cargo.toml", "core", "sim", ":!*.md"];
+/// What the server and the other test programs have besides.
+const PROGRAMS: [&str; 3] = ["fuzz", "net", "server"];
+
+/// Returns the sources of a step, as git's pathspecs. Those of CI are quick, and depend on everything.
+pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
+    if EVERY_RUN.iter().any(|it| it.name == step.name) {
+        return vec!["."];
+    }
+
+    let more = match step.work {
+        Work::NewSeeds(Taker::Sweep(_), _) => Vec::new(),
+        Work::NewSeeds(Taker::Madsim, _) => vec!["net"],
+        Work::Run(line) => PROGRAMS.into_iter().chain(test_directory(line)).collect(),
+        _ => PROGRAMS.into_iter().chain(["tests"]).collect(),
+    };
+    SIMULATOR.into_iter().chain(more).collect()
+}
+
+/// Returns whether the work tree has the sources of a step as a commit has them.
+pub(crate) fn are_unchanged(step: &Step, commit: &str) -> bool {
+    let lists_nothing = |arguments: &[&str]| {
+        let mut git = command("git", arguments);
+        git.arg("--").args(sources(step));
+        output(git).is_ok_and(|files| files.is_empty())
+    };
+
+    lists_nothing(&["diff", "--name-only", commit])
+        && lists_nothing(&["ls-files", "--others", "--exclude-standard"])
+}
+
+/// Returns the directory of the script in a command line.
+fn test_directory(line: &str) -> Option<&str> {
+    let script = line.split_whitespace().find(|word| word.starts_with("tests/"))?;
+
+    Some(script.rsplit_once('/')?.0)
+}
+
+#[test]
+fn step_depends_on_what_it_runs() {
+    let depends = |step, path| sources(crate::steps::named(step).unwrap()).contains(&path);
+
+    assert!(depends("mixed", "core") && !depends("mixed", "net"));
+    assert!(depends("madsim", "net") && !depends("madsim", "server"));
+    assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
+    assert!(depends("manual", "."));
+}
