@@ -1,10 +1,9 @@
 //! A simulated object store. It is slow, fails, has outages, garbles what it carries, and carries out
 //! writes long after it has reported their failure.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use quipu_core::ids::{LogId, TopicId};
@@ -36,7 +35,7 @@ pub struct BucketFaults {
 
 /// A bucket. Its clones share the objects.
 #[derive(Clone)]
-pub struct SimBucket(Rc<RefCell<State>>);
+pub struct SimBucket(Arc<Mutex<State>>);
 
 struct State {
     objects: BTreeMap<String, Bytes>,
@@ -62,7 +61,7 @@ enum Write {
 impl SimBucket {
     /// Creates an empty bucket.
     pub fn new(seed: u64, faults: BucketFaults) -> SimBucket {
-        SimBucket(Rc::new(RefCell::new(State {
+        SimBucket(Arc::new(Mutex::new(State {
             objects: BTreeMap::new(),
             segments: BTreeMap::new(),
             doomed: Vec::new(),
@@ -74,9 +73,13 @@ impl SimBucket {
         })))
     }
 
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("a panic under this lock has ended the run")
+    }
+
     /// Returns the bucket at a moment: the late writes up to then have taken effect.
     pub fn at(&self, now: Moment) -> &SimBucket {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state();
         state.now = now;
 
         let due: Vec<(Moment, Write)> = state.late.extract_if(.., |(at, _)| *at <= now).collect();
@@ -88,36 +91,36 @@ impl SimBucket {
 
     /// Draws the time of a request or of an answer, in microseconds.
     pub fn delay(&self) -> u64 {
-        let state = &mut *self.0.borrow_mut();
+        let state = &mut *self.state();
         1 + state.rng.below(state.faults.delay_us)
     }
 
     /// Ends all faults. Late writes still take effect.
     pub fn heal(&self) {
-        self.0.borrow_mut().faults = BucketFaults::default();
+        self.state().faults = BucketFaults::default();
     }
 
     /// Returns a bucket without faults that has the same objects.
     pub fn copy(&self) -> SimBucket {
         let copy = SimBucket::new(0, BucketFaults::default());
-        copy.0.borrow_mut().objects.clone_from(&self.0.borrow().objects);
-        copy.0.borrow_mut().segments.clone_from(&self.0.borrow().segments);
+        copy.state().objects.clone_from(&self.state().objects);
+        copy.state().segments.clone_from(&self.state().segments);
         copy
     }
 
     /// Returns an object, whatever the faults are.
     pub fn object(&self, key: &str) -> Option<Bytes> {
-        self.0.borrow().objects.get(key).cloned()
+        self.state().objects.get(key).cloned()
     }
 
     /// Deletes an object, whatever the faults are.
     pub fn remove(&self, key: &str) {
-        self.0.borrow_mut().objects.remove(key);
+        self.state().objects.remove(key);
     }
 
     /// Flips a bit of an object.
     pub fn damage(&self, key: &str, draw: u64) {
-        let state = &mut *self.0.borrow_mut();
+        let state = &mut *self.state();
         state.rng = Rng::new(draw);
 
         let bytes = state.flip_a_bit(&state.objects[key].clone());
@@ -126,12 +129,12 @@ impl SimBucket {
 
     /// Returns the segments that a key has, or has had.
     pub fn segments_in(&self, key: &str) -> Vec<(LogId, SegmentName)> {
-        self.0.borrow().segments.get(key).cloned().unwrap_or_default()
+        self.state().segments.get(key).cloned().unwrap_or_default()
     }
 
     /// Returns the segments of a partition in all objects, each with its key, by their first offsets.
     pub fn segments_of(&self, owner: Owner, log: LogId) -> Vec<(SegmentName, String)> {
-        let state = self.0.borrow();
+        let state = self.state();
         let directory = owner.directory();
         let keys = state.list(&directory, None);
         let all = keys
@@ -147,27 +150,27 @@ impl SimBucket {
 
     /// Returns the keys whose deletion was asked for since the last call.
     pub fn take_doomed(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.borrow_mut().doomed)
+        std::mem::take(&mut self.state().doomed)
     }
 
     /// Returns all keys, in order.
     pub fn keys(&self) -> Vec<String> {
-        self.0.borrow().objects.keys().cloned().collect()
+        self.state().objects.keys().cloned().collect()
     }
 
     /// Returns the keys in a directory, in order, whatever the faults are.
     pub fn keys_in(&self, directory: &str) -> Vec<String> {
-        self.0.borrow().list(directory, None).cloned().collect()
+        self.state().list(directory, None).cloned().collect()
     }
 
     /// Returns whether a failed write has yet to take effect.
     pub fn has_late_writes(&self) -> bool {
-        !self.0.borrow().late.is_empty()
+        !self.state().late.is_empty()
     }
 
     /// Returns the keys whose objects were deleted since the last call.
     pub fn take_deleted(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.borrow_mut().deleted)
+        std::mem::take(&mut self.state().deleted)
     }
 }
 
@@ -245,7 +248,7 @@ fn segments_in(key: &str, object: &Bytes) -> Option<Vec<(LogId, SegmentName)>> {
 
 impl ObjectStore for SimBucket {
     fn put(&self, key: &str, parts: &[Bytes]) -> RemoteResult<()> {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state();
         let mut bytes = Bytes::from(parts.concat());
 
         if state.garbles(key) {
@@ -258,11 +261,11 @@ impl ObjectStore for SimBucket {
     }
 
     fn put_if_absent(&self, key: &str, bytes: Bytes) -> RemoteResult<bool> {
-        self.0.borrow_mut().write(Write::PutIfAbsent(key.to_owned(), bytes))
+        self.state().write(Write::PutIfAbsent(key.to_owned(), bytes))
     }
 
     fn get(&self, key: &str, range: Option<Range<u64>>) -> RemoteResult<Bytes> {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state();
         state.admit()?;
 
         let object = state.objects.get(key).ok_or_else(|| RemoteError::Missing(key.to_owned()))?;
@@ -276,14 +279,14 @@ impl ObjectStore for SimBucket {
     }
 
     fn list(&self, directory: &str, after: Option<&str>, most: usize) -> RemoteResult<Vec<String>> {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state();
         state.admit()?;
 
         Ok(state.list(directory, after).take(most).cloned().collect())
     }
 
     fn delete(&self, keys: &[String]) -> RemoteResult<()> {
-        let state = &mut *self.0.borrow_mut();
+        let state = &mut *self.state();
 
         state.doomed.extend(keys.iter().filter(|key| state.objects.contains_key(*key)).cloned());
         state.write(Write::Delete(keys.to_vec())).map(drop)

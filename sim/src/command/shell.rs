@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::plan_file;
 use crate::claims::label;
-use crate::shell::{self, Outcome};
+use crate::shell::{self, Outcome, Reach};
 
 /// The longest that a seed may run, in real time, on any machine. After that, something is in a
 /// loop in which simulated time stands still.
@@ -16,6 +16,9 @@ const LONGEST: Duration = Duration::from_secs(120);
 
 /// The words in the line of a seed whose run proves nothing.
 const DISCARDED: &str = "; it proves nothing: ";
+
+/// At least one in so many seeds must use each feature.
+const LEAST_REACH: u64 = 4;
 
 /// Runs one seed in this process. Returns true if every claim holds.
 pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
@@ -33,11 +36,12 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
         );
         std::process::exit(1);
     });
-    let Outcome { broken, hash, seconds, acknowledged, read, faults, discarded } =
+    let Outcome { broken, hash, seconds, acknowledged, read, faults, discarded, reach } =
         shell::run(plan, aloud);
     println!(
         "seed {seed}: {brokers} brokers, {seconds:.0} simulated seconds, {faults} faults, \
-         {acknowledged} records acknowledged, {read} read, hash {hash:016x}{}",
+         {acknowledged} records acknowledged, {read} read, with [{}], hash {hash:016x}{}",
+        reach.names().join(", "),
         discarded.map(|why| format!("{DISCARDED}{why}")).unwrap_or_default()
     );
     if let Some(broken) = &broken {
@@ -65,6 +69,7 @@ pub(super) fn many(
         jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
     let (next, good) = (AtomicU64::new(seeds.start), AtomicBool::new(true));
     let (proved, told) = (AtomicU64::new(0), Mutex::new(()));
+    let reached = Reach::NAMES.map(|name| (name, AtomicU64::new(0)));
     let ran = |seed: u64| {
         let mut command = Command::new(&program);
         let command = command.args(["shell", "--seed", &seed.to_string()]).stderr(Stdio::inherit());
@@ -87,6 +92,9 @@ pub(super) fn many(
                     let story = String::from_utf8_lossy(&story);
                     proved
                         .fetch_add(u64::from(held && same && !story.contains(DISCARDED)), Relaxed);
+                    for (name, seeds) in &reached {
+                        seeds.fetch_add(u64::from(story.contains(name)), Relaxed);
+                    }
                     if !held || !same {
                         good.store(false, Relaxed);
                         let _lock = told.lock().expect("no panic under this lock");
@@ -100,6 +108,15 @@ pub(super) fn many(
     println!(
         "{all} seeds of the shell, each in its own process: {proved} prove something and hold"
     );
+    for (name, seeds) in reached {
+        let seeds = seeds.into_inner();
+        println!("{seeds} with {name}");
+
+        if seeds < all / LEAST_REACH {
+            println!("CLAIM BROKEN  too few seeds have {name}");
+            good.store(false, Relaxed);
+        }
+    }
     println!("checks: {proved} passed, {} failed, 0 skipped", u64::from(!good.load(Relaxed)));
     Ok(good.into_inner())
 }

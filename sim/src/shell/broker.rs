@@ -8,11 +8,19 @@ use std::time::Duration;
 
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::config::{BrokerConfig, Durability};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
-use quipu_net::{Limits, ListenerOptions, Node, NodeOptions};
+use quipu_core::exchange::sasl::Session;
+use quipu_core::storage::log_dirs::LogDirs;
+use quipu_core::storage::ops::Recovered;
+use quipu_core::storage::{FreshIdentity, StoreOptions};
+use quipu_net::security::Security;
+use quipu_net::{Limits, ListenerOptions, Node, NodeOptions, RemoteStorage};
 use tokio::time::sleep;
 
-use super::stage::{PORT, Stage, host, wall};
+use super::bucket::NodeBucket;
+use super::stage::{PORT, SASL_PORT, Stage, host, wall};
+use crate::accounts::SimRealm;
+use crate::disk::SimDisk;
+use crate::log_dirs;
 use crate::plan::{ServerPlan, settings};
 
 /// The port that other brokers connect to.
@@ -46,46 +54,72 @@ fn is_synced(server: &ServerPlan) -> bool {
     BrokerConfig::new(settings(&server.configs)).durability == Durability::Synced
 }
 
-/// Starts a node over the contents of its disk.
-async fn start(stage: &Stage, id: usize) -> Result<Node, String> {
-    let (machine, server) = (&stage.machines[id], &stage.plan.servers[id]);
-    let config = BrokerConfig::new(settings(&server.configs));
+/// Starts a node over the contents of its disks.
+async fn start(stage: &Arc<Stage>, id: usize) -> Result<Node, String> {
+    let config = BrokerConfig::new(settings(&stage.plan.servers[id].configs));
+    let (dirs, found) = open(stage, id, &config)?;
+
+    let remote_storage = stage.bucket.clone().map(|bucket| {
+        Arc::new(NodeBucket { stage: Arc::clone(stage), bucket }) as Arc<dyn RemoteStorage>
+    });
+    let options = NodeOptions {
+        peer_security: Default::default(),
+        log_filter: None,
+        remote_storage,
+        seed: madsim::rand::random(),
+        listeners: listeners(stage, id),
+        limits: Limits::of(&config),
+        peer_listen: (stage.machines.len() > 1).then(|| any_address(PEER_PORT)),
+        config,
+        start: StartOptions::default(),
+    };
+    Node::start(options, dirs, found).await.map_err(|why| format!("it does not start: {why}"))
+}
+
+fn open(
+    stage: &Stage,
+    id: usize,
+    config: &BrokerConfig,
+) -> Result<(LogDirs<SimDisk>, Recovered), String> {
+    let server = &stage.plan.servers[id];
     let fresh = FreshIdentity {
         cluster_id: None,
         new_cluster_id: "c2ltdWxhdGVkLWNsdXN0ZQ".into(),
         node_id: id as i32 + 1,
         directory_id: [id as u8 + 1; 16],
     };
-    let synced = is_synced(server);
     let options = StoreOptions {
         batches_at_once: server.batches_at_once,
-        synced,
+        synced: is_synced(server),
         lanes: config.disks.lanes.unwrap_or(1),
         ..StoreOptions::default()
     };
-    let (store, found) = match Store::open(machine.disk.clone(), options, &fresh, wall()) {
-        Ok(opened) => opened,
-        Err(why) => return Err(format!("its log directory cannot be opened: {why}")),
+
+    let count = config.settings().log_dirs().len() as u32;
+    let (first, further) = log_dirs::listed(&stage.machines[id].disk, count, fresh.directory_id);
+    LogDirs::open(first, further, &options, &fresh, wall())
+        .map_err(|why| format!("its log directory cannot be opened: {why}"))
+}
+
+/// Returns an open listener, and one with SASL if any client logs in.
+fn listeners(stage: &Stage, id: usize) -> Vec<ListenerOptions> {
+    let listener = |name: &str, port, sasl| ListenerOptions {
+        security: Security { sasl, ..Security::default() },
+        name: name.into(),
+        bind: any_address(port),
+        advertised: Some((host(id + 1), port)),
     };
-    let any = |port| SocketAddr::from(([0, 0, 0, 0], port));
-    let listener = ListenerOptions {
-        security: Default::default(),
-        name: "PLAINTEXT".into(),
-        bind: any(PORT),
-        advertised: Some((host(id + 1), PORT)),
-    };
-    let options = NodeOptions {
-        peer_security: Default::default(),
-        log_filter: None,
-        remote_storage: None,
-        seed: madsim::rand::random(),
-        listeners: vec![listener],
-        limits: Limits::of(&config),
-        peer_listen: (stage.machines.len() > 1).then(|| any(PEER_PORT)),
-        config,
-        start: StartOptions::default(),
-    };
-    Node::start(options, store, found).await.map_err(|why| format!("it does not start: {why}"))
+    let mut all = vec![listener("PLAINTEXT", PORT, None)];
+
+    if stage.plan.users.iter().any(|user| user.login.is_some()) {
+        let realm = SimRealm::new(stage.plan.servers[id].reauth_ms);
+        all.push(listener("SASL_PLAINTEXT", SASL_PORT, Some(Session::new(Arc::new(realm)))));
+    }
+    all
+}
+
+fn any_address(port: u16) -> SocketAddr {
+    SocketAddr::from(([0, 0, 0, 0], port))
 }
 
 /// Runs a node until it ends. Returns how it stopped in order, or the reason why it failed.
@@ -100,6 +134,8 @@ async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
             () = sleep(LOOK) => {
                 let status = node.status();
                 machine.is_up.store(status.ready, Relaxed);
+                let remote = node.monitor().summary().remote;
+                stage.told().reach.has_download |= remote.is_some_and(|it| it.fetch_bytes > 0);
                 *machine.status.lock().expect("nobody panics under this lock") = format!("{status:?}, {:?}", node.links());
             }
         }

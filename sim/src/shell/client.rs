@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quipu_net::client::Kafka;
+use quipu_net::security::{Connector, Security};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::sasl::SaslConnector;
 use super::stage::{PORT, Stage, host};
 
 /// How long a connection that bypasses the client stays open.
@@ -18,7 +20,12 @@ const INTRUSION: Duration = Duration::from_millis(300);
 
 /// Runs a workload with its client until the process is killed.
 pub(super) async fn play(stage: Arc<Stage>, id: usize) {
-    let (kafka, mut events) = Kafka::open(stage.settings(id));
+    let connector = stage.login(id).map(|plan| {
+        Arc::new(SaslConnector::new(Arc::clone(&stage), plan.clone())) as Arc<dyn Connector>
+    });
+    let security = Security { connector, ..Security::default() };
+
+    let (kafka, mut events) = Kafka::open_secured(stage.settings(id), security);
     let mut turn = stage.act(id, |workload, env| workload.started(env));
     let mut ticks_at = None;
     loop {

@@ -10,7 +10,9 @@ use madsim::task::NodeId;
 use tokio::time::sleep;
 
 use super::stage::Stage;
-use crate::plan::fault::Fault;
+use crate::bucket::SimBucket;
+use crate::disk::Trouble;
+use crate::plan::fault::{Fault, VolumeFault};
 use crate::world::network::Weather;
 
 /// The machines, by their ids in madsim.
@@ -70,6 +72,21 @@ impl Nodes {
                 disk.set_room(Some(disk.used() + room));
                 after(ms, move || disk.set_room(None));
             }
+            Fault::Volume { server, volume, how, ms } => {
+                let trouble =
+                    if how == VolumeFault::Full { Trouble::Full } else { Trouble::Failed };
+                fails(stage, server, (true, ms));
+                stage.machines[server].disk.set_trouble(Some((volume, trouble)));
+
+                // A directory that has gone offline needs a restart.
+                let stage = Arc::clone(stage);
+                after(ms, move || {
+                    stage.machines[server].disk.set_trouble(None);
+                    if trouble == Trouble::Failed {
+                        stage.machines[server].end(true, 200);
+                    }
+                });
+            }
             Fault::Cut { user, server, up, down, ms } => {
                 let (user, server) = (self.users[user], self.brokers[server]);
                 let ways = [(up, (user, server)), (down, (server, user))];
@@ -112,6 +129,7 @@ impl Nodes {
             machine.disk.set_room(None);
             machine.disk.calm();
         }
+        stage.bucket.iter().for_each(SimBucket::heal);
     }
 }
 

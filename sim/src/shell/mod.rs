@@ -14,10 +14,13 @@
 
 mod broker;
 mod broker_restarts;
+mod bucket;
 mod client;
 mod faults;
 mod plan;
+mod reach;
 mod run;
+mod sasl;
 mod stage;
 
 use std::time::Duration;
@@ -25,12 +28,13 @@ use std::time::Duration;
 use madsim::runtime::Runtime;
 use quipu_net::chaos;
 
+pub use self::plan::plan_of;
+pub use self::reach::Reach;
 use crate::claims::history;
 use crate::claims::of_runs::{CLIENTS_FINISH, NO_PANIC};
 use crate::history::{Fate, History};
 use crate::panics;
 use crate::plan::Plan;
-use crate::rng::Rng;
 use crate::watch::Broken;
 
 /// The maximum duration of a run, in simulated time.
@@ -55,6 +59,8 @@ pub struct Outcome {
     pub faults: usize,
     /// The reason why the run proves nothing, if too little happened in it.
     pub discarded: Option<&'static str>,
+    /// The features that it has used.
+    pub reach: Reach,
 }
 
 /// The data of a finished run, before it is judged.
@@ -64,24 +70,11 @@ struct Remains {
     hash: u64,
     seconds: f64,
     faults: usize,
+    reach: Reach,
     /// The first claim that broke during the run.
     wrong: Option<Broken>,
     /// The parts of the run that did not finish, if any.
     stuck: Option<String>,
-}
-
-/// Returns the plan of a seed for one or three brokers, limited to what this simulator supports.
-pub fn plan_of(seed: u64) -> Plan {
-    // The shell's queues need the busy clients of large plans.
-    let plan = if Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) {
-        Plan::draw(seed)
-    } else if seed % 10 == 9 {
-        Plan::draw_heavy_load(seed)
-    } else {
-        Plan::draw_cluster(seed, 3)
-    };
-
-    plan::fitted(plan)
 }
 
 /// Runs a plan on a thread of its own, as madsim requires. One process can run several plans, but
@@ -106,6 +99,7 @@ pub fn run(plan: Plan, aloud: bool) -> Outcome {
             read: 0,
             faults: 0,
             discarded: None,
+            reach: Reach::default(),
         },
     }
 }
@@ -125,6 +119,7 @@ fn judged(remains: &Remains) -> Outcome {
         read: history.polls.iter().map(|poll| poll.records.len()).sum(),
         faults: remains.faults,
         discarded: proves_nothing(history),
+        reach: remains.reach,
     }
 }
 

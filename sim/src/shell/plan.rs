@@ -1,7 +1,9 @@
-//! Limits the plans of the event simulator to what this one supports. It cannot look into brokers
-//! to see what they may forget.
+//! Draws plans of the event simulator, and limits them to what this one supports. It cannot look into
+//! brokers to see what they may forget.
 
-use crate::plan::fault::{Blow, Fault, FaultPlan};
+use quipu_core::cluster::features::FeatureLevel;
+
+use crate::plan::fault::{Blow, Fault, FaultPlan, VolumeFault};
 use crate::plan::{Deeds, Plan};
 use crate::rng::Rng;
 use crate::world::network::Weather;
@@ -24,10 +26,63 @@ const FORGETFUL: [&str; 5] = [
 /// (`quipu.durability=none`).
 const UNSYNCED: u64 = 6;
 
+/// The longest `log.retention.check.interval.ms` with a bucket, so that records leave the disks.
+const RETENTION_CHECK_MS: u64 = 500;
+
+/// Returns the plan of a seed, for one or three brokers. Four seeds of five have clients that log in,
+/// a bucket, and several disks. The others have one disk, no bucket, and sometimes a heavy load.
+pub fn plan_of(seed: u64) -> Plan {
+    let plan = match seed % 10 {
+        4 => without_features(draw(seed)),
+        9 => without_features(Plan::draw_heavy_load(seed)),
+        _ => with_features(seed),
+    };
+
+    fitted(plan)
+}
+
+/// The shell's queues need the busy clients of large plans.
+fn draw(seed: u64) -> Plan {
+    match Rng::new(seed ^ 0x0073_6865_6c6c).percent(40) {
+        true => Plan::draw(seed),
+        false => Plan::draw_cluster(seed, 3),
+    }
+}
+
+fn with_features(seed: u64) -> Plan {
+    let has_all = |plan: &Plan| {
+        plan.users.iter().any(|user| user.login.is_some())
+            && plan.servers[0].configs.iter().any(|(name, _)| name == "log.dirs")
+            && plan.first_level() == FeatureLevel::NEWEST
+    };
+    let mut rng = Rng::new(seed ^ 0x0061_6c6c);
+    let found = std::iter::repeat_with(|| draw(rng.bits())).find(has_all);
+
+    let mut plan = shortened(found.expect("the draws have no end")).with_tiering();
+    for server in &mut plan.servers {
+        let check = ("log.retention.check.interval.ms".into(), RETENTION_CHECK_MS.to_string());
+        server.configs.push(check);
+    }
+    plan
+}
+
+fn without_features(mut plan: Plan) -> Plan {
+    for server in &mut plan.servers {
+        server.configs.retain(|(name, _)| name != "log.dirs");
+    }
+
+    plan.users.retain(|user| !matches!(user.does, Deeds::Secure(_) | Deeds::Move(_)));
+    plan.users.iter_mut().for_each(|user| user.login = None);
+    plan.faults.retain(|fault| !matches!(fault.what, Fault::Volume { .. }));
+    shortened(plan)
+}
+
+fn shortened(plan: Plan) -> Plan {
+    Plan { load_ms: plan.load_ms.min(LOAD_MS), tides: Vec::new(), ..plan }
+}
+
 /// Limits a plan to what this simulator supports.
-pub(super) fn fitted(mut plan: Plan) -> Plan {
-    plan.load_ms = plan.load_ms.min(LOAD_MS);
-    plan.tides.clear();
+fn fitted(mut plan: Plan) -> Plan {
     let count = plan.servers.len();
     let faults = std::mem::take(&mut plan.faults);
     let faults = faults.into_iter().filter(|fault| fault.at_ms < plan.load_ms);
@@ -42,12 +97,8 @@ pub(super) fn fitted(mut plan: Plan) -> Plan {
         // A new broker with a lower value is refused, and no operator comes.
         server.configs.retain(|it| !is_min_in_sync(it));
         server.configs.extend(min_in_sync.clone());
-        server.configs.retain(|(name, _)| name != "log.dirs");
     }
-    // Its nodes have one log directory, and no listener with SASL.
-    plan.users.retain(|user| !matches!(user.does, Deeds::Secure(_) | Deeds::Move(_)));
     for user in &mut plan.users {
-        user.login = None;
         if let Deeds::Operate(operator) = &mut user.does {
             operator.topics.iter_mut().for_each(|topic| topic.configs.retain(keeps));
         }
@@ -103,6 +154,7 @@ fn fit(FaultPlan { at_ms, what }: FaultPlan, count: usize) -> Option<FaultPlan> 
             weather: Weather { lost_per_mille: weather.lost_per_mille.min(100), ..weather },
             ms,
         },
+        Fault::Volume { how: VolumeFault::Fails | VolumeFault::Full, .. } => what,
         Fault::SlowDisk { .. }
         | Fault::SlowCleaner { .. }
         | Fault::Stall { .. }

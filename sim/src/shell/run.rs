@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::faults::{Nodes, set_weather};
 use super::stage::{ClientState, Machine, Stage, host};
-use super::{Remains, broker, broker_restarts, client};
+use super::{Reach, Remains, broker, broker_restarts, client};
 use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::workload::final_reader::FinalReader;
@@ -58,9 +58,19 @@ pub(super) async fn conduct(plan: Plan, aloud: bool) -> Remains {
         history: std::mem::take(&mut told.history),
         seconds: begun.elapsed().as_secs_f64(),
         faults: stage.plan.faults.len(),
+        reach: Reach { has_further_disk: has_further_disk(&stage), ..told.reach },
         wrong: told.wrong.take(),
         stuck: rested.err(),
     }
+}
+
+/// Returns whether a broker has records on another disk than its first.
+fn has_further_disk(stage: &Stage) -> bool {
+    let mut files = stage.machines.iter().flat_map(|machine| machine.disk.all_files());
+
+    files.any(|(path, bytes)| {
+        !path.starts_with("@0/") && path.ends_with(".log") && !bytes.is_empty()
+    })
 }
 
 /// Draws from every source of randomness and time that programs use. Two runs of a seed have the

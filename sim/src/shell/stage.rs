@@ -11,9 +11,11 @@ use quipu_core::time::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
+use super::reach::Reach;
+use crate::bucket::SimBucket;
 use crate::disk::SimDisk;
 use crate::history::History;
-use crate::plan::Plan;
+use crate::plan::{LoginPlan, Plan, ServerPlan};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::watch::Broken;
@@ -21,6 +23,8 @@ use crate::workload::{Env, Workload};
 
 /// The port that clients connect to.
 pub(super) const PORT: u16 = 9092;
+/// The same for clients that log in.
+pub(super) const SASL_PORT: u16 = 9093;
 
 /// How long a client waits for a response.
 const REQUEST_TIMEOUT_MS: i64 = 5_000;
@@ -29,6 +33,7 @@ const REQUEST_TIMEOUT_MS: i64 = 5_000;
 pub(super) struct Stage {
     pub(super) plan: Plan,
     pub(super) machines: Vec<Machine>,
+    pub(super) bucket: Option<SimBucket>,
     begun: Instant,
     told: Mutex<Told>,
 }
@@ -72,6 +77,7 @@ pub(super) struct Told {
     pub(super) is_loading: bool,
     /// The first claim that broke during the run.
     pub(super) wrong: Option<Broken>,
+    pub(super) reach: Reach,
 }
 
 /// The user of a client. It outlives the client's process.
@@ -121,9 +127,17 @@ impl Stage {
         let hangs_up_after_us = Some(REQUEST_TIMEOUT_MS as u64 * 1_000);
         let history =
             History { offsets_kept_us: u64::MAX, several, hangs_up_after_us, ..History::default() };
-        let told =
-            Told { history, trace: Trace::new(aloud), clients, is_loading: true, wrong: None };
-        Stage { plan, machines, begun: Instant::now(), told: Mutex::new(told) }
+        let told = Told {
+            history,
+            trace: Trace::new(aloud),
+            clients,
+            is_loading: true,
+            wrong: None,
+            reach: Reach::default(),
+        };
+        let bucket = plan.bucket.as_ref().map(|it| SimBucket::new(plan.seed, it.faults.clone()));
+
+        Stage { plan, machines, bucket, begun: Instant::now(), told: Mutex::new(told) }
     }
 
     pub(super) fn told(&self) -> MutexGuard<'_, Told> {
@@ -141,10 +155,16 @@ impl Stage {
         self.told().trace.say(now, words);
     }
 
+    /// Returns how a client logs in, if it does. The final reader does not.
+    pub(super) fn login(&self, id: usize) -> Option<&LoginPlan> {
+        self.plan.users.get(id)?.login.as_ref()
+    }
+
     /// Returns the settings for the next process of a client.
     pub(super) fn settings(&self, id: usize) -> ClientSettings {
-        let bootstrap =
-            (1..=self.machines.len()).map(|id| Address { host: host(id), port: PORT }).collect();
+        let port = if self.login(id).is_some() { SASL_PORT } else { PORT };
+        let brokers = (1..).zip(&self.plan.servers).filter(|(_, server)| serves_clients(server));
+        let bootstrap = brokers.map(|(id, _)| Address { host: host(id), port }).collect();
         let mut told = self.told();
         let ClientState { workload, rng, life, is_up } = &mut told.clients[id];
         let mut settings = ClientSettings {
@@ -245,6 +265,11 @@ impl Stage {
             .map(|m| m.status.lock().expect("nobody panics under this lock").clone());
         each.collect::<Vec<_>>().join("\n           ")
     }
+}
+
+/// A dedicated controller has no listener for clients, so it cannot tell them which port to use.
+fn serves_clients(server: &ServerPlan) -> bool {
+    !server.configs.iter().any(|(name, value)| name == "process.roles" && value == "controller")
 }
 
 /// Returns the host name of a broker's machine.

@@ -13,7 +13,7 @@ use super::address::{LinkId, PORT, Place, Way};
 use super::clock::Clock;
 use super::event::{Event, UserEvent};
 use super::event_queue::{EventQueue, Moment};
-use super::logins::Logins;
+use super::logins::{LoginTime, Logins};
 use super::network::Packet;
 pub use super::outside::Outside;
 use super::server::Listener;
@@ -236,7 +236,10 @@ impl User {
             let frame = stream.slice(4..4 + length);
             stream = stream.slice(4 + length..);
             let frames = match &mut self.logins {
-                Some(logins) => logins.request(outside, conn, frame),
+                Some(logins) => {
+                    let time = LoginTime { now: outside.queue.now(), is_loading: outside.loading };
+                    logins.request(time, conn, frame)
+                }
                 None => vec![frame],
             };
             send_frames(outside, *link, frames);

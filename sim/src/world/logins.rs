@@ -17,7 +17,6 @@ use quipu_core::wire::messages::sasl_handshake::SaslHandshakeRequest;
 use quipu_core::wire::{self, ApiKey, Out, Request, RequestHeader, Response};
 
 use super::event_queue::Moment;
-use super::outside::Outside;
 use crate::accounts::{self, USERS};
 use crate::plan::LoginPlan;
 use crate::rng::Rng;
@@ -32,7 +31,7 @@ const VERSION: i16 = 1;
 const RENEWAL_PERCENT: u64 = 85;
 
 /// The logins of one client.
-pub(super) struct Logins {
+pub(crate) struct Logins {
     plan: LoginPlan,
     connections: BTreeMap<ConnId, Connection>,
     /// Whether the newest login has not succeeded, or not yet.
@@ -40,10 +39,20 @@ pub(super) struct Logins {
     rng: Rng,
 }
 
+/// The time of a request.
+#[derive(Clone, Copy)]
+pub(crate) struct LoginTime {
+    pub(crate) now: Moment,
+    /// Whether the load still runs.
+    pub(crate) is_loading: bool,
+}
+
 #[derive(Default)]
 struct Connection {
     /// The moment from which a request needs a new login; 0 before the first one.
     login_due_at: Moment,
+    /// Whether any login has succeeded.
+    has_logged_in: bool,
     attempt: Option<Attempt>,
     /// The requests that wait for the attempt.
     waiting: Vec<Bytes>,
@@ -68,37 +77,32 @@ enum Mistake {
 }
 
 impl Logins {
-    pub(super) fn new(plan: LoginPlan) -> Logins {
+    pub(crate) fn new(plan: LoginPlan) -> Logins {
         Logins { rng: Rng::new(plan.seed), plan, connections: BTreeMap::new(), is_unsure: false }
     }
 
     /// Returns whether a response belongs to a login.
-    pub(super) fn expects(frame: &Bytes) -> bool {
+    pub(crate) fn expects(frame: &Bytes) -> bool {
         wire::response_correlation_id(frame) == Some(CORRELATION_ID)
     }
 
     /// Takes a request of the client, and returns the frames to send now.
-    pub(super) fn request(
-        &mut self,
-        outside: &Outside<'_>,
-        conn: ConnId,
-        frame: Bytes,
-    ) -> Vec<Bytes> {
+    pub(crate) fn request(&mut self, time: LoginTime, conn: ConnId, frame: Bytes) -> Vec<Bytes> {
         let connection = self.connections.entry(conn).or_default();
         let is_negotiation = frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes());
 
         if connection.attempt.is_some() {
             connection.waiting.push(frame);
             Vec::new()
-        } else if is_negotiation || outside.queue.now() < connection.login_due_at {
+        } else if is_negotiation || time.now < connection.login_due_at {
             vec![frame]
         } else {
-            self.begin(outside, conn, frame)
+            self.begin(time, conn, frame)
         }
     }
 
-    fn begin(&mut self, outside: &Outside<'_>, conn: ConnId, frame: Bytes) -> Vec<Bytes> {
-        let is_careful = std::mem::replace(&mut self.is_unsure, true) || !outside.loading;
+    fn begin(&mut self, time: LoginTime, conn: ConnId, frame: Bytes) -> Vec<Bytes> {
+        let is_careful = std::mem::replace(&mut self.is_unsure, true) || !time.is_loading;
         let mistake = if is_careful { None } else { self.draw_mistake() };
         let mechanism = match Mechanism::parse(&self.plan.mechanism) {
             Ok(planned) if !is_careful => planned,
@@ -119,7 +123,7 @@ impl Logins {
             return vec![frame];
         }
 
-        let began_at = outside.queue.now();
+        let began_at = time.now;
         let handshake = encode(&SaslHandshakeRequest { mechanism: mechanism.name().into() }.into());
         connection.attempt =
             Some(Attempt { mechanism, user, password, began_at, asked: ApiKey::SaslHandshake });
@@ -139,7 +143,7 @@ impl Logins {
     }
 
     /// Takes a response that belongs to a login, and returns the frames to send now.
-    pub(super) fn response(&mut self, conn: ConnId, frame: &Bytes) -> Vec<Bytes> {
+    pub(crate) fn response(&mut self, conn: ConnId, frame: &Bytes) -> Vec<Bytes> {
         let connection =
             self.connections.get_mut(&conn).expect("the connection has sent a request");
         let attempt = connection.attempt.as_mut().expect("a login is under way");
@@ -160,6 +164,7 @@ impl Logins {
                     lifetime_ms => attempt.began_at + lifetime_ms * 1_000 * RENEWAL_PERCENT / 100,
                 };
                 connection.attempt = None;
+                connection.has_logged_in = true;
                 self.is_unsure = false;
                 return std::mem::take(&mut connection.waiting);
             }
@@ -168,8 +173,14 @@ impl Logins {
         vec![encode(&SaslAuthenticateRequest { auth_bytes: message.into() }.into())]
     }
 
+    /// Returns whether any login has succeeded on a connection.
+    #[cfg(madsim)]
+    pub(crate) fn has_logged_in(&self, conn: ConnId) -> bool {
+        self.connections.get(&conn).is_some_and(|connection| connection.has_logged_in)
+    }
+
     /// Forgets an earlier connection with this id.
-    pub(super) fn forget(&mut self, conn: ConnId) {
+    pub(crate) fn forget(&mut self, conn: ConnId) {
         self.connections.remove(&conn);
     }
 }

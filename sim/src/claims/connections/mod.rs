@@ -5,7 +5,7 @@ mod login_messages;
 mod passwords_decide;
 mod quota_ledger;
 mod quotas_bound_clients;
-mod requests_need_a_login;
+pub(crate) mod requests_need_a_login;
 #[cfg(test)]
 mod testing;
 mod throttles_need_a_cause;

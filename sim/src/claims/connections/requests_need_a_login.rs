@@ -57,9 +57,13 @@ impl Connection {
     }
 }
 
+/// The id of the claim, and what it says.
+pub(crate) const REQUESTS_NEED_A_LOGIN: Named =
+    ("S30", "a listener with SASL takes requests exactly while a login lasts");
+
 impl ConnectionClaim for RequestsNeedALogin {
     fn name(&self) -> Named {
-        ("S30", "a listener with SASL takes requests exactly while a login lasts")
+        REQUESTS_NEED_A_LOGIN
     }
 
     fn check(&mut self, spot: &Spot<'_>, traffic: &Traffic<'_>) -> Result<Finding, String> {
