@@ -45,7 +45,7 @@ const HANGS: u32 = 10;
 /// The additional time for `quipu-sim` to shrink a failing plan.
 const SHRINKING: Duration = Duration::from_secs(600);
 
-/// So many seeds reach each rare situation that the floors ask for, wherever they begin.
+/// The fewest seeds that are held to the floors. Fewer could miss a rare situation by chance.
 const SEEDS_FOR_FLOORS: usize = 5_000;
 
 /// Runs seeds for this time, starting with the first new one. The tally counts the seeds.

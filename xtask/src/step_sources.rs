@@ -7,9 +7,10 @@ use crate::step::{Step, Work};
 use crate::steps::EVERY_RUN;
 
 /// What the event simulator is built from.
-const SIMULATOR: [&str; 5] = ["Cargo.lock", "Cargo.toml", "core", "sim", ":!*.md"];
-/// What the server and the other test programs have besides.
-const PROGRAMS: [&str; 3] = ["fuzz", "net", "server"];
+const SIMULATOR: [&str; 6] = [".cargo", "Cargo.lock", "Cargo.toml", "core", "sim", ":!*.md"];
+/// What the server and the other test programs have besides, and what their tests share.
+const PROGRAMS: [&str; 5] =
+    ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
 
 /// Returns the sources of a step, as git's pathspecs. Those of CI are quick, and depend on everything.
 pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
@@ -43,6 +44,11 @@ fn test_directory(line: &str) -> Option<&str> {
     let script = line.split_whitespace().find(|word| word.starts_with("tests/"))?;
 
     Some(script.rsplit_once('/')?.0)
+}
+
+#[test]
+fn result_of_an_unknown_commit_does_not_count() {
+    assert!(!are_unchanged(crate::steps::named("mixed").unwrap(), &"0".repeat(40)));
 }
 
 #[test]
