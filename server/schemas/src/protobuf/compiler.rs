@@ -7,6 +7,7 @@ use prost_reflect::FileDescriptor;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use protox::Compiler;
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
+use protox::prost::Message;
 use protox::prost::encoding::string;
 
 use crate::protobuf::custom_options::without_custom_options;
@@ -87,6 +88,9 @@ impl FileResolver for Sources {
 
         let file = match Base64::decode_vec(text) {
             Ok(mut compiled) => {
+                // A file that is cut short would take the name for the rest of its last field.
+                FileDescriptorProto::decode(&*compiled).map_err(protox::Error::new)?;
+
                 // Of two values of a field, the last one counts.
                 string::encode(NAME_FIELD, &name.to_owned(), &mut compiled);
                 File::decode_file_descriptor_proto(&*compiled).map_err(protox::Error::new)?

@@ -35,6 +35,11 @@ fn message(body: &str) -> String {
     format!("syntax = 'proto3'; message Order {{ {body} }}")
 }
 
+#[test]
+fn compiled_file_that_is_cut_short_is_refused() {
+    assert!(validate(&proto("moub")).is_err());
+}
+
 fn reasons(reader: &str, writer: &str) -> Vec<String> {
     incompatibilities(&proto(&message(reader)), &proto(&message(writer))).unwrap()
 }
