@@ -44,6 +44,7 @@ impl ActiveController {
         let Opening { epoch, mut records, is_recovery } = opening;
         assert!(self.active.is_none(), "elected in epoch {epoch} without having resigned");
         self.epoch = epoch;
+        self.has_granted_producer_ids = false;
 
         if metadata.is_alone() {
             return standalone::register(metadata, self, node, step);

@@ -79,6 +79,8 @@ pub struct ActiveController {
     pub(crate) mutations: Throttles,
     /// The epoch of the quorum in which this broker was last elected.
     pub(crate) epoch: LeaderEpoch,
+    /// Whether it has allocated a block of producer ids in that epoch.
+    pub(crate) has_granted_producer_ids: bool,
     pub(crate) events: VecDeque<Event>,
 }
 

@@ -5,6 +5,7 @@ use quipu_metadata::Metadata;
 use quipu_metadata::cluster::producer_ids;
 use quipu_metadata::cluster::records::MetadataRecord;
 use quipu_protocol::ids::BrokerId;
+use quipu_protocol::mix::mix;
 use quipu_protocol::time::Instant;
 use quipu_step::peer::message::{ToController, TopicShape};
 use quipu_step::step_context::StepContext;
@@ -107,16 +108,22 @@ fn grant_producer_ids(
     from: BrokerId,
     run: Incarnation,
 ) {
-    let lowest = node.quorum.map_or(0, |quorum| {
+    let next = metadata.draft().next_producer_id();
+    let mut lowest = node.quorum.map_or(0, |quorum| {
         producer_ids::lowest_free_id(metadata.config(), quorum.epoch(), step.now.wall)
     });
+    if !controller.has_granted_producer_ids {
+        let random = mix(metadata.run().0 ^ controller.epoch.0 as u64);
+        lowest = producer_ids::lowest_id_of_new_controller(next, lowest, random);
+    }
+
     let granted = if metadata.is_alone() {
-        let next = metadata.draft().next_producer_id().max(lowest) + producer_ids::BLOCK;
-        Some(MetadataRecord::ProducerIdsAllocated { next })
+        Some(MetadataRecord::ProducerIdsAllocated { next: next.max(lowest) + producer_ids::BLOCK })
     } else {
         producer_ids::grant_from(&controller.view(metadata), from, run.0, lowest).ok()
     };
 
+    controller.has_granted_producer_ids |= granted.is_some();
     decide(metadata, controller, step, Vec::from_iter(granted));
 }
 

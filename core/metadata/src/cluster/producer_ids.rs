@@ -18,6 +18,10 @@ pub const BLOCK: i64 = 1000;
 /// and they stay exact as JSON numbers.
 const LATEST_MS: i64 = 1 << 43;
 
+/// The most ids that a controller skips while they are ahead of its clock. The clock passes them in
+/// 72 minutes.
+const MOST_SKIPPED: u64 = 1 << 32;
+
 /// Returns the lowest id that a controller may allocate in an epoch of the metadata quorum.
 ///
 /// Running producers may have ids that the metadata does not know: after a faulty disk or a restored
@@ -30,7 +34,19 @@ pub fn lowest_free_id(config: &BrokerConfig, epoch: LeaderEpoch, now: Timestamp)
     if is_new_cluster && config.counts_producer_ids_from_zero { 0 } else { first_id_of(now) }
 }
 
-/// Returns the same for a new cluster that counts from 0.
+/// Returns the lowest id of a controller's first block, given the next one of its metadata.
+///
+/// Ids that are ahead of the clock count on from the metadata, and so did those of any history that
+/// the metadata has lost. Such a loss always comes with a new controller, which therefore skips a
+/// random number of ids.
+pub fn lowest_id_of_new_controller(next: i64, lowest_free: i64, random: u64) -> i64 {
+    match next > lowest_free {
+        true => next.saturating_add((random % MOST_SKIPPED) as i64),
+        false => lowest_free,
+    }
+}
+
+/// Returns the lowest free id for a new cluster that counts from 0.
 #[deprecated(note = "use `lowest_free_id`, which also avoids the ids of a replaced cluster")]
 pub fn lowest_id(epoch: LeaderEpoch, now: Timestamp) -> i64 {
     if epoch <= LeaderEpoch(1) { 0 } else { first_id_of(now) }

@@ -169,6 +169,24 @@ fn producer_ids_are_unique_after_lost_allocations() {
 }
 
 #[test]
+fn restored_backup_repeats_no_producer_id_that_is_ahead_of_the_clock() {
+    let mut rig = Rig::new(&[("quipu.producer.ids.from.zero", "false")]);
+    rig.now.wall.0 += 24 * 3_600_000;
+    let mut ids = std::collections::BTreeSet::from([new_producer_id(&mut rig)]);
+    let backup = rig.disk.clone();
+    ids.extend((0..1_500).map(|_| new_producer_id(&mut rig)));
+
+    for entropy in [1, 2] {
+        let logs = backup.iter().map(|(log, batches)| super::recovered(*log, batches)).collect();
+        let mut restored = Rig::over_kept(&[], logs, (Ok(None), entropy));
+        restored.disk = backup.clone();
+        restored.wake();
+
+        assert!(ids.insert(new_producer_id(&mut restored)), "an id is given out again");
+    }
+}
+
+#[test]
 fn new_cluster_has_other_producer_ids_than_the_one_that_it_replaces() {
     let [old, new] = [0, 1].map(|seconds| {
         let mut rig = Rig::new(&[("quipu.producer.ids.from.zero", "false")]);
