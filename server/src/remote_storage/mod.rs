@@ -148,7 +148,7 @@ impl Bucket {
 
         if let Some(range) = range {
             let get = async || self.store().get_range(&path, range.clone()).await;
-            return self.within(key, range.end - range.start, get).await;
+            return self.within(key, range.end - range.start, get).await.map(in_own_memory);
         }
 
         // Only the answer tells how long its body may take.
@@ -226,6 +226,14 @@ impl Bucket {
             |path: &Path| path.as_ref()[prefix.len()..].trim_start_matches('/').to_owned();
         objects.take(most).map_ok(|object| relative(&object.location)).try_collect().await
     }
+}
+
+/// Copies a short body, which may be a slice of a connection's much larger buffer. The cache of
+/// downloads counts only the slice.
+fn in_own_memory(body: Bytes) -> Bytes {
+    const LARGEST_BUFFER_BYTES: usize = 512 << 10;
+
+    if body.len() < LARGEST_BUFFER_BYTES { Bytes::copy_from_slice(&body) } else { body }
 }
 
 impl ObjectStore for Bucket {

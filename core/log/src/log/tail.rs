@@ -20,6 +20,8 @@ use crate::log::tail_memory::{FrameId, Pins};
 const COPIED_BELOW_BYTES: usize = 16 * 1024;
 /// The memory that a batch takes beside its bytes: its entries here and in the order of eviction.
 const KEPT_OVERHEAD_BYTES: usize = 128;
+/// The entries for which a tail may keep room however few batches it has.
+const SPARE_ENTRIES: usize = 16;
 
 /// Returns whether a batch in a tail keeps the frame in which it arrived in memory, because it is
 /// too large to be copied.
@@ -101,7 +103,7 @@ struct Kept {
     /// The whole batch if it is small, otherwise its first 16 bytes.
     head: Bytes,
     /// The batch in the frame in which it arrived, if it is not small.
-    shared: Option<Batch>,
+    shared: Option<Box<Batch>>,
     /// Its position in the order of eviction.
     at: u64,
     frame: Option<FrameId>,
@@ -110,11 +112,11 @@ struct Kept {
 
 impl Kept {
     fn size(&self) -> usize {
-        self.shared.as_ref().map_or(self.head.len(), Batch::size)
+        self.shared.as_deref().map_or(self.head.len(), Batch::size)
     }
 
     fn batch(&self) -> Batch {
-        match &self.shared {
+        match self.shared.as_deref() {
             Some(batch) => batch.clone(),
             None => Batch::take(&mut self.head.clone()).expect("it was a batch when it was copied"),
         }
@@ -138,7 +140,7 @@ impl Tail {
         let prefix = batch.prefix();
         let rest = batch.rest();
         let (head, shared) = if keeps_its_frame(batch) {
-            (Bytes::copy_from_slice(&prefix), Some(batch.clone()))
+            (Bytes::copy_from_slice(&prefix), Some(Box::new(batch.clone())))
         } else {
             (Bytes::from([&prefix[..], &rest[..]].concat()), None)
         };
@@ -161,7 +163,7 @@ impl Tail {
                 chunks.push(plain.to_bytes());
             } else {
                 chunks.push(kept.head.clone());
-                chunks.extend(kept.shared.as_ref().map(Batch::rest));
+                chunks.extend(kept.shared.as_deref().map(Batch::rest));
             }
         }
         chunks
@@ -196,6 +198,7 @@ impl Tail {
         if let Some(kept) = self.batches.pop_front_if(|kept| kept.base == base) {
             space.drop(&kept);
             self.start = kept.next;
+            self.shrink();
         }
     }
 
@@ -205,6 +208,7 @@ impl Tail {
             space.drop(&kept);
             self.start = kept.next;
         }
+        self.shrink();
     }
 
     /// Drops the batches at or beyond `end`. If the log now ends in a gap, all batches are dropped:
@@ -216,12 +220,23 @@ impl Tail {
         if self.batches.back().is_none_or(|last| last.next < end) {
             self.clear(end, space);
         }
+        self.shrink();
     }
 
     /// Drops all batches of a log that ends at `end`.
     pub fn clear(&mut self, end: Offset, space: &mut TailSpace) {
         self.batches.drain(..).for_each(|kept| space.drop(&kept));
         self.start = end;
+        self.shrink();
+    }
+
+    /// Frees the entries of dropped batches. Otherwise each log that once had the whole space to
+    /// itself would keep megabytes of them.
+    fn shrink(&mut self) {
+        let enough = (2 * self.batches.len()).max(SPARE_ENTRIES);
+        if self.batches.capacity() > 2 * enough {
+            self.batches.shrink_to(enough);
+        }
     }
 }
 
@@ -304,6 +319,18 @@ mod tests {
 
         assert!(tail.start() > Offset(85));
         assert_eq!(joined(tail.read(&range(99, 100, 1))), batch(99, &[99; 5_000]).to_bytes());
+    }
+
+    #[test]
+    fn evicted_batches_leave_no_entries_behind() {
+        let mut space = TailSpace::new(0);
+        let mut tail = Tail::new(Offset(0));
+        (0..1_000).for_each(|at| tail.push(LOG, &batch(at, b"x"), &mut space));
+
+        while let Some((_, base)) = space.overdue() {
+            tail.evict(base, &mut space);
+        }
+        assert!(tail.batches.capacity() <= 2 * SPARE_ENTRIES);
     }
 
     #[test]
