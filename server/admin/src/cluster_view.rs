@@ -58,7 +58,7 @@ impl ClusterView {
     /// Requests what the metadata response does not contain.
     pub async fn describe(cluster: &Connection, metadata: &MetadataResponse) -> ClusterView {
         let (quorum, mut brokers) =
-            tokio::join!(quorum(cluster, metadata), fenced(cluster, metadata));
+            tokio::join!(quorum(cluster, metadata), fenced_or_new(cluster, metadata));
         let active = match &quorum {
             Ok(quorum) => quorum.state.leader_id,
             // With ZooKeeper, brokers name the controller in their metadata. With KRaft, they name
@@ -69,7 +69,7 @@ impl ClusterView {
 
         // The metadata still lists a broker for a while after it has died.
         let listed =
-            metadata.brokers.iter().filter(|b| brokers.iter().all(|fenced| fenced.id != b.node_id));
+            metadata.brokers.iter().filter(|b| brokers.iter().all(|it| it.id != b.node_id));
         let alive = listed.map(|b| BrokerView {
             id: b.node_id,
             host: b.host.clone(),
@@ -225,9 +225,9 @@ fn read_quorum(response: DescribeQuorumResponse) -> Result<QuorumView, QuorumErr
     Ok(QuorumView { state, listeners })
 }
 
-/// Returns the fenced brokers. Kafka before 4.0 does not report them, and some clusters report them
-/// to authorized clients only.
-async fn fenced(cluster: &Connection, metadata: &MetadataResponse) -> Vec<BrokerView> {
+/// Returns the fenced brokers, and those that were unfenced after the metadata was read. Kafka before
+/// 4.0 does not report fenced brokers, and some clusters report them to authorized clients only.
+async fn fenced_or_new(cluster: &Connection, metadata: &MetadataResponse) -> Vec<BrokerView> {
     let request = DescribeClusterRequest {
         endpoint_type: BROKERS,
         include_fenced_brokers: true,
@@ -239,12 +239,14 @@ async fn fenced(cluster: &Connection, metadata: &MetadataResponse) -> Vec<Broker
         host: b.host,
         port: b.port,
         rack: b.rack,
-        fenced: true,
+        fenced: b.is_fenced,
     };
+    let is_wanted =
+        |it: &BrokerView| it.fenced || metadata.brokers.iter().all(|known| known.node_id != it.id);
 
     match call_any(cluster, metadata, request).await {
         Ok(Response::DescribeCluster(r)) => {
-            r.brokers.into_iter().filter(|b| b.is_fenced).map(broker).collect()
+            r.brokers.into_iter().map(broker).filter(is_wanted).collect()
         }
         _ => Vec::new(),
     }

@@ -73,7 +73,7 @@ impl Manifests {
         image.remote().store.read_only.is_none() && is_clear && !may_be_copy
     }
 
-    fn has_looked(&self, metadata: &Metadata) -> bool {
+    pub(crate) fn has_looked(&self, metadata: &Metadata) -> bool {
         self.looked.map(|(generation, _)| generation)
             == metadata.image().remote().owner.map(|owner| owner.generation)
     }

@@ -188,6 +188,12 @@ impl Problems {
         self.left_out = left_out;
     }
 
+    /// Forgets the failed attempts to store a manifest, once any broker has stored one.
+    pub(crate) fn forget_manifests(&mut self) {
+        self.failing.remove(&Work::Looks);
+        self.failing.remove(&Work::Manifests);
+    }
+
     /// Forgets the problems of the keeper's work.
     pub(crate) fn forget_upkeep(&mut self) {
         self.failing.remove(&Work::Sweeps);

@@ -82,7 +82,14 @@ impl Remote {
                 self.touch(*log)
             }
             MetadataRecord::RemoteStore { change, .. } => match **change {
-                StoreChange::Stored(_) => self.touched.append(&mut self.uploads.unknown),
+                StoreChange::Stored(_) => {
+                    self.touched.append(&mut self.uploads.unknown);
+
+                    // Otherwise this broker looks again, until that succeeds.
+                    if self.manifests.has_looked(metadata) {
+                        self.problems.forget_manifests();
+                    }
+                }
                 StoreChange::GiveUp | StoreChange::TookOver { .. } => self.sweeps.list_at = now,
                 _ => {}
             },

@@ -30,8 +30,8 @@ use crate::lanes::lane::Completion;
 use crate::periodic_tasks::PeriodicTask;
 use crate::{Replicas, write_completions};
 
-/// How many rounds of the cleaner a log is left out after it could not be compacted.
-const ROUNDS_LEFT_OUT: u32 = 20;
+/// The most rounds of the cleaner for which a log is left out after it could not be compacted.
+const MOST_ROUNDS_LEFT_OUT: u32 = 20;
 
 /// The delay before a checkpoint that found the disk full is retried, in milliseconds.
 const CHECKPOINT_RETRY_MS: i64 = 1_000;
@@ -49,8 +49,18 @@ pub(crate) struct Compactions {
 pub(crate) struct CompactionFailure {
     /// The rounds for which the log is left out.
     rounds_left_out: u32,
+    /// The rounds for which it was left out last. They double with each failure in a row, so that
+    /// health recovers soon after a short lack of space.
+    backoff_rounds: u32,
     /// The reason, until a compaction succeeds.
     pub(crate) why: Option<String>,
+}
+
+impl CompactionFailure {
+    fn back_off(&mut self) {
+        self.backoff_rounds = (2 * self.backoff_rounds).clamp(1, MOST_ROUNDS_LEFT_OUT);
+        self.rounds_left_out = self.backoff_rounds;
+    }
 }
 
 /// The compaction under way. It ends when a recovery point has stored all that it has done.
@@ -292,7 +302,7 @@ impl Replicas {
         let log = current.log;
         let partition = self.partitions.get_mut(&log).filter(|_| !current.is_void)?;
         partition.log.compacted(done.to);
-        partition.compaction.why = None;
+        partition.compaction = CompactionFailure::default();
 
         step.info(partition.line(format!(
             "{partition}: compacted to offset {}: {} bytes became {}",
@@ -366,7 +376,7 @@ impl Replicas {
                         .line(format!("{name}-{} is not compacted: {why}", current.log.partition)),
                 );
                 if let Some(replica) = self.partitions.get_mut(&current.log) {
-                    replica.compaction.rounds_left_out = ROUNDS_LEFT_OUT;
+                    replica.compaction.back_off();
                     replica.compaction.why = Some(why).filter(|_| !current.is_void);
                 }
 
