@@ -243,6 +243,15 @@ groups:
             Let its other replicas run, so that it is copied again. Without any, restore or salvage it. `quipu
             cluster health` has the details.
 
+      - alert: QuipuDamageFound
+        expr: increase(quipu_damage_found_total{job="quipu"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A broker has found damaged records on its disk ({{ $labels.instance }})."
+          action: >-
+            The broker copies the log from another replica by itself. Its log names the partition. Check the disk,
+            and replace it if this happens again.
+
       - alert: QuipuRecordsLost
         expr: quipu_problems{job="quipu",code="records_lost"} > 0
         labels: {severity: critical}

@@ -89,7 +89,7 @@ class Faults:
         self.deployment.bucket.start()
 
     def damage(self) -> None:
-        """The broker must find the damage and restore the bytes. Clients see no outage, so no alert is expected."""
+        """The broker must find the damage and restore the bytes."""
         topic = self.draws.choice([topic for topic, configs in TOPICS.items() if configs is LOCAL])
         partition = self.draws.randrange(PARTITIONS)
         node = self.draws.choice([node for node in self.deployment.nodes.values() if node.segments(topic, partition)])
@@ -113,6 +113,7 @@ class Faults:
             return [] if intact in copy else ["the new log lacks the original bytes"]
 
         wait_for("the repair", unrepaired, REPAIR_S)
+        self.outage("damage", [Alert("QuipuDamageFound", node.name)])
 
     def join(self) -> None:
         node = self.deployment.add_node()

@@ -294,7 +294,7 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     .needs(&["server", "last-release"])
     .holds(&[Maven, Processors])
     .requires(requirements::soak)
-    .counts(41),
+    .counts(42),
     waits(
         "test-packages",
         "the wheel and the crate from a git URL, and 500 starts",

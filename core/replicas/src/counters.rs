@@ -10,6 +10,8 @@ pub(crate) struct Counters {
     /// Has only topics that exist.
     pub(crate) produced: BTreeMap<TopicId, Produced>,
     pub(crate) changes: ReplicaChanges,
+    /// How often damage was found in a log that other replicas can repair.
+    pub(crate) damaged_logs: u64,
 }
 
 /// What producers have sent to this broker for one topic.

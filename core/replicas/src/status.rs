@@ -131,6 +131,11 @@ impl Replicas {
         self.counters.changes
     }
 
+    /// Returns how often damage was found in a log that other replicas can repair.
+    pub fn damage_count(&self) -> u64 {
+        self.counters.damaged_logs
+    }
+
     /// Returns what this broker has received for a topic.
     pub fn produced(&self, topic: TopicId) -> Produced {
         self.counters.produced.get(&topic).copied().unwrap_or_default()

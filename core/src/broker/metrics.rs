@@ -53,6 +53,8 @@ pub struct Summary {
     pub failing_logs: usize,
     /// The size of the records that are set aside.
     pub set_aside_bytes: u64,
+    /// How often damage was found in a log that other replicas can repair.
+    pub damage_count: u64,
     /// How far the replicas were read to find damage.
     pub scrub: ScrubProgress,
     /// The dead letters that this broker has written for share groups.
@@ -207,6 +209,7 @@ impl Broker {
             disk: replicas.fullest_disk(),
             offline_dirs: replicas.offline_dir_reports(),
             is_disk_stalled: replicas.is_disk_stalled(),
+            damage_count: replicas.damage_count(),
             scrub: replicas.scrub_progress(),
             set_aside_bytes: replicas.kept_bytes(),
             failing_logs: replicas.failing_logs().len(),

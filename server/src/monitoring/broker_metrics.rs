@@ -39,6 +39,8 @@ pub(super) fn write(
 fn stored_records(page: &mut Page, summary: &Summary) {
     page.gauge("quipu_set_aside_bytes", "Records that wait for an operator's decision.")
         .one(summary.set_aside_bytes);
+    page.counter("quipu_damage_found_total", "Times that a replicated log was found damaged.")
+        .one(summary.damage_count);
 
     let scrub = summary.scrub;
     page.counter("quipu_scrub_bytes_total", "Bytes read to find damage.").one(scrub.bytes);

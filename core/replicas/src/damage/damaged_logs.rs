@@ -66,6 +66,7 @@ impl Replicas {
 
         // The partition is no longer offline if it is being copied from another replica already.
         if let Some(damage) = partition.condition.why_offline() {
+            self.counters.damaged_logs += u64::from(is_shared);
             let remedy = if is_shared {
                 "It is copied again as soon as another replica leads".to_string()
             } else {
@@ -105,6 +106,7 @@ impl Replicas {
              this broker copies the log from there"
         )));
 
+        self.counters.damaged_logs += 1;
         self.report_damage_soon(log);
     }
 }
