@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quipu_base::balancer::command::{BalancerCommand, COMMAND};
 use quipu_base::balancer::reasons::Exclusion;
-use quipu_base::balancer::status::{BalancerStatus, MoveStatus, STATUS};
+use quipu_base::balancer::status::{BalancerStatus, FAILING_DISK, MoveStatus, STATUS};
 use quipu_base::config::balancer::BalancerMode;
 use quipu_client::Target;
 use quipu_protocol::ids::BrokerId;
@@ -79,7 +79,7 @@ pub fn is_moving(status: &BalancerStatus) -> bool {
 
 /// Returns a broker that the plan leaves out because of its disk. That ends a minute after the trouble.
 pub fn with_failing_disk(status: &BalancerStatus) -> Option<BrokerId> {
-    status.brokers.iter().find(|it| it.state == "its disk is full or failing").map(|it| it.id)
+    status.brokers.iter().find(|it| it.state == FAILING_DISK).map(|it| it.id)
 }
 
 /// Returns why a broker is set aside, if it is.
@@ -199,5 +199,46 @@ impl Progress {
             size(self.copied_bytes as i64),
             size(self.bytes as i64)
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_base::balancer::status::BrokerStatus;
+
+    use super::*;
+
+    fn idle_with(state: &str) -> BalancerStatus {
+        let broker = BrokerStatus {
+            id: BrokerId(4),
+            rack: None,
+            totals: Default::default(),
+            disk: None,
+            exclusion: None,
+            state: state.into(),
+        };
+
+        BalancerStatus {
+            mode: BalancerMode::On,
+            plan_age_ms: Some(0),
+            brokers: vec![broker],
+            ..BalancerStatus::default()
+        }
+    }
+
+    #[test]
+    fn plan_without_a_failing_disk_is_not_called_balanced() {
+        assert!(verdict(&idle_with("active")).starts_with("balanced"));
+        assert!(verdict(&idle_with(FAILING_DISK)).contains("the disk of broker 4"));
+    }
+
+    #[test]
+    fn empty_moves_count_for_the_time_left() {
+        let status = BalancerStatus { elapsed_ms: 10_000, ..BalancerStatus::default() };
+        let progress =
+            |completed_moves| Progress { completed_moves, moves: 4, copied_bytes: 0, bytes: 0 };
+
+        assert_eq!(progress(0).time_left(&status), None);
+        assert_eq!(progress(1).time_left(&status), Some(Duration::from_secs(30)));
     }
 }

@@ -15,6 +15,9 @@ use crate::ids::BrokerId;
 /// The name of that config.
 pub const STATUS: &str = "quipu.balancer.status";
 
+/// The state of a broker that gets no replicas until its disk has worked for a while.
+pub const FAILING_DISK: &str = "its disk is full or failing";
+
 const FORMAT: u8 = 1;
 /// The bytes in one value. A string of the protocol has at most 32,767 characters.
 const VALUE_BYTES: usize = 24_000;

@@ -1,5 +1,6 @@
 //! Which brokers may get replicas, and which must give theirs up.
 
+use quipu_base::balancer::status::FAILING_DISK;
 use quipu_base::config::balancer::BalancerConfig;
 use quipu_metadata::cluster::balancer::plan::Standing;
 use quipu_metadata::cluster::balancer::state::{Exclusion, Reason};
@@ -63,7 +64,7 @@ impl<'a> Standings<'a> {
             Some(Exclusion::Emptied) => (Standing::Closed, "emptied by an operator"),
             None if self.image.is_cordoned(broker) => (Standing::Closed, "cordoned"),
             None if self.controller.has_disk_trouble(broker, self.now) => {
-                (Standing::Closed, "its disk is full or failing")
+                (Standing::Closed, FAILING_DISK)
             }
             None if self.trouble(broker).is_some_and(Trouble::has_offline_dir) => {
                 (Standing::Closed, "a log directory is offline")
