@@ -37,7 +37,8 @@ pub(super) async fn serve(stage: Arc<Stage>, id: usize) {
     machine.is_up.store(false, Relaxed);
     stage.say(|| format!("broker {} has stopped: {why}", id + 1));
     let planned = machine.crash.lock().expect("nobody panics under this lock").take();
-    if ended.is_err() && planned.is_none() && !machine.was_full.load(Relaxed) {
+    let is_disk_well = !machine.was_full.load(Relaxed) && machine.disk.troubled_volume().is_none();
+    if ended.is_err() && planned.is_none() && is_disk_well {
         stage.wrong(
             "L",
             "a broker whose disk is well goes on",

@@ -75,7 +75,6 @@ impl Nodes {
             Fault::Volume { server, volume, how, ms } => {
                 let trouble =
                     if how == VolumeFault::Full { Trouble::Full } else { Trouble::Failed };
-                fails(stage, server, (true, ms));
                 stage.machines[server].disk.set_trouble(Some((volume, trouble)));
 
                 // A directory that has gone offline needs a restart.
