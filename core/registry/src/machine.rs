@@ -234,6 +234,12 @@ impl Requests {
         let change = self.changes.pop_front().expect("the writer has a change");
         self.writer = None;
 
+        // Nobody has asked for this change, so only the log can tell of its failure.
+        if let (None, Err(error)) = (change.id, &answer) {
+            let why = &error.message;
+            step.out
+                .push(Effect::Warn(format!("the ids of lost schemas are not reserved yet: {why}")));
+        }
         change.reply(step, answer);
     }
 }
