@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_cli::entropy::entropy;
 use quipu_cli::signals::{Signals, StopRequest};
@@ -112,6 +113,9 @@ fn serve(args: &ServeArgs) -> Result<(), ServeError> {
 fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.worker_threads(settings.network_threads().unwrap_or_else(default_network_threads));
+
+    // The allocator keeps the freed buffers of an idle thread until it ends.
+    builder.thread_keep_alive(Duration::from_secs(1));
 
     let blocking_threads = BLOCKING_THREADS * settings.log_dirs().len();
     builder.enable_all().thread_name("quipu").max_blocking_threads(blocking_threads).build()

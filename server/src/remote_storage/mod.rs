@@ -39,6 +39,9 @@ const DELETES_AT_ONCE: usize = 16;
 /// How much nicer the threads of a broker's store are than its others. They still get a tenth of a
 /// busy processor.
 const NICENESS: i32 = 10;
+/// How long a thread waits for its next job. The allocator keeps a thread's freed buffers until the
+/// thread is busy again or ends, and occasional jobs would keep a dozen threads alive.
+const IDLE_TIME: Duration = Duration::from_millis(100);
 
 /// The objects under a URL.
 #[derive(Debug)]
@@ -99,6 +102,7 @@ impl Bucket {
 
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().thread_name("quipu-remote");
+        builder.thread_keep_alive(IDLE_TIME);
         if usage == Use::Broker {
             builder.on_thread_start(|| platform::lower_thread_priority(NICENESS));
         }
