@@ -14,6 +14,7 @@ from workloads import LOCAL, PARTITIONS, TOPICS
 
 ALERT_S = 150
 REPAIR_S = 180
+METADATA_S = 10
 
 # An outage lasts until its alerts fire, and at least for a time in this range.
 OUTAGE_S = (15, 40)
@@ -139,8 +140,12 @@ class Faults:
 
         self.deployment.quipu("cluster", "decommission", node.id, "--dry-run")
         self.deployment.quipu("cluster", "decommission", node.id, MOVE_TIMEOUT)
-        if node.id in [it["broker"] for it in self.deployment.info()["brokers"]]:
-            raise RuntimeError(f"{node.name} is still registered")
+
+        # The broker that answers may get the controller's last record a round trip later.
+        def registered() -> list[str]:
+            return [f"{node.name} is still registered" for it in self.deployment.info()["brokers"] if it["broker"] == node.id]
+
+        wait_for(f"the removal of {node.name}", registered, METADATA_S)
 
         del self.deployment.nodes[node.id]
         self.update_targets()
