@@ -104,7 +104,11 @@ enum Failure {
     Setting(#[from] ConfigError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("{} is not empty; a restore needs a new directory", .0.display())]
+    #[error(
+        "{} is not empty; a restore needs a new directory. If an earlier restore has finished \
+         there, keep it and start the broker",
+        .0.display()
+    )]
     NotEmpty(PathBuf),
     #[error("cannot read {}: {cause}", path.display())]
     Unreadable { path: PathBuf, cause: io::Error },
