@@ -123,6 +123,14 @@ fn any_address(port: u16) -> SocketAddr {
     SocketAddr::from(([0, 0, 0, 0], port))
 }
 
+/// Returns whether the faults are over, and a planned failure of this broker's disk has not ended it.
+/// If that has struck one of several disks, the broker runs on without it until it is restarted.
+fn is_restart_due(stage: &Stage, id: usize) -> bool {
+    let planned = *stage.machines[id].crash.lock().expect("nobody panics under this lock");
+
+    planned.is_some() && !stage.told().is_loading
+}
+
 /// Runs a node until it ends. Returns how it stopped in order, or the reason why it failed.
 async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
     let (machine, node) = (&stage.machines[id], start(stage, id).await?);
@@ -135,8 +143,11 @@ async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
             () = sleep(LOOK) => {
                 let status = node.status();
                 machine.is_up.store(status.ready, Relaxed);
-                let remote = node.monitor().summary().remote;
-                stage.told().reach.has_download |= remote.is_some_and(|it| it.fetch_bytes > 0);
+                let summary = node.monitor().summary();
+                stage.told().reach.has_download |= summary.remote.is_some_and(|it| it.fetch_bytes > 0);
+                if !summary.offline_dirs.is_empty() && is_restart_due(stage, id) {
+                    return Err("it is restarted to bring a log directory back".into());
+                }
                 *machine.status.lock().expect("nobody panics under this lock") = format!("{status:?}, {:?}", node.links());
             }
         }
