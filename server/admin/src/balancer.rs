@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_without_a_failing_disk_is_not_called_balanced() {
+    fn cluster_with_a_failing_disk_is_not_called_balanced() {
         assert!(verdict(&idle_with("active")).starts_with("balanced"));
         assert!(verdict(&idle_with(FAILING_DISK)).contains("the disk of broker 4"));
     }
