@@ -21,6 +21,7 @@ use quipu_core::time::Instant;
 
 use crate::backpressure::DiskGate;
 use crate::connection::state::Connection;
+use crate::lane::owner::LaneOwner;
 use crate::lane::queue::Lane;
 use crate::log_filter::LogFilter;
 use crate::peer::Peers;
@@ -50,7 +51,7 @@ pub(crate) struct Driver {
     layout: LaneLayout,
     pub(crate) disk_gate: DiskGate,
     /// The bytes that the machine allows in one round of writes.
-    pub(crate) round_bytes: AtomicUsize,
+    round_bytes: AtomicUsize,
     /// The keystores and truststores, if anything has TLS.
     pub(crate) stores: Option<Arc<dyn Stores>>,
     /// One permit, for checking new stores.
@@ -136,28 +137,6 @@ impl Driver {
     /// Returns whether more than one lane writes partitions.
     pub(crate) fn has_several_lanes(&self) -> bool {
         self.layout.record_lanes().nth(1).is_some()
-    }
-
-    /// Passes the result of a round to the machine. Breaks if the lane must end.
-    pub(crate) fn report_round(
-        self: &Arc<Driver>,
-        lane: &Lane,
-        result: Result<Stored, LogDirFailure>,
-        bytes: usize,
-    ) -> ControlFlow<()> {
-        lane.release(bytes);
-
-        let has_failed = result.is_err();
-        if has_failed {
-            // Nothing can be trusted after a failed sync, so this is the directory's last result.
-            match self.layout.dir_of(lane.id) {
-                METADATA_DIR => self.close_lanes(),
-                dir => self.layout.of_dir(dir).for_each(|id| self.lanes[id.0 as usize].close()),
-            }
-        }
-
-        self.drive([Input::Stored { lane: lane.id, result }]);
-        if has_failed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     /// Changes what this broker says in its handshakes. A standalone broker has no links, and makes
@@ -341,6 +320,37 @@ impl Driver {
     /// Reads from the machine, under its lock.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Broker) -> T) -> T {
         read(&self.locked().broker)
+    }
+}
+
+impl LaneOwner for Arc<Driver> {
+    fn shell(&self) -> &Shell {
+        &self.shell
+    }
+
+    fn round_bytes(&self) -> usize {
+        self.round_bytes.load(Relaxed)
+    }
+
+    fn report_round(
+        &self,
+        lane: &Lane,
+        result: Result<Stored, LogDirFailure>,
+        bytes: usize,
+    ) -> ControlFlow<()> {
+        lane.release(bytes);
+
+        let has_failed = result.is_err();
+        if has_failed {
+            // Nothing can be trusted after a failed sync, so this is the directory's last result.
+            match self.layout.dir_of(lane.id) {
+                METADATA_DIR => self.close_lanes(),
+                dir => self.layout.of_dir(dir).for_each(|id| self.lanes[id.0 as usize].close()),
+            }
+        }
+
+        self.drive([Input::Stored { lane: lane.id, result }]);
+        if has_failed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 

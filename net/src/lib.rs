@@ -22,6 +22,7 @@ mod listener;
 pub mod log_filter;
 pub mod monitor;
 pub mod node;
+mod node_storage;
 pub mod peer;
 pub mod phase;
 mod remote;
@@ -39,13 +40,14 @@ use quipu_transport::rt;
 
 pub use limits::Limits;
 pub use node::{CannotListen, ListenerOptions, Node, NodeOptions, Ports, Refused};
+pub use node_storage::NodeStorage;
 pub use phase::Phase;
 #[cfg(madsim)]
 pub use quipu_transport::chaos;
 pub use quipu_transport::{client, histogram, names, security};
 pub use remote::storage::RemoteStorage;
-pub use rt::TcpAcks;
 #[cfg(not(madsim))]
 pub use rt::listen;
+pub use rt::{TcpAcks, call_after_work};
 
 pub use stats::{Counts, Stats};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use quipu_core::broker::interface::Input;
 use quipu_core::broker::startup_checks::StartOptions;
 use quipu_core::broker::{Broker, Status};
@@ -14,16 +15,16 @@ use quipu_core::cluster::registered_broker::Endpoint;
 use quipu_core::config::BrokerConfig;
 use quipu_core::disk::Disk;
 use quipu_core::ids::BrokerId;
-use quipu_core::storage::log_dirs::{LogDirParts, LogDirs};
+use quipu_core::storage::log_dirs::LogDirs;
 use quipu_core::storage::ops::Recovered;
 
 use crate::connection::close_reason::End;
 use crate::driver::Driver;
-use crate::lane::worker;
 use crate::limits::Limits;
 use crate::listener::ClientListener;
 use crate::log_filter::LogFilter;
 use crate::monitor::Monitor;
+use crate::node_storage::NodeStorage;
 use crate::peer::{LinkStatus, PeerEvent, PeerLimits, PeerOptions, Peers};
 use crate::phase::Phase;
 use crate::remote::storage::RemoteStorage;
@@ -198,15 +199,41 @@ impl Node {
         dirs: impl Into<LogDirs<D>>,
         found: Recovered,
     ) -> io::Result<Node> {
+        let storage = NodeStorage::new(dirs.into(), &options.config);
+
+        Node::start_on(ports, options, storage, found).await
+    }
+
+    /// Starts a broker as [`Node::start_at`] does, on storage that was made for the same configs.
+    ///
+    /// The future is boxed, so that it is compiled and optimized in this package, and not in the
+    /// caller's.
+    ///
+    /// # Errors
+    /// Fails if the log directory fails during the start.
+    #[inline(never)]
+    pub fn start_on(
+        ports: Ports,
+        options: NodeOptions,
+        storage: NodeStorage,
+        found: Recovered,
+    ) -> BoxFuture<'static, io::Result<Node>> {
+        Box::pin(Node::assemble(ports, options, storage, found))
+    }
+
+    async fn assemble(
+        ports: Ports,
+        options: NodeOptions,
+        storage: NodeStorage,
+        found: Recovered,
+    ) -> io::Result<Node> {
         let voters = options.config.voters.clone();
         let is_alone = options.config.is_alone();
-        let dirs = dirs.into();
-        let layout = dirs.layout(is_alone);
-        let LogDirParts { lanes, readers, cleaners } = dirs.into_parts(layout);
+        let layout = storage.layout;
         let shell = Arc::new(Shell::new(
             options.limits,
-            Arc::new(readers),
-            Box::new(cleaners),
+            storage.reader,
+            storage.cleaner,
             options.remote_storage,
             options.config.remote.read_memory_bytes,
         ));
@@ -242,8 +269,9 @@ impl Node {
                 .await?;
         }
 
-        for store in lanes {
-            worker::start(&driver, &driver.lanes[store.lane().0 as usize], store)?;
+        for store in storage.stores {
+            let lane = Arc::clone(&driver.lanes[store.lane().0 as usize]);
+            store.start(Box::new(Arc::clone(&driver)), lane)?;
         }
 
         node.start_tasks(client_listeners);

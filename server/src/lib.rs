@@ -11,6 +11,7 @@ mod data_dir;
 mod dev;
 mod endpoint;
 mod file_modes;
+mod free_memory;
 mod generate;
 mod initial_users;
 mod kept_logs;

@@ -16,11 +16,13 @@ use quipu_cli::entropy::entropy;
 use quipu_cli::signals::{Signals, StopRequest};
 use quipu_core::config::Settings;
 use quipu_disk::descriptors::{self, Descriptors};
-use quipu_disk::start::start_node;
-use quipu_disk::test_mode;
+use quipu_disk::start::node_storage;
+use quipu_disk::{platform, test_mode};
 use quipu_net::peer::discovery::Discovery;
 use quipu_net::security::Security;
-use quipu_net::{CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused};
+use quipu_net::{
+    CannotListen, Limits, ListenerOptions, Node, NodeOptions, Phase, Ports, Refused, TcpAcks,
+};
 use tokio::runtime::Runtime;
 use tracing::{info, warn};
 
@@ -35,6 +37,7 @@ use crate::console::plan::ConsolePlan;
 use crate::data_dir::{DataDir, check_lasting};
 use crate::endpoint::Endpoint;
 use crate::file_modes;
+use crate::free_memory;
 use crate::logs;
 use crate::logs::ReloadedFilter;
 use crate::monitoring::Monitoring;
@@ -116,6 +119,8 @@ fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
 
     // The allocator keeps the freed buffers of an idle thread until it ends.
     builder.thread_keep_alive(Duration::from_secs(1));
+    builder.on_thread_park(free_memory::release);
+    quipu_net::call_after_work(free_memory::release);
 
     let blocking_threads = BLOCKING_THREADS * settings.log_dirs().len();
     builder.enable_all().thread_name("quipu").max_blocking_threads(blocking_threads).build()
@@ -184,10 +189,12 @@ fn start(
         voter_search::store(data_dir.path(), &voters);
     }
     let (dirs, found) = held.open(plan, args, descriptors)?;
+    let storage = node_storage(dirs, &options.config);
+    TcpAcks::send_with(platform::send_tcp_ack);
 
     runtime.block_on(async {
         plan.protection.stores.await_metadata();
-        let node = start_node(ports, options, dirs, found).await.map_err(cannot_start)?;
+        let node = Node::start_on(ports, options, storage, found).await.map_err(cannot_start)?;
         let web = web.start(plan, &node)?;
 
         let signals = starting.finish();

@@ -67,6 +67,7 @@ pub struct Status {
 impl Broker {
     /// Creates a broker from what a start found on disk. `seed` is fresh entropy: every id that
     /// this run draws comes from it.
+    #[inline]
     pub fn new(config: BrokerConfig, seed: u64, found: Recovered) -> Broker {
         let router = Router::new(config, seed, found);
         let outbox = Outbox::new(router.metadata.me(), seed);
@@ -114,8 +115,12 @@ impl Broker {
 }
 
 /// Settings that are no configs. They are made before the first step.
+///
+/// These and [`Broker::new`] are inlined, because they own the broker: else this package would
+/// compile the code that drops all its parts, which their callers compile too.
 impl Broker {
     /// Sets the operator's options for this start.
+    #[inline]
     #[must_use]
     pub fn started_with(mut self, options: StartOptions) -> Broker {
         self.router.membership.set_options(options);
@@ -125,6 +130,7 @@ impl Broker {
     /// Sets the endpoints that the broker registers for clients. Without them, clients are told
     /// port 9092 of the host that the other brokers connect to. A dedicated controller registers
     /// none.
+    #[inline]
     #[must_use]
     pub fn reached_at(mut self, endpoints: Vec<Endpoint>) -> Broker {
         self.router.metadata.set_endpoints(endpoints);
@@ -132,6 +138,7 @@ impl Broker {
     }
 
     /// Sets the lanes of the disks. Only a broker with one directory and one lane can do without.
+    #[inline]
     #[must_use]
     pub fn with_lanes(mut self, layout: LaneLayout) -> Broker {
         self.router.replicas.set_lanes(layout);
@@ -139,6 +146,7 @@ impl Broker {
     }
 
     /// Sets the most memory that the process may use. New partitions must fit into it.
+    #[inline]
     #[must_use]
     pub fn with_memory(mut self, limit_bytes: Option<u64>) -> Broker {
         self.router.metadata.set_memory_bytes(limit_bytes);
@@ -146,6 +154,7 @@ impl Broker {
     }
 
     /// Sets the loggers of the process, with the levels that they have at its start.
+    #[inline]
     #[must_use]
     pub fn with_log_levels(mut self, levels: LogLevels) -> Broker {
         self.router.log_levels = levels;
@@ -153,6 +162,7 @@ impl Broker {
     }
 
     /// Sets the bytes that may wait for the disk.
+    #[inline]
     #[must_use]
     pub fn with_disk_backlog(self, bytes: usize) -> Broker {
         let bounds = Bounds { disk_backlog_bytes: bytes, ..*self.router.metadata.bounds() };
@@ -160,6 +170,7 @@ impl Broker {
     }
 
     /// Replaces the internal bounds. For simulations.
+    #[inline]
     #[must_use]
     pub fn within(mut self, bounds: Bounds) -> Broker {
         self.router.metadata.set_bounds(bounds);
@@ -168,6 +179,7 @@ impl Broker {
 
     /// Limits the feature level that the broker supports, as in an earlier release. For tests of
     /// clusters with two releases.
+    #[inline]
     #[must_use]
     pub fn supporting(mut self, level: FeatureLevel) -> Broker {
         self.router.metadata.set_supported_level(level);

@@ -6,7 +6,6 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quipu_core::disk::Disk;
@@ -16,8 +15,8 @@ use quipu_core::storage::sync_depth::MOST_SYNCS;
 use quipu_core::storage::written_round::{Synced, SyncedRound, WrittenRound};
 use quipu_core::time::Instant;
 
-use crate::driver::Driver;
 use crate::lane::jobs::{Job, Jobs, Moment, Writer};
+use crate::lane::owner::LaneOwner;
 use crate::lane::queue::Lane;
 use crate::rt::{self, Bell};
 use crate::stats::add;
@@ -28,17 +27,17 @@ const MOST_WORKERS: usize = MOST_SYNCS + 1;
 /// Starts the first worker. They run rounds and pass their results to the machine, until an error
 /// or [`Lane::close`].
 pub(crate) fn start(
-    driver: &Arc<Driver>,
-    lane: &Arc<Lane>,
+    owner: Box<dyn LaneOwner>,
+    lane: Arc<Lane>,
     store: Store<impl Disk>,
 ) -> io::Result<()> {
     let state = Mutex::new(State { jobs: Jobs::new(store), workers: 1 });
 
-    Arc::new(Workers { driver: Arc::clone(driver), lane: Arc::clone(lane), state }).start_one()
+    Arc::new(Workers { owner, lane, state }).start_one()
 }
 
 struct Workers<D: Disk> {
-    driver: Arc<Driver>,
+    owner: Box<dyn LaneOwner>,
     lane: Arc<Lane>,
     state: Mutex<State<D>>,
 }
@@ -120,7 +119,7 @@ impl<D: Disk> Workers<D> {
     fn write(&self, mut writer: Box<Writer<D>>, appends: usize, now: Instant) -> Locked<'_, D> {
         let rest = writer.ops.split_off(appends);
         let bytes = writer.ops.iter().map(|(_, op)| op.weight()).sum();
-        add(&self.driver.stats().stored_ops, appends);
+        add(&self.owner.shell().stats.stored_ops, appends);
 
         let written = writer.store.write(&mut writer.ops);
         writer.ops.extend(rest);
@@ -133,10 +132,10 @@ impl<D: Disk> Workers<D> {
     }
 
     fn sync(&self, sync: RoundSync<D>, now: Instant) -> Locked<'_, D> {
-        add(&self.driver.stats().rounds, 1);
+        add(&self.owner.shell().stats.rounds, 1);
         let synced = sync.written.and_then(WrittenRound::sync_files);
-        let took = self.driver.shell.clock.mono().since(now);
-        self.driver.stats().syncs.add(took);
+        let took = self.owner.shell().clock.mono().since(now);
+        self.owner.shell().stats.syncs.add(took);
 
         let mut state = self.lock();
         state.jobs.pipeline.end_sync(sync.number, synced);
@@ -147,7 +146,7 @@ impl<D: Disk> Workers<D> {
     }
 
     fn report(&self, synced: Synced<D>, bytes: usize) -> ControlFlow<(), Locked<'_, D>> {
-        self.driver.report_round(&self.lane, synced.and_then(SyncedRound::finish), bytes)?;
+        self.owner.report_round(&self.lane, synced.and_then(SyncedRound::finish), bytes)?;
 
         let mut state = self.lock();
         state.jobs.pipeline.end_report();
@@ -163,17 +162,17 @@ impl<D: Disk> Workers<D> {
     ) -> ControlFlow<(), Locked<'_, D>> {
         let rest = writer.ops.split_off(length);
         let bytes = writer.ops.iter().map(|(_, op)| op.weight()).sum();
-        add(&self.driver.stats().rounds, 1);
-        add(&self.driver.stats().stored_ops, length);
+        add(&self.owner.shell().stats.rounds, 1);
+        add(&self.owner.shell().stats.stored_ops, length);
 
         let result = writer.store.run(&mut writer.ops);
         writer.ops.extend(rest);
 
-        let took = self.driver.shell.clock.mono().since(now);
-        self.driver.stats().syncs.add(took);
+        let took = self.owner.shell().clock.mono().since(now);
+        self.owner.shell().stats.syncs.add(took);
         writer.pace.done(bytes, took);
         self.begin_early_sync(&mut writer.store);
-        self.driver.report_round(&self.lane, result, bytes)?;
+        self.owner.report_round(&self.lane, result, bytes)?;
 
         let was_small = writer.store.was_small();
         let mut state = self.put_back(writer);
@@ -185,7 +184,7 @@ impl<D: Disk> Workers<D> {
 
     fn begin_early_sync(&self, store: &mut Store<D>) {
         if let Some(early) = store.early_sync() {
-            self.driver.shell.spawner.spawn_blocking(move || early.run());
+            self.owner.shell().spawner.spawn_blocking(move || early.run());
         }
     }
 
@@ -196,10 +195,7 @@ impl<D: Disk> Workers<D> {
     }
 
     fn moment(&self) -> Moment {
-        Moment {
-            now: self.driver.shell.clock.mono(),
-            round_bytes: self.driver.round_bytes.load(Relaxed),
-        }
+        Moment { now: self.owner.shell().clock.mono(), round_bytes: self.owner.round_bytes() }
     }
 
     fn lock(&self) -> Locked<'_, D> {

@@ -137,7 +137,7 @@ impl Spawner {
     /// Runs work that may block on a disk, on a thread pool of its own.
     pub fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
         #[cfg(not(madsim))]
-        drop(self.runtime.spawn_blocking(work));
+        drop(self.runtime.spawn_blocking(|| with_after_work(work)));
         #[cfg(madsim)]
         drop(tokio::spawn(async move {
             delay(crate::chaos::disk_delay()).await;
@@ -149,7 +149,7 @@ impl Spawner {
 /// Runs work that may block on a disk, while the runtime continues with other tasks.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     #[cfg(not(madsim))]
-    match tokio::task::spawn_blocking(work).await {
+    match tokio::task::spawn_blocking(|| with_after_work(work)).await {
         Ok(value) => value,
         Err(failed) => std::panic::resume_unwind(failed.into_panic()),
     }
@@ -159,6 +159,23 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
         delay(crate::chaos::disk_delay()).await;
         work()
     }
+}
+
+/// What a thread calls after blocking work, if the program has named something.
+static AFTER_WORK: OnceLock<fn()> = OnceLock::new();
+
+/// Names a function that the threads for blocking work and of [`start_worker`] call before they wait
+/// for more. The simulator has no such threads.
+pub fn call_after_work(function: fn()) {
+    AFTER_WORK.get_or_init(|| function);
+}
+
+#[cfg(not(madsim))]
+fn with_after_work<T>(work: impl FnOnce() -> T) -> T {
+    let result = work();
+
+    AFTER_WORK.get().into_iter().for_each(|function| function());
+    result
 }
 
 /// Runs work that may block for ever, without taking a thread from the disks. Returns `None` if the
@@ -238,7 +255,7 @@ pub fn start_worker(
         let rounds = move || {
             loop {
                 bell.wait();
-                if work().is_break() {
+                if with_after_work(&mut work).is_break() {
                     return;
                 }
             }

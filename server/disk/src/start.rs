@@ -1,16 +1,15 @@
-//! Opens the log directories on real files, and starts a broker on them.
+//! Opens the log directories on real files, for a broker or for a restore.
 //!
-//! Generic and async functions are compiled in the package that calls them. These two are neither,
-//! so the storage and its lanes are compiled here.
+//! Generic functions are compiled in the package that calls them. These are not generic, so the
+//! storage and its lanes are compiled here, and only once.
 
-use std::io;
-use std::pin::Pin;
-
+use quipu_core::config::BrokerConfig;
+use quipu_core::restore::target::{NewDirectory, Target};
 use quipu_core::storage::log_dirs::{ListedDir, LogDirs};
 use quipu_core::storage::ops::Recovered;
-use quipu_core::storage::{FreshIdentity, StorageError, StoreOptions};
+use quipu_core::storage::{FreshIdentity, StorageError, Store, StoreOptions};
 use quipu_core::time::Timestamp;
-use quipu_net::{Node, NodeOptions, Ports};
+use quipu_net::NodeStorage;
 
 use crate::guarded_disk::GuardedDisk;
 use crate::real_disk::RealDisk;
@@ -30,15 +29,21 @@ pub fn open_log_dirs(
     LogDirs::open(first, further, options, fresh, now)
 }
 
-/// Starts a broker, as [`Node::start_at`] does.
+/// Splits the directories into lanes, as [`NodeStorage::new`] does.
 #[inline(never)]
-pub fn start_node(
-    ports: Ports,
-    options: NodeOptions,
-    dirs: LogDirs<ServerDisk>,
-    found: Recovered,
-) -> Pin<Box<dyn Future<Output = io::Result<Node>>>> {
-    quipu_net::TcpAcks::send_with(crate::platform::send_tcp_ack);
+pub fn node_storage(dirs: LogDirs<ServerDisk>, config: &BrokerConfig) -> NodeStorage {
+    NodeStorage::new(dirs, config)
+}
 
-    Box::pin(Node::start_at(ports, options, dirs, found))
+/// Opens a directory for a restore, as [`Store::open`] does.
+#[inline(never)]
+pub fn open_restore_target(
+    disk: ServerDisk,
+    options: StoreOptions,
+    fresh: &FreshIdentity,
+    now: Timestamp,
+) -> Result<(Box<dyn Target>, Recovered), StorageError> {
+    let (store, found) = Store::open(disk, options, fresh, now)?;
+
+    Ok((Box::new(NewDirectory::new(store)), found))
 }

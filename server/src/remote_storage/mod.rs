@@ -31,6 +31,7 @@ use self::directory::Listing;
 use self::error::{ENDPOINT, StoreError, asks_for_checksum, explain};
 use self::location::Location;
 use self::s3::S3Client;
+use crate::free_memory;
 
 const TIMEOUT: &str = "quipu.remote.request.timeout.ms";
 /// A transfer may take as long as at this rate, besides the time limit of a request.
@@ -102,7 +103,7 @@ impl Bucket {
 
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().thread_name("quipu-remote");
-        builder.thread_keep_alive(IDLE_TIME);
+        builder.thread_keep_alive(IDLE_TIME).on_thread_park(free_memory::release);
         if usage == Use::Broker {
             builder.on_thread_start(|| platform::lower_thread_priority(NICENESS));
         }

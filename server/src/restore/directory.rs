@@ -9,11 +9,13 @@ use quipu_cli::entropy::entropy;
 use quipu_core::ids::TopicId;
 use quipu_core::restore::error::RestoreError;
 use quipu_core::restore::journal::Journal;
-use quipu_core::restore::target::{NewDirectory, Target};
+use quipu_core::restore::target::Target;
 use quipu_core::storage::ops::{RecoveredLog, StoreOp};
-use quipu_core::storage::{FreshIdentity, Store, StoreOptions};
+use quipu_core::storage::{FreshIdentity, StoreOptions};
 use quipu_disk::descriptors;
+use quipu_disk::guarded_disk::{Guard, GuardedDisk};
 use quipu_disk::real_disk::RealDisk;
+use quipu_disk::start::open_restore_target;
 
 use super::Failure;
 use crate::data_dir::{DataDir, unfinished_restore};
@@ -27,7 +29,7 @@ pub(super) struct HeldDirectory(DataDir);
 
 /// Its logs and its journal.
 pub(super) struct OpenDirectory {
-    logs: NewDirectory<RealDisk>,
+    logs: Box<dyn Target>,
     journal: File,
 }
 
@@ -72,13 +74,14 @@ impl HeldDirectory {
         let options = StoreOptions { max_open_files: files, ..StoreOptions::default() };
 
         let disk = RealDisk::new(path.to_path_buf(), files / 4);
-        let (store, found) = Store::open(disk, options, &fresh, moment::now())?;
+        let disk = GuardedDisk::new(disk, Guard::default());
+        let (logs, found) = open_restore_target(disk, options, &fresh, moment::now())?;
         if kept_bytes == 0 && !found.logs.is_empty() {
             return Err(Failure::NotEmpty(path.to_path_buf()));
         }
 
         let journal = unfinished_restore::journal(path, kept_bytes)?;
-        Ok((OpenDirectory { logs: NewDirectory::new(store), journal }, found.logs))
+        Ok((OpenDirectory { logs, journal }, found.logs))
     }
 
     /// Lets a broker start there.

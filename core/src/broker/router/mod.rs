@@ -41,6 +41,7 @@ pub(crate) struct Router {
 
 impl Router {
     /// Returns the parts of a broker that has scanned its disk, and has read no log yet.
+    #[inline]
     pub(crate) fn new(config: BrokerConfig, seed: u64, mut found: Recovered) -> Router {
         let me = BrokerId(found.identity.node_id);
         let run = first_run(&found, seed);

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
@@ -126,15 +127,19 @@ impl<T: 'static> Cached<T> {
 
         self.is_expired.set(false);
         self.loading_since.set(Some(at));
+
+        // Both are boxed, because each type of task is compiled by itself.
         let cached = self.clone();
-        spawn_local(async move {
-            // A panic ends only the inner task, so that nobody waits for ever.
-            let result = spawn_local(load).await;
-            cached.finish(
-                at,
-                result.unwrap_or_else(|why| Err(ConsoleError::Failed(why.to_string()))),
-            );
-        });
+        let request = spawn_local(async move { cached.finish(at, load.await) }.boxed_local());
+
+        // A second task reports a panic of the first, so that nobody waits for ever.
+        let cached = self.clone();
+        let report_panic = async move {
+            if let Err(why) = request.await {
+                cached.finish(at, Err(ConsoleError::Failed(why.to_string())));
+            }
+        };
+        spawn_local(report_panic.boxed_local());
 
         Some(at)
     }
