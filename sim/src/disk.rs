@@ -181,6 +181,11 @@ impl SimDisk {
         self.lock().room = bytes;
     }
 
+    /// Returns the limit that [`SimDisk::set_room`] has set.
+    pub fn room(&self) -> Option<u64> {
+        self.lock().room
+    }
+
     /// Cancels all planned failures and stops of the machine.
     pub fn calm(&self) {
         let mut world = self.lock();

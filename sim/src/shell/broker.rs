@@ -37,7 +37,7 @@ pub(super) async fn serve(stage: Arc<Stage>, id: usize) {
     machine.is_up.store(false, Relaxed);
     stage.say(|| format!("broker {} has stopped: {why}", id + 1));
     let planned = machine.crash.lock().expect("nobody panics under this lock").take();
-    let is_disk_well = !machine.was_full.load(Relaxed) && machine.disk.troubled_volume().is_none();
+    let is_disk_well = machine.disk.room().is_none() && machine.disk.troubled_volume().is_none();
     if ended.is_err() && planned.is_none() && is_disk_well {
         stage.wrong(
             "L",

@@ -1,7 +1,6 @@
 //! Injects the faults of a run, and heals them.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use madsim::net::NetSim;
@@ -67,7 +66,6 @@ impl Nodes {
                 after(ms, move || Handle::current().resume(node));
             }
             Fault::Full { server, room, ms } => {
-                stage.machines[server].was_full.store(true, Relaxed);
                 let disk = stage.machines[server].disk.clone();
                 disk.set_room(Some(disk.used() + room));
                 after(ms, move || disk.set_room(None));

@@ -51,8 +51,6 @@ pub(super) struct Machine {
     pub(super) is_up: AtomicBool,
     /// The last status of the broker, for error messages.
     pub(super) status: Mutex<String>,
-    /// Whether its disk was ever full.
-    pub(super) was_full: AtomicBool,
     /// How the machine ends when its disk fails as planned: with or without a power loss, and for
     /// how many milliseconds.
     pub(super) crash: Mutex<Option<(bool, u64)>>,
@@ -104,7 +102,6 @@ impl Machine {
             life: AtomicU64::new(0),
             is_up: AtomicBool::new(false),
             status: Mutex::default(),
-            was_full: AtomicBool::new(false),
             crash: Mutex::new(None),
         }
     }
