@@ -34,6 +34,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         of_links(metadata, replicas, membership, now.mono),
         replicas.disk_problems(metadata),
         Vec::from_iter(of_clock(metadata, membership)),
+        Vec::from_iter(metadata.ignores_acls().then_some(Problem::AclsIgnored)),
         replicas.record_problems(metadata),
         remote.health_problems(metadata, now),
         of_tasks(metadata, replicas, controller, coordinators, now.mono),
@@ -97,6 +98,7 @@ fn of_cluster(metadata: &Metadata) -> Vec<Problem> {
     let mut problems: Vec<_> =
         differences.map(|report| Problem::SettingsDiffer { report }).collect();
 
+    problems.extend(image.broker_without_rack().map(|id| Problem::RackMissing { broker: id.0 }));
     problems.extend(metadata.config().is_cleanup_paused.then_some(Problem::CleanupPaused));
     for (id, exclusion) in image.balancer().exclusions() {
         problems.extend(match exclusion {

@@ -81,6 +81,10 @@ pub enum Problem {
     RestorePointOld { age_ms: Option<i64>, interval_ms: i64 },
     /// The remote storage has objects that stay until an operator gives them up.
     RemoteLeftOut { report: String },
+    /// It has no authorizer, although there are ACLs and other brokers enforce them.
+    AclsIgnored,
+    /// A broker has no rack, although others have one.
+    RackMissing { broker: i32 },
 }
 
 impl Problem {
@@ -112,7 +116,8 @@ impl Problem {
             Problem::DeadLettersBlocked { .. } => Code::DeadLettersBlocked,
             Problem::MoveStalled { .. } => Code::MoveStalled,
             Problem::HealingBlocked { .. } => Code::HealingBlocked,
-            Problem::SettingsDiffer { .. } => Code::SettingsDiffer,
+            Problem::SettingsDiffer { .. } | Problem::RackMissing { .. } => Code::SettingsDiffer,
+            Problem::AclsIgnored => Code::AclsIgnored,
             Problem::CleanupPaused => Code::CleanupPaused,
             Problem::InMaintenance { .. } => Code::InMaintenance,
             Problem::Decommissioning { .. } => Code::Decommissioning,

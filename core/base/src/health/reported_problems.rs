@@ -42,6 +42,13 @@ fn of_cluster(problem: &Problem) -> Option<(Vec<i32>, String)> {
         Problem::SettingsDiffer { report } => {
             (Vec::new(), format!("{report}. Give all brokers the same setting"))
         }
+        Problem::RackMissing { broker } => {
+            let text = format!(
+                "broker {broker} has no broker.rack, although others have one, so the balancer \
+                 only drains, heals and relieves disks. Restart the broker with its rack"
+            );
+            (vec![*broker], text)
+        }
         Problem::CleanupPaused => {
             let text = "retention and compaction are paused, as after a recovery of the quorum, so \
                         disks fill up. Check that the configs of all topics are current, then run \
@@ -110,6 +117,11 @@ fn of_broker(id: i32, problem: &Problem) -> Option<String> {
             "broker {id} is cut off: no controller answers it, so it sends its clients to other \
              brokers, and its view of the partitions is old. Check the network between it and the \
              voters"
+        ),
+        Problem::AclsIgnored => format!(
+            "broker {id} has no authorizer, so it ignores the ACLs that the other brokers enforce: \
+             any user can read and delete records there. Restart it with authorizer.class.name and \
+             super.users. To switch the authorizer off everywhere, remove all ACLs first"
         ),
         Problem::AclsStale => format!(
             "broker {id} serves only super users: no controller has confirmed its ACLs for \

@@ -141,7 +141,7 @@ impl Balancer {
             Some(Wait::Settling | Wait::Report(_) | Wait::Reassignments) => {
                 (report_period_ms(config) / 2).max(rest_ms / 20)
             }
-            Some(Wait::Absent(_) | Wait::BytesPause) | None => rest_ms,
+            Some(Wait::Absent(_) | Wait::Rack(_) | Wait::BytesPause) | None => rest_ms,
         };
 
         self.plan_by(now.after_ms(pause_ms));
@@ -158,11 +158,15 @@ fn wait(standings: Standings<'_>, round: &Round, reason: Option<Reason>) -> Opti
 
     let is_asked_for = image.balancer().is_applying();
     let needs_calm = reason != Some(Reason::Disk);
+    let needs_racks =
+        needs_calm && !is_asked_for && reason.is_some_and(|reason| reason != Reason::Leaders);
     let is_moving = if needs_calm { round.has_seen_reassignment } else { round.has_seen_own_move };
     let settling_ms = if needs_calm && !is_asked_for { config.interval_ms } else { 0 };
 
     if let Some(broker) = standings.expected_back().filter(|_| needs_calm) {
         Some(Wait::Absent(broker))
+    } else if let Some(broker) = image.broker_without_rack().filter(|_| needs_racks) {
+        Some(Wait::Rack(broker))
     } else if is_moving || balancer.moved_at > round.begun_at {
         Some(Wait::Reassignments)
     } else if balancer.changed_at.after_ms(settling_ms) > round.begun_at {

@@ -98,6 +98,8 @@ pub(crate) enum Wait {
     Settling,
     Reassignments,
     Report(BrokerId),
+    /// Only some brokers have a rack, so a move might put two replicas into the rack of this one.
+    Rack(BrokerId),
     BytesPause,
 }
 

@@ -164,6 +164,7 @@ fn describe(standings: Standings<'_>, wait: Wait) -> String {
         ),
         Wait::Reassignments => "the reassignments in progress".into(),
         Wait::Report(broker) => format!("a new report of the disk of broker {broker}"),
+        Wait::Rack(broker) => format!("broker.rack of broker {broker}, since the others have one"),
         Wait::BytesPause => format!(
             "{} s more, since sizes swing with retention",
             standings.balancer.bytes_due.since(standings.now).as_secs()

@@ -12,6 +12,7 @@ use quipu_protocol::mix::mix;
 use quipu_protocol::wire::error::ErrorCode;
 
 use crate::cluster::api_error::ApiError;
+use crate::cluster::image::MetadataImage;
 use crate::cluster::registered_broker::Registration;
 
 /// Chooses `factor` replicas for each partition in `range`. The first one leads and is not fenced.
@@ -40,6 +41,19 @@ pub fn place(
     }
 
     Ok(range.map(|partition| one(&racks, partition, factor, seed)).collect())
+}
+
+impl MetadataImage {
+    /// Returns a broker without a rack, if others have one. A broker that is drained does not count.
+    pub fn broker_without_rack(&self) -> Option<BrokerId> {
+        let staying = || {
+            let with_replicas = self.brokers().iter().filter(|(_, it)| !it.is_controller_only());
+            with_replicas.filter(|(id, _)| !self.is_draining(**id))
+        };
+        let (id, _) = staying().find(|(_, it)| it.rack.is_none())?;
+
+        staying().any(|(_, it)| it.rack.is_some()).then_some(*id)
+    }
 }
 
 /// The brokers of one rack. Brokers without a rack share one.

@@ -7,6 +7,7 @@ use quipu_metadata::cluster::features::FeatureLevel;
 use super::batch;
 use super::moving::{ask, create, moves, state};
 use super::trio::Trio;
+use crate::health::problem::Problem;
 use crate::ids::{BrokerId, LogId};
 use crate::wire::Response;
 use crate::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -95,6 +96,30 @@ fn stuck_move_is_named_until_it_goes_on() {
     trio.run(6_000);
     assert_eq!(obstacles(&mut trio), "[]");
     assert!(!state(&trio, 0, log).is_reassigning());
+}
+
+#[test]
+fn balancer_evens_nothing_out_while_a_broker_lacks_its_rack() {
+    let balancer = [("quipu.balancer", "on"), ("quipu.balancer.interval.ms", "1000")];
+    let with_racks = [&balancer[..], &[("broker.rack", "r{id}")]].concat();
+    let mut trio = Trio::with(&with_racks);
+    let logs = ["a", "b", "c", "d"].map(|name| create(&mut trio, name, &[1, 2, 3], &[]));
+    let is_used =
+        |trio: &Trio| logs.iter().any(|log| state(trio, 0, *log).replicas.contains(&BrokerId(4)));
+
+    trio.start_with(&balancer);
+    trio.add(3);
+    trio.run(2_000);
+    trio.raise_level(FeatureLevel::SAFEGUARDS);
+    trio.run(15_000);
+    assert!(!is_used(&trio));
+    assert!(trio.problems(0).contains(&Problem::RackMissing { broker: 4 }));
+
+    trio.start_with(&with_racks);
+    trio.restart(3);
+    trio.run(30_000);
+    assert!(is_used(&trio));
+    assert!(!trio.problems(0).contains(&Problem::RackMissing { broker: 4 }));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use super::{Rig, batch};
 use crate::broker::StoreChange;
 use crate::caller::FormerUser;
 use crate::config::security::AUTHORIZERS;
+use crate::health::problem::Problem;
 use crate::security::acl::Operation::{Read, Write};
 use crate::security::acl::PatternType::{Literal, Prefixed};
 use crate::security::acl::Permission::{Allow, Deny};
@@ -252,6 +253,35 @@ fn controller_counts_the_mutations_of_each_user() {
         (5_000, vec![0, 0, ErrorCode::THROTTLING_QUOTA_EXCEEDED.0])
     );
     assert_eq!(create("bob", &["c"]), (0, vec![0]));
+}
+
+#[test]
+fn broker_that_has_lost_its_authorizer_reports_it() {
+    let mut trio = Trio::with(&SECURED);
+    trio.raise_level(FeatureLevel::SAFEGUARDS);
+    let at = trio.others()[0];
+    let restart_with = |trio: &mut Trio, settings| {
+        trio.start_with(settings);
+        trio.restart(at);
+        trio.run(15_000);
+        trio.problems(at).contains(&Problem::AclsIgnored)
+    };
+    assert!(!restart_with(&mut trio, &[]), "there is no ACL yet");
+
+    let creations = vec![m::create_acls::AclCreation {
+        resource_type: ResourceType::Topic as i8,
+        resource_name: "a".into(),
+        resource_pattern_type: Literal as i8,
+        principal: "User:ann".into(),
+        host: "*".into(),
+        operation: Read as i8,
+        permission_type: Allow as i8,
+    }];
+    let leader = trio.leader();
+    trio.rigs[leader].send(m::create_acls::CreateAclsRequest { creations });
+
+    assert!(restart_with(&mut trio, &[]));
+    assert!(!restart_with(&mut trio, &SECURED));
 }
 
 #[test]

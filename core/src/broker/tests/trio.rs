@@ -12,8 +12,10 @@ use quipu_step::request_context::RequestContext;
 use quipu_step::step_context::StepContext;
 
 use super::{Rig, recovered};
+use crate::broker::own_status;
 use crate::broker::router::Router;
 use crate::caller::ReplyTo;
+use crate::health::problem::Problem;
 use crate::ids::{BrokerId, LogId};
 use crate::storage::ops::RecoveredLog;
 use crate::time::Instant;
@@ -134,6 +136,16 @@ impl Trio {
             now: Instant(1_000_000),
             runs: 0,
         }
+    }
+
+    /// Replaces the settings of the brokers that start from now on.
+    pub(super) fn start_with(&mut self, settings: &[(&'static str, &'static str)]) {
+        self.settings = settings.to_vec();
+    }
+
+    /// Returns the problems and notes that a broker reports.
+    pub(super) fn problems(&self, at: usize) -> Vec<Problem> {
+        own_status::status(&self.rigs[at].broker.router, self.rigs[at].now).problems
     }
 
     /// Adds the next broker, with an empty disk.
