@@ -167,6 +167,25 @@ fn log_that_cannot_be_compacted_does_not_hold_up_the_others() {
 }
 
 #[test]
+fn failed_compaction_is_retried_soon_and_then_less_often() {
+    let mut rig = Rig::new(BACKOFF);
+    rig.create("a", 1, COMPACT);
+    fill(&mut rig, "a", 5);
+
+    let mut seconds_until_attempt = || {
+        let seconds = (1..100).find(|_| {
+            rig.pass_ms(1_000);
+            begun(&mut rig).is_some()
+        });
+        rig.step(Input::Cleaned { result: Err(CleanerError::Failed("no space".into())) });
+        seconds.expect("it is tried again")
+    };
+    let waits = Vec::from_iter((0..8).map(|_| seconds_until_attempt()));
+
+    assert!(waits[1] <= 2 && waits[4] >= 8 && waits[7] <= 21, "{waits:?}");
+}
+
+#[test]
 fn disk_that_fails_in_a_compaction_stops_the_broker() {
     let mut rig = Rig::new(BACKOFF);
     rig.create("a", 1, COMPACT);

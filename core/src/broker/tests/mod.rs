@@ -38,6 +38,7 @@ mod moving;
 mod observers;
 mod pauses;
 mod peer_links;
+mod producer_ids;
 mod quorum;
 mod reading;
 mod refusals;
