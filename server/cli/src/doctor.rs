@@ -16,6 +16,7 @@ use quipu_admin::health::finding::UNREACHABLE;
 use quipu_admin::production::{self, Finding, Level, Remedy};
 use quipu_admin::text::counted;
 use quipu_admin::text::host_and_port;
+use quipu_base::health::code::Code;
 use quipu_client::{Address, ClientSettings, Target};
 use quipu_protocol::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use quipu_transport::client::dial;
@@ -270,6 +271,11 @@ impl Examination {
                 finding.kind,
                 finding.text.clone(),
             );
+
+            // The texts of the other findings say what to do.
+            if finding.code == Code::NotPreferredLeader {
+                self.suggest(vec![Remedy::Run("quipu cluster elect".into())]);
+            }
         }
 
         if view.silent.keys().any(|id| view.is_down(*id)) {
@@ -340,16 +346,20 @@ impl Examination {
                 Level::Failed => Status::Bad,
             };
             self.note(status, check, text);
-
-            let command = |remedy| match remedy {
-                Remedy::Run(command) => format!("{command} {}", self.remote.cluster_flags),
-                Remedy::Start { command, place } => format!("{command}  # {place}"),
-            };
-            let commands = Vec::from_iter(remedies.into_iter().map(command));
-
-            commands.iter().for_each(|command| self.headline(&format!("          {command}")));
-            self.findings.last_mut().expect("it was noted")["commands"] = json!(commands);
+            self.suggest(remedies);
         }
+    }
+
+    /// Adds commands to the last finding.
+    fn suggest(&mut self, remedies: Vec<Remedy>) {
+        let command = |remedy| match remedy {
+            Remedy::Run(command) => format!("{command} {}", self.remote.cluster_flags),
+            Remedy::Start { command, place } => format!("{command}  # {place}"),
+        };
+        let commands = Vec::from_iter(remedies.into_iter().map(command));
+
+        commands.iter().for_each(|command| self.headline(&format!("          {command}")));
+        self.findings.last_mut().expect("it was noted")["commands"] = json!(commands);
     }
 
     fn verdict(self, all_is_well: &str) -> Result<(), CommandError> {

@@ -20,6 +20,7 @@ use crate::production::finding::{Finding, Remedy, or_passed};
 use crate::text::counted;
 
 pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
+pub(super) const NO_COPY: &str = "remote.log.copy.disable";
 
 /// A cluster.
 #[derive(Default)]
@@ -42,6 +43,8 @@ pub(super) struct Broker {
     pub(super) rack: Option<String>,
     /// Its configs that have a value.
     pub(super) configs: BTreeMap<String, String>,
+    /// The names of the dynamic configs that are set for this broker alone.
+    pub(super) own: BTreeSet<String>,
     pub(super) status: Option<BrokerStatus>,
     /// The bytes of its replicas, of its disks, and those that it could still write.
     pub(super) log_bytes: i64,
@@ -84,7 +87,7 @@ impl Facts {
             }
         }
 
-        let configs = of_all_topics(cluster, metadata, &[MIN_INSYNC, UNCLEAN]).await?;
+        let configs = of_all_topics(cluster, metadata, &[MIN_INSYNC, UNCLEAN, NO_COPY]).await?;
         facts.topics = topics(metadata, &configs);
 
         if let Ok(quorum) = &view.quorum {
@@ -130,9 +133,12 @@ impl Broker {
         let mut dirs = log_dirs(cluster, broker.id, &own).await?;
         dirs.retain(|dir| dir.error_code.is_none());
         let logs = dirs.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
+        let source = ResourceKind::Broker.own_source();
+        let dynamic = configs.iter().filter(|it| it.config_source == source);
 
         Ok(Broker {
             id: broker.id,
+            own: dynamic.map(|it| it.name.clone()).collect(),
             rack: broker.rack.clone(),
             configs: configs.into_iter().filter_map(|it| Some((it.name, it.value?))).collect(),
             status: None,
@@ -157,6 +163,11 @@ impl Broker {
 }
 
 impl Topic {
+    /// Returns whether the topic itself sets a config to true.
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        self.own.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
     /// Returns the fewest replicas that a partition has.
     pub(super) fn factor(&self) -> usize {
         self.replicas.iter().map(Vec::len).min().unwrap_or(usize::MAX)

@@ -74,8 +74,12 @@ impl Remedy {
     /// Returns the start of a further broker.
     pub(super) fn add_broker() -> Remedy {
         Remedy::Start {
-            command: "quipu serve --node-id ID --join VOTER:9192 --peer-listen HOST:9192".into(),
-            place: "on a new machine; see docs/guides/scaling.md".into(),
+            command:
+                "quipu serve --config FILE --node-id ID --join VOTER:9192 --peer-listen HOST:9192"
+                    .into(),
+            place: "on a new machine, with the settings of the others and its own broker.rack; \
+                    see docs/guides/scaling.md"
+                .into(),
         }
     }
 }

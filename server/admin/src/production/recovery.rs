@@ -4,9 +4,9 @@ use quipu_base::config::balancer::BalancerMode;
 use quipu_base::config::remote::DELETE_DELAY;
 use quipu_base::health::code::Code;
 
-use crate::production::facts::{Broker, Facts};
-use crate::production::finding::{Finding, Remedy, named, or_passed};
-use crate::production::replication::REPLICAS;
+use crate::production::facts::{Broker, Facts, NO_COPY};
+use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
+use crate::production::replication::{REPLICAS, alter_each, topics};
 use crate::text::{duration, size};
 
 const SCRUB_INTERVAL: &str = "quipu.scrub.interval.ms";
@@ -128,5 +128,12 @@ pub(super) fn restore_point(facts: &Facts) -> Vec<Finding> {
             "deleted records leave the bucket at once, so a deleted topic cannot be restored";
         Finding::warning(text, Remedy::restart(&all, &[&format!("{DELETE_DELAY}=86400000")]))
     });
-    [age].into_iter().chain(no_delay).collect()
+
+    let uncopied = facts.topics_where(|topic| topic.is_on(NO_COPY)).map(|names| Finding {
+        level: Level::Warning,
+        text: format!("a restore lacks the new records of {}: {NO_COPY} is true", topics(&names)),
+        remedies: alter_each(&names, &format!("{NO_COPY}=false")),
+    });
+
+    [age].into_iter().chain(no_delay).chain(uncopied).collect()
 }

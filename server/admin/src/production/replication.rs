@@ -116,9 +116,7 @@ pub(super) fn durability(facts: &Facts) -> Vec<Finding> {
         Finding::failed(text, Remedy::for_all_brokers(&setting))
     });
 
-    let is_unclean =
-        |it: &Topic| it.own.get(UNCLEAN).is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    let chosen = facts.topics_where(is_unclean).map(|names| Finding {
+    let chosen = facts.topics_where(|topic| topic.is_on(UNCLEAN)).map(|names| Finding {
         level: Level::Warning,
         text: format!("{UNCLEAN} is true for {}, so {risk}", topics(&names)),
         remedies: alter_each(&names, &setting),
@@ -179,14 +177,14 @@ fn is_below(facts: &Facts, config: &str, least: usize) -> Option<Vec<i32>> {
     facts.brokers_where(|broker: &Broker| broker.number(config).is_some_and(|it| it < least as i64))
 }
 
-fn alter_each(names: &[&str], setting: &str) -> Vec<Remedy> {
+pub(super) fn alter_each(names: &[&str], setting: &str) -> Vec<Remedy> {
     let alter = |name| Remedy::Run(format!("quipu topic alter {name} --config {setting}"));
 
     names.iter().take(NAMED).map(alter).collect()
 }
 
 /// Names the first topics: `the topic a`, `the topics a, b and 3 more`.
-fn topics(names: &[&str]) -> String {
+pub(super) fn topics(names: &[&str]) -> String {
     let first = names[..names.len().min(NAMED)].join(", ");
 
     match names.len() {

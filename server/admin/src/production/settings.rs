@@ -7,7 +7,7 @@ use quipu_base::config::definition::Valid;
 use quipu_base::config::{ConfigDef, ConfigEffect, Kind};
 
 use crate::production::facts::Facts;
-use crate::production::finding::{Finding, Remedy, named, or_passed};
+use crate::production::finding::{Finding, Level, Remedy, named, or_passed};
 
 /// Numbers and choices that describe one broker or its machine.
 const INDIVIDUAL: [&str; 7] = [
@@ -53,10 +53,25 @@ fn difference(facts: &Facts, def: &ConfigDef) -> Option<Finding> {
     });
     let text = format!("{} is {}", def.name, Vec::from_iter(values).join(", and "));
 
+    Some(Finding { level: Level::Warning, text, remedies: remedies(facts, def) })
+}
+
+fn remedies(facts: &Facts, def: &ConfigDef) -> Vec<Remedy> {
     let setting = format!("{}=VALUE", def.name);
-    let remedy = match def.effect {
-        ConfigEffect::Live => Remedy::for_all_brokers(&setting),
-        _ => Remedy::restart(&facts.brokers_where(|_| true)?, &[&setting]),
+    if def.effect != ConfigEffect::Live {
+        let place = "restart each broker with another value, one at a time".into();
+        return vec![Remedy::Start { command: format!("quipu serve --set {setting}"), place }];
+    }
+
+    // A broker's own dynamic value takes precedence over the default of the cluster.
+    let overriding = facts.brokers.iter().filter(|broker| broker.own.contains(def.name));
+    let delete = |id| {
+        Remedy::Run(format!(
+            "quipu kafka kafka-configs --entity-type brokers --entity-name {id} --alter --delete-config {}",
+            def.name
+        ))
     };
-    Some(Finding::warning(text, remedy))
+
+    let deletions = overriding.map(|broker| delete(broker.id));
+    std::iter::once(Remedy::for_all_brokers(&setting)).chain(deletions).collect()
 }

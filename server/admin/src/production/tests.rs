@@ -32,6 +32,7 @@ fn cluster() -> Facts {
         id,
         rack: Some(format!("zone-{}", id % 3)),
         configs: CONFIGS.map(|(name, value)| (name.into(), value.into())).into(),
+        own: Default::default(),
         status: Some(status.clone()),
         log_bytes: 500,
         disk_bytes: 1_000,
@@ -177,6 +178,25 @@ fn differing_setting_is_left_to_the_operator() {
     };
 
     check(differ, ("settings", Level::Warning), "log.retention.ms=VALUE");
+}
+
+#[test]
+fn dynamic_value_of_one_broker_is_deleted() {
+    let mut facts = cluster();
+    facts.brokers[1].configs.insert("message.max.bytes".into(), "500000".into());
+    facts.brokers[1].own.insert("message.max.bytes".into());
+
+    let found = format!("{:?}", judge(&facts));
+    assert!(found.contains("--entity-name 2 --alter --delete-config message.max.bytes"), "{found}");
+}
+
+#[test]
+fn topic_without_copies_is_found() {
+    let disable = |it: &mut Facts| {
+        it.topics[0].own.insert("remote.log.copy.disable".into(), "true".into());
+    };
+
+    check(disable, ("restore_point", Level::Warning), "remote.log.copy.disable=false");
 }
 
 #[test]
