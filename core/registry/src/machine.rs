@@ -48,6 +48,8 @@ struct Requests {
     writer: Option<ChangeWriter>,
     /// The earliest time for an attempt to skip lost ids.
     next_skip: Instant,
+    /// Why the last attempt to skip lost ids has failed.
+    skip_failure: Option<String>,
 }
 
 struct Waiting {
@@ -70,6 +72,7 @@ impl Registry {
             changes: VecDeque::new(),
             writer: None,
             next_skip: Instant::default(),
+            skip_failure: None,
         };
 
         Registry { settings, last_tag: 0, requests }
@@ -234,13 +237,21 @@ impl Requests {
         let change = self.changes.pop_front().expect("the writer has a change");
         self.writer = None;
 
-        // Nobody has asked for this change, so only the log can tell of its failure.
-        if let (None, Err(error)) = (change.id, &answer) {
-            let why = &error.message;
-            step.out
-                .push(Effect::Warn(format!("the ids of lost schemas are not reserved yet: {why}")));
+        if change.id.is_none() {
+            self.report_skip(step, &answer);
         }
         change.reply(step, answer);
+    }
+
+    /// Logs each new reason why lost ids cannot be skipped. No request waits for that change.
+    fn report_skip(&mut self, step: &mut Step<'_>, answer: &Answer) {
+        let failure = answer.as_ref().err().map(|error| error.message.clone());
+
+        if let Some(why) = failure.as_ref().filter(|_| failure != self.skip_failure) {
+            let text = format!("the ids of lost schemas are not reserved yet: {why}");
+            step.out.push(Effect::Warn(text));
+        }
+        self.skip_failure = failure;
     }
 }
 

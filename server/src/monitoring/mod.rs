@@ -107,8 +107,8 @@ fn on_thread(
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MonitoringError {
     #[error(
-        "cannot serve HTTP at {endpoint}: {cause}; choose another address with --http-listen \
-         (quipu.http.listen)"
+        "cannot serve HTTP at {endpoint}: {cause}. Unless this broker runs already, choose another \
+         address with --http-listen (quipu.http.listen)"
     )]
     Listen { endpoint: Endpoint, cause: io::Error },
     #[error("cannot start threads: {cause}")]

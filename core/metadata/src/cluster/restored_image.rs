@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quipu_base::config::remote::{ACCESS_KEYS, REMOTE_URL, UPLOAD_INTERVAL};
+use quipu_base::config::remote::{ACCESS_KEYS, UPLOAD_INTERVAL};
 use quipu_base::config::{BrokerConfig, Settings};
 use quipu_protocol::ids::{BrokerId, LeaderEpoch, LogId};
 use quipu_protocol::time::Timestamp;
 use quipu_storage::remote::keys::{ManifestId, Owner};
 
 use crate::cluster::balancer::state::BalancerRecord;
-use crate::cluster::broker_settings::{AuthorizerMode, BrokerSettings};
+use crate::cluster::broker_settings::AuthorizerMode;
 use crate::cluster::cluster_settings::ClusterSettings;
 use crate::cluster::image::{MetadataImage, Topic};
 use crate::cluster::partition::PartitionState;
@@ -129,11 +129,15 @@ impl MetadataImage {
                 || it.listeners.values().any(|protocol| protocol != "PLAINTEXT")
         });
 
-        let pairs = closed.into_iter().flat_map(BrokerSettings::protections);
-        pairs
-            .filter(|(name, _)| *name != REMOTE_URL)
-            .map(|(name, value)| format!("{name} was {value}"))
-            .collect()
+        let Some(settings) = closed else { return Vec::new() };
+
+        let [(config, authorizer), ..] = settings.protections();
+        let listeners = settings
+            .listeners
+            .iter()
+            .map(|(name, protocol)| format!("the listener \"{name}\" had the protocol {protocol}"));
+
+        std::iter::once(format!("{config} was {authorizer}")).chain(listeners).collect()
     }
 
     /// Returns whether it has other users or ACLs than an earlier image, or other configs for its topics.

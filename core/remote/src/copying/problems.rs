@@ -175,7 +175,10 @@ impl Problems {
         self.damaged_sources.iter().filter(|it| !before.contains(it)).for_each(|it| step.warn(it));
 
         let restore = found.left_out_manifest.map_or(String::new(), |id| {
-            format!(" `quipu restore --manifest {}-{}` gets them.", id.generation, id.number)
+            format!(
+                " To see what they hold, add --from and --dry-run to `quipu restore --manifest {}-{}`.",
+                id.generation, id.number
+            )
         });
         let left_out = (found.left_out > 0).then(|| {
             format!(
