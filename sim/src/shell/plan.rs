@@ -94,6 +94,9 @@ fn fitted(mut plan: Plan) -> Plan {
     for server in &mut plan.servers {
         server.configs.retain(keeps);
 
+        // The shell's slow disk operations never end, and one could exceed a drawn timeout.
+        server.configs.retain(|(name, _)| name != "log.dir.failure.timeout.ms");
+
         // A new broker with a lower value is refused, and no operator comes.
         server.configs.retain(|it| !is_min_in_sync(it));
         server.configs.extend(min_in_sync.clone());
