@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use http_body_util::BodyExt;
 use hyper::Uri;
-use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper::header::{HOST, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper_util::rt::TokioIo;
@@ -22,6 +22,9 @@ use tokio::net::TcpStream;
 
 /// The most connections that are kept open.
 const MOST_CONNECTIONS: usize = 64;
+
+/// The largest buffer of a connection, which keeps it while it is idle. hyper's default is 408 KiB.
+pub(super) const BUFFER_BYTES: usize = 64 << 10;
 
 type Connection = SendRequest<HttpRequestBody>;
 
@@ -95,8 +98,8 @@ impl HttpClient {
             socket = tls.map_err(io::Error::other)?.connect(&host, socket).await?;
         }
 
-        let (sender, connection) =
-            handshake(TokioIo::new(socket)).await.map_err(io::Error::other)?;
+        let handshake = Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(socket));
+        let (sender, connection) = handshake.await.map_err(io::Error::other)?;
         tokio::spawn(connection);
         Ok(sender)
     }

@@ -236,9 +236,7 @@ impl Bucket {
 /// Copies a short body, which may be a slice of a connection's much larger buffer. The cache of
 /// downloads counts only the slice.
 fn in_own_memory(body: Bytes) -> Bytes {
-    const LARGEST_BUFFER_BYTES: usize = 512 << 10;
-
-    if body.len() < LARGEST_BUFFER_BYTES { Bytes::copy_from_slice(&body) } else { body }
+    if body.len() <= http_client::BUFFER_BYTES { Bytes::copy_from_slice(&body) } else { body }
 }
 
 impl ObjectStore for Bucket {
