@@ -88,6 +88,9 @@ fn drill(first: &mut World, bucket: &SimBucket, kind: CopyKind) -> Option<Verdic
         disk.calm();
         disk.set_room(None);
         server.disk = disk;
+
+        // Otherwise the copy would take the original's first run for its own.
+        server.renew_entropy();
         server.flags.restored = kind == CopyKind::DeclaredSnapshot;
         if kind == CopyKind::Files {
             server.disk.renew_identities();

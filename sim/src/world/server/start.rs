@@ -10,6 +10,7 @@ use quipu_core::storage::{FreshIdentity, StoreOptions};
 use super::{Around, Server, Started};
 use crate::claims::connections;
 use crate::plan::settings;
+use crate::rng::Rng;
 use crate::world::process::Process;
 
 /// The flags with which an operator starts a broker.
@@ -22,6 +23,11 @@ pub(in crate::world) struct Flags {
 }
 
 impl Server {
+    /// Gives its starts other entropy than those of the same server in another world of this seed.
+    pub(in crate::world) fn renew_entropy(&mut self) {
+        self.rng = Rng::new(!self.rng.bits());
+    }
+
     /// Returns the id for a data directory that is created now.
     fn directory(&self) -> [u8; 16] {
         let [low, high] = (self.id as u16 + 1).to_le_bytes();
