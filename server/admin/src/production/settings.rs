@@ -59,19 +59,19 @@ fn difference(facts: &Facts, def: &ConfigDef) -> Option<Finding> {
 fn remedies(facts: &Facts, def: &ConfigDef) -> Vec<Remedy> {
     let setting = format!("{}=VALUE", def.name);
     if def.effect != ConfigEffect::Live {
-        let place = "restart each broker with another value, one at a time".into();
+        let place = "restart the brokers that lack the chosen value, one at a time".into();
         return vec![Remedy::Start { command: format!("quipu serve --set {setting}"), place }];
     }
 
-    // A broker's own dynamic value takes precedence over the default of the cluster.
+    // A broker's own dynamic value takes precedence over the default of the cluster. It is replaced
+    // and not deleted, because a deletion could shorten a retention without the operator's choice.
     let overriding = facts.brokers.iter().filter(|broker| broker.own.contains(def.name));
-    let delete = |id| {
+    let replace = |id| {
         Remedy::Run(format!(
-            "quipu kafka kafka-configs --entity-type brokers --entity-name {id} --alter --delete-config {}",
-            def.name
+            "quipu kafka kafka-configs --entity-type brokers --entity-name {id} --alter --add-config {setting}"
         ))
     };
 
-    let deletions = overriding.map(|broker| delete(broker.id));
-    std::iter::once(Remedy::for_all_brokers(&setting)).chain(deletions).collect()
+    let replacements = overriding.map(|broker| replace(broker.id));
+    std::iter::once(Remedy::for_all_brokers(&setting)).chain(replacements).collect()
 }

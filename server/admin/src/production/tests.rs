@@ -181,13 +181,16 @@ fn differing_setting_is_left_to_the_operator() {
 }
 
 #[test]
-fn dynamic_value_of_one_broker_is_deleted() {
+fn dynamic_value_of_one_broker_is_replaced() {
     let mut facts = cluster();
     facts.brokers[1].configs.insert("message.max.bytes".into(), "500000".into());
     facts.brokers[1].own.insert("message.max.bytes".into());
 
     let found = format!("{:?}", judge(&facts));
-    assert!(found.contains("--entity-name 2 --alter --delete-config message.max.bytes"), "{found}");
+    assert!(
+        found.contains("--entity-name 2 --alter --add-config message.max.bytes=VALUE"),
+        "{found}"
+    );
 }
 
 #[test]
