@@ -117,7 +117,7 @@ fn build_runtime(settings: &Settings) -> io::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.worker_threads(settings.network_threads().unwrap_or_else(default_network_threads));
 
-    // The allocator keeps the freed buffers of an idle thread until it ends.
+    // An idle thread returns its pages after its work, and the rest of them when it ends.
     builder.thread_keep_alive(Duration::from_secs(1));
     builder.on_thread_park(free_memory::release);
     quipu_net::call_after_work(free_memory::release);

@@ -94,7 +94,7 @@ fn fitted(mut plan: Plan) -> Plan {
     for server in &mut plan.servers {
         server.configs.retain(keeps);
 
-        // The shell's slow disk operations never end, and one could exceed a drawn timeout.
+        // Slow disk operations go on after the faults, and one could exceed a drawn timeout.
         server.configs.retain(|(name, _)| name != "log.dir.failure.timeout.ms");
 
         // A new broker with a lower value is refused, and no operator comes.

@@ -1,4 +1,4 @@
-//! Producer ids are never given out twice, whatever the metadata has lost.
+//! Producer ids after restarts, failovers and the loss of metadata.
 
 use super::trio::Trio;
 use super::*;
