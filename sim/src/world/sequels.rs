@@ -88,9 +88,6 @@ fn drill(first: &mut World, bucket: &SimBucket, kind: CopyKind) -> Option<Verdic
         disk.calm();
         disk.set_room(None);
         server.disk = disk;
-
-        // Otherwise the copy would take the original's first run for its own.
-        server.renew_entropy();
         server.flags.restored = kind == CopyKind::DeclaredSnapshot;
         if kind == CopyKind::Files {
             server.disk.renew_identities();
@@ -292,7 +289,13 @@ fn second_world(first: &World, configs: Vec<Vec<(String, String)>>, bucket: &Sim
     world.balancer = None;
     world.history.sends.clone_from(&first.history.sends);
     world.history.prints.clone_from(&first.history.prints);
-    world.servers.iter_mut().for_each(|server| server.bucket = bucket.clone());
+
+    for server in world.servers.iter_mut() {
+        server.bucket = bucket.clone();
+
+        // Otherwise it would take the original's first run for its own.
+        server.renew_entropy();
+    }
 
     world.watch.trace.say(0, || "a second cluster starts".to_owned());
     world.begin();

@@ -215,9 +215,13 @@ impl Remote {
 
     fn propose(&mut self, metadata: &Metadata, upload: &Upload, change: RemoteChange) {
         let SegmentId { epoch, seen, .. } = upload.id;
+        let proposal = RemoteProposal { log: upload.log, epoch, seen, change };
+        self.proposals.add(metadata, proposal);
 
-        self.proposals.add(metadata, RemoteProposal { log: upload.log, epoch, seen, change });
-        self.touch(upload.log);
+        // Unchanged metadata would refuse the next upload too, so that waits for the next scan.
+        if metadata.image().accepts(&proposal) || metadata.position().0 > seen {
+            self.touch(upload.log);
+        }
     }
 
     fn store_works(
