@@ -1,6 +1,7 @@
 //! Logs whose offsets have gaps: what a reader finds there, and how a gap is told from damage.
 
 use quipu_core::disk::Disk;
+use quipu_core::storage::ops::TailKind;
 
 use super::*;
 
@@ -45,6 +46,36 @@ fn read_inside_gap_returns_next_batch() {
             run(&mut store, vec![StoreOp::Checkpoint { clean: true }]);
             drop(store);
             store = open(&disk).0;
+        }
+    }
+}
+
+#[test]
+fn power_loss_during_append_of_gap_is_no_damage() {
+    let logs = [LOG, LogId { partition: 4, ..LOG }];
+    let append = |log: &LogId, at| StoreOp::Append {
+        log: *log,
+        batches: vec![batch(at, &[at], 100)],
+        roll: false,
+    };
+
+    for seed in 0..400 {
+        let logs = &logs[..1 + seed as usize % 2];
+        let disk = SimDisk::new(seed);
+        let (mut store, _) = open(&disk);
+        run(&mut store, logs.iter().flat_map(|log| [create(*log), append(log, 0)]).collect());
+
+        disk.crash_after(seed / 2 % 10);
+        let round = logs.iter().map(|log| (WriteSequence(1), append(log, 7)));
+        let is_acknowledged = store.run(&mut round.collect()).is_ok();
+        drop(store);
+        disk.lose_power();
+
+        for found in open(&disk).1.logs {
+            let tail = found.truncated.map(|tail| tail.kind);
+
+            assert_ne!(tail, Some(TailKind::Damaged), "seed {seed}");
+            assert!(found.end == Offset(8) || !is_acknowledged, "seed {seed}");
         }
     }
 }

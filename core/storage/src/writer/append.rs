@@ -18,6 +18,7 @@ use crate::options::MAX_BATCHES;
 use crate::segment::file_cache::SegmentKey;
 use crate::segment::log_state::{LogState, Segment};
 use crate::writer::log_writer::LogWriter;
+use crate::writer::round::PendingBatches;
 use crate::writer::store::Store;
 
 /// The largest number of bytes in one write, unless a single operation has more.
@@ -132,6 +133,14 @@ impl<D: Disk> Store<D> {
 
     /// Writes the pending batches of every log.
     pub(crate) fn flush_all(&mut self) -> Result<(), LogDirFailure> {
+        // The gap bounds of several logs share one sync.
+        if self.round.pending.len() > 1 {
+            for (log, gap_end) in self.pending_gaps() {
+                let allowed = self.check_usable(log).and_then(|()| self.allow_gaps(log, gap_end));
+                self.round.record(allowed)?;
+            }
+        }
+
         while let Some(&log) = self.round.pending.keys().next() {
             let done = self.flush(log);
             self.round.record(done)?;
@@ -151,14 +160,18 @@ impl<D: Disk> Store<D> {
             self.load_active(log)?;
         }
 
-        let (view, end, epoch) = {
+        let (view, gap_end) = {
             let state = read(&state);
-            let epoch = state.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
-            (state.view(log, state.segments.len() - 1), state.end, epoch)
+            let gap_end = end_of_last_gap(log, &state, &pending.batches);
+            (state.view(log, state.segments.len() - 1), gap_end)
         };
-        if let Some(base) = end_of_last_gap(log, end, epoch, &pending.batches) {
-            self.raise_gap_bound(log, base)?;
-            self.mark_compacted(log)?;
+        if let Some(gap_end) = gap_end {
+            self.allow_gaps(log, gap_end)?;
+
+            // After a power loss, a batch that is on the disk without its bound would look damaged.
+            if self.options.synced && self.round.dirs.contains(&*view.dir) {
+                self.sync_other_files()?;
+            }
         }
         if self.round.segments_written.len() >= self.options.max_open_files {
             self.sync_round()?;
@@ -191,9 +204,25 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
+    /// Returns the logs whose pending batches have gaps, each with the end of its last gap.
+    fn pending_gaps(&self) -> Vec<(LogId, Offset)> {
+        let with_gap = |(log, pending): (&LogId, &PendingBatches)| {
+            let state = read(&self.logs.get(log)?.state);
+            Some((*log, end_of_last_gap(*log, &state, &pending.batches)?))
+        };
+
+        self.round.pending.iter().filter_map(with_gap).collect()
+    }
+
+    /// Lets recovery accept the gaps of a log up to this offset, once its directory is synced.
+    fn allow_gaps(&mut self, log: LogId, to: Offset) -> Result<(), StoreError> {
+        self.make_files(log)?;
+        self.raise_gap_bound(log, to)?;
+        self.mark_compacted(log)
+    }
+
     /// Marks a log as compacted, so that its offsets may have gaps. The marker file becomes durable
-    /// with this round, like the batches after the first gap. It must be synced before synced
-    /// batches are removed.
+    /// with this round. It must be synced before synced batches are removed.
     pub(crate) fn mark_compacted(&mut self, log: LogId) -> Result<(), StoreError> {
         let state = Arc::clone(&self.writer(log).state);
         if read(&state).compacted {
@@ -255,13 +284,11 @@ fn is_active_loaded(state: &LogState) -> bool {
 
 /// Returns the base offset of the last batch that follows a gap. Panics if the batches do not
 /// follow the end of the log: otherwise two records could have the same offset (KAFKA-3047).
-fn end_of_last_gap(
-    log: LogId,
-    mut end: Offset,
-    mut epoch: LeaderEpoch,
-    batches: &[Batch],
-) -> Option<Offset> {
+fn end_of_last_gap(log: LogId, state: &LogState, batches: &[Batch]) -> Option<Offset> {
+    let mut end = state.end;
+    let mut epoch = state.epochs.last().map_or(LeaderEpoch(-1), |last| last.epoch);
     let mut gap_end = None;
+
     for batch in batches {
         let header = batch.header();
         let base = header.base_offset;
