@@ -219,13 +219,14 @@ impl World {
 
     /// Empties a broker's disk.
     pub(super) fn wipe(&mut self, id: usize) {
+        self.servers[id].volumes.with_vital_damage.clear();
         self.lose_identity(id, SimDisk::wipe);
     }
 
     /// Lets a fault destroy a broker's first directory, and what else it likes.
     pub(super) fn lose_identity(&mut self, id: usize, fault: impl FnOnce(&SimDisk)) {
         self.watch.destroy(id, fault);
-        self.has_vital_damage[id] = false;
+        self.has_vital_damage[id] = !self.servers[id].volumes.with_vital_damage.is_empty();
         self.servers[id].volumes.ids.clear();
         self.servers[id].wipes += u8::from(self.servers.len() > 1);
         self.watch.wiped(id);

@@ -154,12 +154,16 @@ impl World {
 
     /// Records the writes that a disk has lost or misdirected since the last check.
     pub(super) fn look_for_betrayal(&mut self, server: usize) {
-        for (path, at) in self.servers[server].disk.betrayed() {
+        for (volume, path, at) in self.servers[server].disk.betrayed() {
             let now = self.queue.now();
             self.watch
                 .trace
                 .say(now, || format!("byte {at} on of {path} is not what it should be"));
             self.damage_file(server, &path, at);
+
+            if volume > 0 && is_vital(&path) {
+                self.servers[server].volumes.with_vital_damage.insert(volume);
+            }
         }
     }
 
@@ -233,13 +237,10 @@ impl World {
             Some(log) if log != LogId::METADATA => self.watch.damage_within(server, log),
             _ => self.watch.damage(server),
         }
-        if REBUILT.iter().any(|ending| path.ends_with(ending)) {
+        if is_rebuilt(path) {
             return;
         }
-
-        // A damaged partition only goes offline, and a damaged journal is set aside.
-        self.has_vital_damage[server] |= path.starts_with(CLUSTER_METADATA)
-            || !path.contains('/') && !path.starts_with("append-journal");
+        self.has_vital_damage[server] |= is_vital(path);
 
         match path.split_once('/') {
             Some((dir, _)) if dir.starts_with(CLUSTER_METADATA) => self.damage_metadata(),
@@ -388,6 +389,18 @@ impl World {
         }
         self.model_of(server, dir).map_or(0, |log| log.vouched)
     }
+}
+
+fn is_rebuilt(path: &str) -> bool {
+    REBUILT.iter().any(|ending| path.ends_with(ending))
+}
+
+/// Returns whether a start needs a file. A damaged partition only goes offline, and a damaged
+/// journal is set aside.
+fn is_vital(path: &str) -> bool {
+    let is_of_all_logs = !path.contains('/') && !path.starts_with("append-journal");
+
+    !is_rebuilt(path) && (is_of_all_logs || path.starts_with(CLUSTER_METADATA))
 }
 
 /// Returns the partition whose log is in a directory.

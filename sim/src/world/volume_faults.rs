@@ -108,6 +108,7 @@ impl World {
         let volumes = &mut self.servers[id].volumes;
         volumes.replaced.extend(volumes.ids.get(volume as usize).cloned());
         volumes.ids.clear();
+        volumes.with_vital_damage.remove(&volume);
     }
 
     /// Does the same with the volume that has the metadata. The other ones keep their logs.

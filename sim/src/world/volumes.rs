@@ -1,5 +1,7 @@
 //! What a machine and its operator know about the volumes of a broker.
 
+use std::collections::BTreeSet;
+
 use quipu_core::config::BrokerConfig;
 use quipu_core::ids::LogDirId;
 use quipu_core::storage::log_dirs::ListedDir;
@@ -27,6 +29,8 @@ pub(crate) struct Volumes {
     pub(super) repair_for: Option<u64>,
     /// The number of such restarts since the last fault of a volume.
     pub(super) repairs: u32,
+    /// The volumes after the first on which a fault has damaged a file that a start needs.
+    pub(super) with_vital_damage: BTreeSet<u32>,
     rng: Rng,
 }
 
@@ -41,6 +45,7 @@ impl Volumes {
             hung: None,
             repair_for: None,
             repairs: 0,
+            with_vital_damage: BTreeSet::new(),
             rng: Rng::new(seed.rotate_left(16)),
         }
     }
