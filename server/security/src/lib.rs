@@ -3,6 +3,7 @@
 //!
 //! Its log lines name their targets, because operators know this logger as `quipu.security`.
 
+mod buffered_socket;
 pub mod certificate_status;
 mod client;
 mod client_sasl;

@@ -9,13 +9,13 @@ use quipu_base::sasl::mechanisms::Mechanism;
 use quipu_credentials::subject::{Subject, UnreadableCertificate};
 use quipu_transport::security::HandshakeFailure;
 use quipu_transport::security::{Handshake, Socket};
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::{ClientConfig, CommonState, Error, ServerConfig, SupportedCipherSuite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use crate::buffered_socket::BufferedSocket;
 use crate::error::SecurityError;
 use crate::handshake_error::HandshakeError;
 use crate::handshake_error::LoginError;
@@ -29,8 +29,6 @@ use crate::x509_fields::Role;
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
-/// rustls reads 4 KiB at a time. A buffer of this size saves most of these system calls.
-const READ_BYTES: usize = 32 << 10;
 
 /// A secured socket, and the subject of the other side's certificate.
 pub(crate) type Secured = (Box<dyn Socket>, Option<Subject>);
@@ -137,14 +135,8 @@ pub(crate) fn handshake<'a, T>(
 pub(crate) async fn sniff(
     socket: Box<dyn Socket>,
 ) -> Result<(Box<dyn Socket>, bool), HandshakeError> {
-    let mut socket = BufReader::with_capacity(READ_BYTES, socket);
-    let first = socket
-        .fill_buf()
-        .await
-        .ok()
-        .and_then(<[u8]>::first)
-        .copied()
-        .ok_or(HandshakeError::Closed)?;
+    let mut socket = BufferedSocket::new(socket);
+    let first = socket.peek().await.ok_or(HandshakeError::Closed)?;
 
     Ok((Box::new(socket), first == HANDSHAKE))
 }
@@ -168,9 +160,7 @@ pub(crate) async fn connect(
 ) -> Result<Secured, HandshakeError> {
     let name = ServerName::try_from(host.to_string())
         .map_err(|cause| HandshakeError::InvalidHost { host: host.to_string(), cause })?;
-    let stream = TlsConnector::from(config)
-        .connect(name, BufReader::with_capacity(READ_BYTES, socket))
-        .await;
+    let stream = TlsConnector::from(config).connect(name, BufferedSocket::new(socket)).await;
     let stream = stream.map_err(|cause| HandshakeError::Tls { cause })?;
     let subject = subject(stream.get_ref().1)?;
     Ok((Box::new(stream), subject))
