@@ -4,6 +4,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use http_body_util::BodyExt;
 use hyper::Uri;
@@ -26,13 +27,22 @@ const MOST_CONNECTIONS: usize = 64;
 /// The largest buffer of a connection, which keeps it while it is idle. hyper's default is 408 KiB.
 pub(super) const BUFFER_BYTES: usize = 64 << 10;
 
-type Connection = SendRequest<HttpRequestBody>;
+/// How long a connection gets requests. So those of a burst end, with their buffers, and the
+/// addresses of the store are looked up again.
+const LIFETIME: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+struct Connection {
+    to: Authority,
+    sender: SendRequest<HttpRequestBody>,
+    opened: Instant,
+}
 
 /// A client that keeps its connections open. Clones share them.
 #[derive(Clone, Debug)]
 pub(super) struct HttpClient {
     tls: Option<WebTls>,
-    connections: Arc<Mutex<Vec<(Authority, Connection)>>>,
+    connections: Arc<Mutex<Vec<Connection>>>,
 }
 
 impl HttpClient {
@@ -53,32 +63,35 @@ impl HttpClient {
         request.headers_mut().entry(HOST).or_insert(host);
         *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
 
-        let mut connection = match self.take_idle(authority) {
+        let mut connection = match self.take_idle(authority, Instant::now()) {
             Some(idle) => idle,
             None => self
                 .open(&uri, authority)
                 .await
                 .map_err(|why| failed(HttpErrorKind::Connect, &why))?,
         };
-        let response = connection.send_request(request).await;
+        let response = connection.sender.send_request(request).await;
         let response = response.map_err(|why| failed(HttpErrorKind::Request, &why))?;
 
         // It becomes ready again once the body is read.
         let mut connections = self.connections();
         if connections.len() < MOST_CONNECTIONS {
-            connections.push((authority.clone(), connection));
+            connections.push(connection);
         }
 
         let interrupted = |why| HttpError::new(HttpErrorKind::Interrupted, why);
         Ok(response.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
     }
 
-    fn take_idle(&self, authority: &Authority) -> Option<Connection> {
+    fn take_idle(&self, authority: &Authority, now: Instant) -> Option<Connection> {
         let mut connections = self.connections();
-        connections.retain(|(_, connection)| !connection.is_closed());
 
-        let last = connections.iter().rposition(|(to, it)| to == authority && it.is_ready())?;
-        Some(connections.remove(last).1)
+        // A response that is still being read keeps its connection until its end.
+        connections.retain(|it| !it.sender.is_closed() && now < it.opened + LIFETIME);
+
+        let last =
+            connections.iter().rposition(|it| it.to == *authority && it.sender.is_ready())?;
+        Some(connections.remove(last))
     }
 
     async fn open(&self, uri: &Uri, authority: &Authority) -> io::Result<Connection> {
@@ -101,10 +114,10 @@ impl HttpClient {
         let handshake = Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(socket));
         let (sender, connection) = handshake.await.map_err(io::Error::other)?;
         tokio::spawn(connection);
-        Ok(sender)
+        Ok(Connection { to: authority.clone(), sender, opened: Instant::now() })
     }
 
-    fn connections(&self) -> MutexGuard<'_, Vec<(Authority, Connection)>> {
+    fn connections(&self) -> MutexGuard<'_, Vec<Connection>> {
         self.connections.lock().expect("no panic under this lock")
     }
 }
@@ -125,5 +138,52 @@ impl HttpService for HttpClient {
 impl HttpConnector for HttpClient {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<object_store::client::HttpClient> {
         Ok(object_store::client::HttpClient::new(self.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Sends a request, and returns its response with the server's end of the connection. Only the
+    /// first of the body's two bytes has been sent.
+    async fn half_answered(client: &HttpClient) -> (Authority, HttpResponse, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri: Uri = format!("http://{}/key", listener.local_addr().unwrap()).parse().unwrap();
+        let mut request = HttpRequest::new(HttpRequestBody::empty());
+        *request.uri_mut() = uri.clone();
+
+        let server = tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            socket.read_u8().await.unwrap();
+            socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\na").await.unwrap();
+            socket
+        });
+        let response = client.send(request).await.unwrap();
+
+        (uri.authority().unwrap().clone(), response, server.await.unwrap())
+    }
+
+    #[test]
+    fn old_connection_ends_after_its_response() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
+        runtime.block_on(async {
+            let client = HttpClient::new(None);
+            let (to, response, mut server) = half_answered(&client).await;
+            let opened = client.connections()[0].opened;
+
+            client.take_idle(&to, opened + LIFETIME / 2);
+            assert_eq!(client.connections().len(), 1);
+            client.take_idle(&to, opened + LIFETIME);
+            assert_eq!(client.connections().len(), 0);
+
+            server.write_all(b"b").await.unwrap();
+            assert_eq!(response.into_body().bytes().await.unwrap(), "ab");
+            server.read_to_end(&mut Vec::new()).await.unwrap();
+        });
     }
 }
