@@ -26,6 +26,7 @@ use crate::lane::queue::Lane;
 use crate::log_filter::LogFilter;
 use crate::peer::Peers;
 use crate::phase::{Phase, Phases};
+use crate::reused_buffer;
 use crate::rt;
 use crate::rt::{Either, Notify, Semaphore};
 use crate::security::Stores;
@@ -196,6 +197,7 @@ impl Driver {
         }
 
         self.dispatch(own, &mut carried.effects);
+        reused_buffer::shrink(&mut carried.effects);
         CARRIED.set(carried);
         std::mem::forget(broken);
     }
@@ -261,6 +263,8 @@ impl Driver {
         if send {
             self.sends.push(&mut locked.messages);
         }
+
+        reused_buffer::shrink(&mut locked.out);
         After { rearm: locked.rearm(), send }
     }
 

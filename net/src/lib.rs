@@ -28,6 +28,7 @@ pub mod phase;
 mod remote;
 mod remote_effects;
 pub mod request_metrics;
+mod reused_buffer;
 mod sends;
 mod shared_meter;
 mod shell;

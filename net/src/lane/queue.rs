@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quipu_core::ids::{LaneId, WriteSequence};
 use quipu_core::storage::ops::StoreOp;
 
+use crate::reused_buffer;
 use crate::rt::Bell;
 
 /// The queue between the machine and the workers of a lane.
@@ -50,6 +51,8 @@ impl Lane {
 
         self.bytes.fetch_add(ops.iter().map(|(_, op)| op.weight()).sum(), Relaxed);
         queue.ops.append(ops);
+        reused_buffer::shrink(ops);
+
         !mem::replace(&mut queue.is_watched, true)
     }
 
@@ -119,6 +122,8 @@ impl Lane {
         } else {
             ops.append(&mut queue.ops);
         }
+
+        reused_buffer::shrink(&mut queue.ops);
         ControlFlow::Continue(())
     }
 
@@ -130,5 +135,26 @@ impl Lane {
     /// Stops counting the bytes of a round that is done.
     pub(crate) fn release(&self, bytes: usize) {
         let _ = self.bytes.fetch_update(Relaxed, Relaxed, |all| Some(all.saturating_sub(bytes)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_list_keeps_the_size_of_a_burst() {
+        const BURST: usize = 10_000;
+        let lane = Lane::new(LaneId(0));
+        let mut decided = Vec::from_iter((0..BURST).map(|_| (WriteSequence(0), StoreOp::ListKept)));
+        let mut round = Vec::new();
+
+        assert!(lane.push(&mut decided));
+        assert!(lane.take(&mut round).is_continue());
+        assert_eq!(round.drain(..).count(), BURST);
+        assert!(lane.take(&mut round).is_continue());
+
+        let kept = decided.capacity() + round.capacity() + lane.lock().ops.capacity();
+        assert!(kept < BURST / 2, "there is room for {kept} operations");
     }
 }

@@ -11,6 +11,10 @@ use quipu_storage::ops::{StoreOp, Stored};
 
 use crate::waiting::delayed_answers::AnswerId;
 
+/// The number of operations for which an idle lane keeps room. A follower that catches up has many
+/// more.
+const KEPT_OPERATIONS: usize = 512;
+
 /// The operations under way in one lane, in order.
 #[derive(Debug, Default)]
 pub(crate) struct Lane {
@@ -233,6 +237,9 @@ impl Lane {
 
     /// Takes the next append that is completed.
     pub(crate) fn next_append(&mut self, done: WriteSequence) -> Option<Append> {
+        if self.appends.is_empty() {
+            self.appends.shrink_to(KEPT_OPERATIONS);
+        }
         self.appends.pop_front_if(|append| append.mark <= done)
     }
 
@@ -263,6 +270,9 @@ impl Backlog {
 
         while let Some((_, bytes)) = self.parts.pop_front_if(|(mark, _)| *mark <= done) {
             self.bytes -= bytes;
+        }
+        if self.parts.is_empty() {
+            self.parts.shrink_to(KEPT_OPERATIONS);
         }
     }
 
