@@ -37,6 +37,9 @@ SETTINGS = [
     "log.retention.check.interval.ms=5000",
     "quipu.balancer.interval.ms=5000",
     "leader.imbalance.check.interval.seconds=25",
+    # Each move of a coordinator begins the sessions anew, so they must be shorter than that interval, as by default.
+    "group.streams.min.session.timeout.ms=15000",
+    "group.streams.session.timeout.ms=15000",
     # The internal topics are small enough to be rolled and compacted during a run.
     "offsets.topic.num.partitions=6",
     "offsets.topic.segment.bytes=1048576",
