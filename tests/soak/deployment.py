@@ -37,7 +37,7 @@ SETTINGS = [
     "log.retention.check.interval.ms=5000",
     "quipu.balancer.interval.ms=5000",
     "leader.imbalance.check.interval.seconds=25",
-    # Each move of a coordinator begins the sessions anew, so they must be shorter than that interval, as by default.
+    # Each move of a coordinator begins the sessions anew. As by default, they are shorter than the imbalance check.
     "group.streams.min.session.timeout.ms=15000",
     "group.streams.session.timeout.ms=15000",
     # The internal topics are small enough to be rolled and compacted during a run.
