@@ -21,9 +21,14 @@ impl SimDisk {
         !self.lock().betrayed.is_empty()
     }
 
-    /// Returns and clears the effects of such writes: the volumes, files and positions at which the
-    /// contents are wrong.
-    pub fn betrayed(&self) -> Vec<(u32, String, u64)> {
+    /// Returns and clears the effects of such writes: the files and positions at which the contents
+    /// are wrong.
+    pub fn betrayed(&self) -> Vec<(String, u64)> {
+        self.betrayed_on_volumes().into_iter().map(|(_, path, at)| (path, at)).collect()
+    }
+
+    /// Does the same, and puts the volume of each file first.
+    pub fn betrayed_on_volumes(&self) -> Vec<(u32, String, u64)> {
         let mut world = self.lock();
         let hit = std::mem::take(&mut world.betrayed);
         hit.into_iter()
@@ -203,7 +208,7 @@ mod tests {
         (disk, file)
     }
 
-    fn write_betrayed(how: SilentFault) -> (SimDisk, Vec<(u32, String, u64)>) {
+    fn write_betrayed(how: SilentFault) -> (SimDisk, Vec<(String, u64)>) {
         let (disk, file) = disk();
         disk.betray_after(0, how);
         disk.write_at(&file, 1024, &[Bytes::from(vec![b'b'; 600])]).unwrap();
@@ -217,7 +222,7 @@ mod tests {
     #[test]
     fn lost_write_shows_after_a_power_loss() {
         let (disk, hit) = write_betrayed(SilentFault::Lost);
-        assert_eq!(hit, [(0, "f".to_string(), 1024)]);
+        assert_eq!(hit, [("f".to_string(), 1024)]);
         assert_eq!(disk.contents("f").unwrap(), vec![b'a'; 2000]);
     }
 
@@ -226,7 +231,7 @@ mod tests {
         let (disk, hit) = write_betrayed(SilentFault::Misdirected);
         let found = disk.contents("f").unwrap();
         let at = found.iter().position(|byte| *byte == b'b').expect("it is somewhere");
-        assert!(hit.contains(&(0, "f".to_string(), at as u64)), "{hit:?} {at}");
+        assert!(hit.contains(&("f".to_string(), at as u64)), "{hit:?} {at}");
         assert_eq!(found.len(), 2000);
     }
 

@@ -154,7 +154,7 @@ impl World {
 
     /// Records the writes that a disk has lost or misdirected since the last check.
     pub(super) fn look_for_betrayal(&mut self, server: usize) {
-        for (volume, path, at) in self.servers[server].disk.betrayed() {
+        for (volume, path, at) in self.servers[server].disk.betrayed_on_volumes() {
             let now = self.queue.now();
             self.watch
                 .trace

@@ -71,7 +71,10 @@ fn power_loss_during_append_of_gap_is_no_damage() {
         drop(store);
         disk.lose_power();
 
-        for found in open(&disk).1.logs {
+        let recovered = open(&disk).1.logs;
+        assert_eq!(recovered.len(), logs.len(), "seed {seed}");
+
+        for found in recovered {
             let tail = found.truncated.map(|tail| tail.kind);
 
             assert_ne!(tail, Some(TailKind::Damaged), "seed {seed}");
