@@ -6,8 +6,10 @@ use crate::seeds::Taker;
 use crate::step::{Step, Work};
 use crate::steps::EVERY_RUN;
 
-/// What the event simulator is built from.
-const SIMULATOR: [&str; 6] = [".cargo", "Cargo.lock", "Cargo.toml", "core", "sim", ":!*.md"];
+/// What every program is built from.
+const CORE: [&str; 5] = [".cargo", "Cargo.lock", "Cargo.toml", "core", ":!*.md"];
+/// What drawn seeds run on besides. They need no stored plan and no planted bug.
+const SIMULATOR: [&str; 2] = ["sim/Cargo.toml", "sim/src"];
 /// What the server and the other test programs have besides, and what their tests share.
 const PROGRAMS: [&str; 5] =
     ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
@@ -19,12 +21,15 @@ pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
     }
 
     let more = match step.work {
-        Work::NewSeeds(Taker::Sweep(_), _) => Vec::new(),
-        Work::NewSeeds(Taker::Madsim, _) => vec!["net"],
+        Work::NewSeeds(Taker::Sweep(_), _) => SIMULATOR.to_vec(),
+        Work::NewSeeds(Taker::Madsim, _) => {
+            SIMULATOR.into_iter().chain(["net", "sim/madsim-rustc", "sim/tests"]).collect()
+        }
+        Work::Run(line) if line.starts_with("SIMULATOR") => SIMULATOR.to_vec(),
         Work::Run(line) => PROGRAMS.into_iter().chain(test_directory(line)).collect(),
-        _ => PROGRAMS.into_iter().chain(["tests"]).collect(),
+        _ => PROGRAMS.into_iter().chain(["sim", "tests"]).collect(),
     };
-    SIMULATOR.into_iter().chain(more).collect()
+    CORE.into_iter().chain(more).collect()
 }
 
 /// Returns whether the work tree has the sources of a step as a commit has them.
@@ -58,5 +63,7 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("mixed", "core") && !depends("mixed", "net"));
     assert!(depends("madsim", "net") && !depends("madsim", "server"));
     assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
+    assert!(depends("scale", "sim/src") && !depends("soak", "sim/src"));
+    assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
     assert!(depends("manual", "."));
 }
