@@ -267,8 +267,8 @@ impl Coordinators {
     }
 
     /// Drops the requests and sessions of a closed connection.
-    pub fn connection_closed(&mut self, metadata: &Metadata, conn: ConnId) {
-        self.shares.gone(metadata, conn);
+    pub fn connection_closed(&mut self, metadata: &Metadata, now: Instant, conn: ConnId) {
+        self.shares.gone(metadata, now, conn);
         self.groups.gone(conn);
         self.transactions.gone(conn);
         self.concurrent_transactions.gone(conn);

@@ -28,15 +28,15 @@ const RECORD_LIMIT: i8 = 1;
 
 impl Shares {
     /// Drops the requests of a closed connection, and releases the records of its sessions.
-    pub(crate) fn gone(&mut self, metadata: &Metadata, conn: ConnId) {
-        self.sessions.of(conn).into_iter().for_each(|id| self.close_session(metadata, id));
-        let own: Vec<_> =
-            self.requests.extract_if(.., |_, request| request.to.is_on(conn)).collect();
-        own.iter().for_each(|(number, request)| self.forget(*number, request));
-
+    pub(crate) fn gone(&mut self, metadata: &Metadata, now: Instant, conn: ConnId) {
         for (number, _) in self.refusals.extract_if(.., |_, (to, _)| to.is_on(conn)) {
             self.alarms.cancel(&Alarm::Refusal(number));
         }
+
+        self.sessions.of(conn).into_iter().for_each(|id| self.close_session(metadata, now, id));
+        let own: Vec<_> =
+            self.requests.extract_if(.., |_, request| request.to.is_on(conn)).collect();
+        own.iter().for_each(|(number, request)| self.forget(*number, request));
 
         // A change that is under way is completed, so that members stay out until then.
         self.offset_requests
@@ -44,8 +44,8 @@ impl Shares {
             .for_each(|request| request.to = request.to.filter(|to| !to.is_on(conn)));
     }
 
-    /// Refuses a fetch once its wait is over. A client without a session asks again at once, and
-    /// would keep a processor busy. Its connection bounds the requests that wait.
+    /// Refuses a fetch once its wait is over, or a session has ended. A client without a session asks
+    /// again at once, and would keep a processor busy. Its connection bounds the requests that wait.
     pub(crate) fn refuse_later(
         &mut self,
         now: Instant,
@@ -94,8 +94,14 @@ impl Shares {
         Ok(id)
     }
 
-    fn close_session(&mut self, metadata: &Metadata, id: SessionId) {
+    fn close_session(&mut self, metadata: &Metadata, now: Instant, id: SessionId) {
         let Some(session) = self.sessions.close(id) else { return };
+
+        // The client that has waited longest for a session may ask again.
+        if let Some(&number) = self.refusals.keys().next() {
+            self.alarms.set(Alarm::Refusal(number), now);
+        }
+
         let rules = metadata.share_rules(&session.group);
         for log in session.locked {
             self.records(&(log, session.group.clone()))
@@ -151,7 +157,7 @@ impl Shares {
         }
 
         if r.share_session_epoch == CLOSES {
-            self.close_session(node.metadata, id);
+            self.close_session(node.metadata, node.step.now.mono, id);
         }
 
         let wait_ms = r.max_wait_ms.clamp(0, MAX_WAIT_MS);

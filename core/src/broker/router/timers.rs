@@ -74,7 +74,7 @@ impl Router {
     pub(crate) fn connection_closed(&mut self, step: &mut StepContext, conn: ConnId) {
         self.membership.connection_closed(conn);
         self.replicas.connection_closed(conn);
-        self.coordinators.connection_closed(&self.metadata, conn);
+        self.coordinators.connection_closed(&self.metadata, step.now.mono, conn);
         step.replies().gone(conn);
         step.audit().gone(conn);
     }

@@ -94,18 +94,37 @@ fn failed_reads_are_repeated_with_pauses() {
     assert_eq!(fetch(&mut trio, 0, 2, None), "NONE [(0, 1)]");
 }
 
-#[test]
-fn fetch_beyond_the_session_limit_is_refused_after_its_wait() {
-    let mut rig = Rig::new(&[("group.share.max.share.sessions", "1")]);
-    let open = |member: &str| ShareFetchRequest {
+fn open_session(member: &str) -> ShareFetchRequest {
+    ShareFetchRequest {
         group_id: Some("g".into()),
         member_id: Some(member.into()),
         max_wait_ms: 500,
         ..Default::default()
-    };
-    rig.ask(open("first"));
+    }
+}
 
-    let to = rig.send(ShareFetchRequest { max_records: 1, ..open("second") });
+#[test]
+fn end_of_a_session_ends_the_longest_wait_for_one() {
+    let mut rig = Rig::new(&[("group.share.max.share.sessions", "1")]);
+    rig.ask(open_session("first"));
+    let waiting = ["second", "third"].map(|member| rig.send(open_session(member)));
+
+    rig.ask(ShareFetchRequest { share_session_epoch: -1, ..open_session("first") });
+    rig.pass_ms(0);
+    assert_eq!(waiting.map(|to| rig.replies.contains_key(&to)), [true, false]);
+
+    let Response::ShareFetch(again) = rig.ask(open_session("second")) else {
+        panic!("another answer")
+    };
+    assert_eq!(again.error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn fetch_beyond_the_session_limit_is_refused_after_its_wait() {
+    let mut rig = Rig::new(&[("group.share.max.share.sessions", "1")]);
+    rig.ask(open_session("first"));
+
+    let to = rig.send(ShareFetchRequest { max_records: 1, ..open_session("second") });
     rig.pass_ms(499);
     assert!(!rig.replies.contains_key(&to));
 
