@@ -110,9 +110,8 @@ fn overload(rng: &mut Rng, common: Conditions, size: &Size) -> Conditions {
 
     let producers = rng.pick(size.producers);
 
-    // The first round has a fixed size, which the slowest disks do not store within the short
-    // timeout.
-    let is_impatient = is_disk_bound && bytes_per_s >= 500_000 && rng.percent(70);
+    // The slowest disks need more than the short timeout for a whole backlog.
+    let is_impatient = is_disk_bound && rng.percent(70);
 
     // The append journal writes small batches twice, and the last seconds of the load are not
     // acknowledged yet.
