@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_core::broker::interface::{Effect, Note};
 use quipu_core::cluster::partition::PartitionState;
-use quipu_core::ids::{BrokerId, LogId, Offset};
+use quipu_core::ids::{BrokerId, LogId, Offset, TopicId};
 use quipu_core::storage::ops::StoreOp;
 
 use crate::backups::Backups;
@@ -62,6 +62,8 @@ pub struct CommittedPartitions {
     /// The partitions that were lost with disks. Every step reads them, and a run may have
     /// thousands of others.
     lost_with_disks: BTreeSet<LogId>,
+    /// The names of the topics that have had committed records.
+    topic_names: BTreeMap<TopicId, String>,
     looked: Vec<Offset>,
     /// The newest committed metadata position that any broker has reached.
     newest: Offset,
@@ -84,6 +86,7 @@ impl CommittedPartitions {
         CommittedPartitions {
             by_log: BTreeMap::new(),
             lost_with_disks: BTreeSet::new(),
+            topic_names: BTreeMap::new(),
             looked: vec![Offset(-1); servers],
             newest: Offset(0),
             emptied: vec![BTreeSet::new(); servers],
@@ -101,6 +104,12 @@ impl CommittedPartitions {
         self.by_log
             .get(&log)
             .filter(|partition| is_claimed && !partition.lost && !partition.deleted)
+    }
+
+    /// Returns the name of a topic that has had committed records, if committed metadata was lost.
+    /// No broker may know the topic then.
+    pub(crate) fn forgotten_name(&self, topic: TopicId) -> Option<&String> {
+        self.topic_names.get(&topic).filter(|_| self.forgot)
     }
 
     /// Returns whether the newest metadata lets a broker keep its replica of a partition.
@@ -192,6 +201,10 @@ impl CommittedPartitions {
         let Effect::Note(Note::Committed { log: of, high }) = effect else { return };
         if *of == LogId::METADATA || !scene.broker.leads(*of) {
             return;
+        }
+
+        if let Some(topic) = scene.broker.image().topic_by_id(of.topic) {
+            self.topic_names.entry(of.topic).or_insert_with(|| topic.name.clone());
         }
 
         let isr = scene.broker.image().partition(*of).into_iter().flat_map(|state| &state.isr);

@@ -134,9 +134,10 @@ impl Watch {
         for log in new {
             self.claims.iter_mut().for_each(|claim| claim.lost(log));
 
-            if let Some(topic) = scene.broker.image().topic_by_id(log.topic) {
-                self.impaired.insert(log, topic.name.clone());
-                self.impair(&topic.name, log);
+            let known = scene.broker.image().topic_by_id(log.topic).map(|topic| &topic.name);
+            if let Some(name) = known.or(self.partitions.forgotten_name(log.topic)).cloned() {
+                self.impair(&name, log);
+                self.impaired.insert(log, name);
             }
         }
     }
