@@ -1,6 +1,7 @@
 //! Draws short plans in which one trouble lasts, and nothing else goes wrong: a link that needs
-//! seconds for one batch, disks that a producer fills, a broker that is cut off, or a broker or
-//! disk that stays dead. So the plan can say what the cluster must achieve meanwhile.
+//! seconds for one batch, links that repeat messages, disks that a producer fills, a broker that is
+//! cut off, or a broker or disk that stays dead. So the plan can say what the cluster must achieve
+//! meanwhile.
 
 use super::pair;
 use crate::log_dirs;
@@ -11,6 +12,7 @@ use crate::plan::load_bursts::between;
 use crate::plan::{Deeds, Plan, UserPlan};
 use crate::rng::Rng;
 use crate::workload::balancer_operator::{BalancerOperatorPlan, Task};
+use crate::workload::config_operator::ConfigOperatorPlan;
 
 /// So many records nearly fill a batch.
 const RECORDS_IN_A_BATCH: u64 = 60;
@@ -21,10 +23,11 @@ pub(crate) fn draw_steady_trouble(seed: u64) -> Plan {
     let common =
         Conditions { seed, round_trip_ms: rng.pick(&[2, 20]), operates_every_ms: 500, ..USUAL };
 
-    let plan = match rng.below(5) {
+    let plan = match rng.below(6) {
         0 => thin_links(rng, common),
         1 => filling_disks(rng, common),
         2 => cut_off_broker(rng, common),
+        3 => repeating_links(rng, common),
         _ => dead_replicas(rng, common),
     };
     Plan { ends_early: true, power_loss_at_end: rng.percent(50), ..plan }
@@ -45,6 +48,33 @@ fn thin_links(rng: &mut Rng, common: Conditions) -> Plan {
         ..common
     };
     conditions.plan()
+}
+
+/// Messages between brokers arrive twice, while an administrator keeps altering a config. No request
+/// has an unknown outcome, which would allow an older value.
+fn repeating_links(rng: &mut Rng, common: Conditions) -> Plan {
+    let conditions = Conditions {
+        partitions: 2,
+        most_open: 100,
+        records_per_s: Some(25),
+        linger_ms: 40,
+        seconds: 4,
+        ..common
+    };
+    let mut plan = conditions.plan();
+
+    let does = Deeds::Administer(ConfigOperatorPlan {
+        topics: plan.users[0].topics_mut().to_vec(),
+        groups: Vec::new(),
+        brokers: BROKERS,
+        every_ms: between(rng, 10, 30),
+        in_sync_percent: 0,
+        votes_percent: 0,
+        voters: Vec::new(),
+    });
+    plan.users.push(UserPlan { drift_ppm: 0, off_ms: 0, does, login: None });
+
+    Plan { echoes_per_mille: between(rng, 200, 600), ..plan }
 }
 
 /// Some disks have a little more room than their reserve, and the producer writes more than both.
