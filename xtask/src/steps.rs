@@ -164,8 +164,6 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Work::Command(simulators::madsim_clippy),
     )
     .holds(&[DebugLock]),
-    computes("docs", "documentation builds without a warning", Work::Command(docs))
-        .holds(&[DebugLock]),
     computes("wire", "our wire tables against Kafka's definitions", Work::Command(wire))
         .holds(&[DebugLock])
         .requires(requirements::message_definitions)
@@ -325,6 +323,8 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
     )
     .needs(&["platforms"])
     .counts(2),
+    computes("docs", "documentation builds without a warning", Work::Command(docs))
+        .holds(&[DebugLock]),
     simulates("scale", "1,000 simulated brokers, and 200,000 partitions", Run("SIMULATOR scale"))
         .counts(3),
     computes(
