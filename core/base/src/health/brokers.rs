@@ -112,24 +112,33 @@ pub(super) fn of_offsets_topic(
         return None;
     }
 
+    let is_leaving = |broker: &&BrokerView| {
+        let leaves = Problem::Decommissioning { broker: broker.id };
+        view.reports.values().any(|report| report.problems.contains(&leaves))
+    };
+    let (leaving, staying): (Vec<_>, Vec<_>) = view.brokers.iter().partition(is_leaving);
+
     // A single broker, which has no voters, ignores the setting.
     let in_cluster = view.reports.values().filter(|report| !report.voters.is_empty());
-    let factor = in_cluster.filter_map(|report| report.offsets_factor).max()?;
-    let is_leaving = |id| {
-        view.reports
-            .values()
-            .any(|report| report.problems.contains(&Problem::Decommissioning { broker: id }))
-    };
-    let staying = view.brokers.iter().filter(|broker| !is_leaving(broker.id)).count();
-    let others =
-        if staying < view.brokers.len() { " that are not being decommissioned" } else { "" };
-    let text = format!(
-        "consumer groups cannot work: offsets.topic.replication.factor is {factor}, but the \
-         cluster has {}{others}. Start more brokers, or lower the setting",
-        counted(staying, "broker")
-    );
+    let factor = in_cluster.filter_map(|report| report.offsets_factor).max();
 
-    (factor > staying).then(|| finding(Code::TooFewBrokers, Vec::new(), text))
+    let why = if let Some(factor) = factor.filter(|factor| *factor > staying.len()) {
+        let others = if leaving.is_empty() { "" } else { " that are not being decommissioned" };
+        format!(
+            "offsets.topic.replication.factor is {factor}, but the cluster has {}{others}. Start \
+             more brokers, or lower the setting",
+            counted(staying.len(), "broker")
+        )
+    } else if !leaving.is_empty() && staying.iter().all(|broker| broker.fenced) {
+        format!(
+            "{GROUP_OFFSETS} cannot be created, because every broker is down or being \
+             decommissioned. Start another broker"
+        )
+    } else {
+        return None;
+    };
+
+    Some(finding(Code::TooFewBrokers, Vec::new(), format!("consumer groups cannot work: {why}")))
 }
 
 /// Returns the code of the finding, and a description that says what to do.

@@ -135,6 +135,25 @@ fn offsets_topic_cannot_count_on_a_decommissioned_broker() {
 }
 
 #[test]
+fn offsets_topic_needs_a_running_broker_that_stays() {
+    let waits = |fenced: &[i32], decommissioning: &[i32]| {
+        let report = BrokerReport {
+            voters: [1, 2, 3].into(),
+            decommissioning: decommissioning.iter().copied().collect(),
+            ..Default::default()
+        };
+        let view = ClusterView { reports: [(1, report)].into(), ..view(well().quorum, fenced) };
+        let health = found(&view, partition(1, &[1], &[1]), 1);
+
+        health.findings.iter().any(|finding| finding.kind == "too_few_brokers")
+    };
+
+    assert!(waits(&[2, 3], &[1]));
+    assert!(!waits(&[3], &[1]));
+    assert!(!waits(&[2, 3], &[]));
+}
+
+#[test]
 fn worst_problem_of_a_partition_is_reported() {
     let cases = [
         (partition(-1, &[1, 2, 3], &[2]), 2, "no_leader", vec![1, 3]),
