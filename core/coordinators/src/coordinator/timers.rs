@@ -57,6 +57,11 @@ impl<A: Clone + Ord> Alarms<A> {
         self.set.contains_key(alarm)
     }
 
+    /// Returns whether a timer has expired, and waits to be handled.
+    pub(crate) fn is_due(&self, alarm: &A, now: Instant) -> bool {
+        self.set.get(alarm).is_some_and(|times| times.due <= now)
+    }
+
     /// Returns when to look for expired timers next. This is never later than the first deadline.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.order.first().map(|(at, _)| *at)

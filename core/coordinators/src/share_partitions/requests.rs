@@ -98,8 +98,9 @@ impl Shares {
         let Some(session) = self.sessions.close(id) else { return };
 
         // The client that has waited longest for a session may ask again.
-        if let Some(&number) = self.refusals.keys().next() {
-            self.alarms.set(Alarm::Refusal(number), now);
+        let mut waits = self.refusals.keys().copied().map(Alarm::Refusal);
+        if let Some(wait) = waits.find(|wait| !self.alarms.is_due(wait, now)) {
+            self.alarms.set(wait, now);
         }
 
         let rules = metadata.share_rules(&session.group);

@@ -2,7 +2,7 @@
 
 use super::transaction_failover::greet;
 use super::trio::Trio;
-use super::{Rig, batch};
+use super::{Caller, ConnId, Input, Request, Rig, VersionFlags, batch, wire};
 use crate::wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
@@ -117,6 +117,26 @@ fn end_of_a_session_ends_the_longest_wait_for_one() {
         panic!("another answer")
     };
     assert_eq!(again.error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn closed_connection_ends_one_wait_for_each_of_its_sessions() {
+    let mut rig = Rig::new(&[("group.share.max.share.sessions", "2")]);
+    let conn = ConnId(7);
+    for (seq, member) in [(0, "first"), (1, "second")] {
+        let request = wire::Request::from(open_session(member));
+        rig.step(Input::Request {
+            to: Caller { conn, seq },
+            from: Default::default(),
+            version_flags: VersionFlags::of(request.key(), 1),
+            request: Request::Api(request),
+        });
+    }
+    let waiting = ["third", "fourth", "fifth"].map(|member| rig.send(open_session(member)));
+
+    rig.step(Input::Gone { conn });
+    rig.pass_ms(0);
+    assert_eq!(waiting.map(|to| rig.replies.contains_key(&to)), [true, true, false]);
 }
 
 #[test]
