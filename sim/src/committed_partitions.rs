@@ -437,6 +437,18 @@ mod tests {
     }
 
     #[test]
+    fn topic_is_forgotten_only_with_committed_metadata() {
+        let mut partitions = partitions(&[2], &[]);
+        partitions.topic_names.insert(LOG.topic, "t".into());
+        partitions.emptied(1);
+        assert_eq!(partitions.forgotten_name(LOG.topic), None);
+
+        partitions.forgot = true;
+        assert_eq!(partitions.forgotten_name(LOG.topic), Some(&"t".to_string()));
+        assert_eq!(partitions.forgotten_name(TopicId([8; 16])), None);
+    }
+
+    #[test]
     fn records_moved_to_an_emptied_disk_are_lost() {
         let ids = |list: &[i32]| list.iter().copied().map(BrokerId).collect::<Vec<_>>();
         let state = |replicas: &[i32]| PartitionState::new(&ids(replicas), |_| true);

@@ -208,13 +208,13 @@ mod tests {
         (disk, file)
     }
 
-    fn write_betrayed(how: SilentFault) -> (SimDisk, Vec<(String, u64)>) {
+    fn write_betrayed(how: SilentFault) -> (SimDisk, Vec<(u32, String, u64)>) {
         let (disk, file) = disk();
         disk.betray_after(0, how);
         disk.write_at(&file, 1024, &[Bytes::from(vec![b'b'; 600])]).unwrap();
         disk.sync(std::slice::from_ref(&file), &[""]).unwrap();
         assert_eq!(disk.contents("f").unwrap()[1024], b'b', "the program reads what it wrote");
-        let hit = disk.betrayed();
+        let hit = disk.betrayed_on_volumes();
         disk.lose_power();
         (disk, hit)
     }
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn lost_write_shows_after_a_power_loss() {
         let (disk, hit) = write_betrayed(SilentFault::Lost);
-        assert_eq!(hit, [("f".to_string(), 1024)]);
+        assert_eq!(hit, [(0, "f".to_string(), 1024)]);
         assert_eq!(disk.contents("f").unwrap(), vec![b'a'; 2000]);
     }
 
@@ -231,7 +231,7 @@ mod tests {
         let (disk, hit) = write_betrayed(SilentFault::Misdirected);
         let found = disk.contents("f").unwrap();
         let at = found.iter().position(|byte| *byte == b'b').expect("it is somewhere");
-        assert!(hit.contains(&("f".to_string(), at as u64)), "{hit:?} {at}");
+        assert!(hit.contains(&(0, "f".to_string(), at as u64)), "{hit:?} {at}");
         assert_eq!(found.len(), 2000);
     }
 
