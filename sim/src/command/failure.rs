@@ -5,7 +5,7 @@ use std::process::Command;
 use super::{plan_file, shrink};
 use crate::claims::label;
 use crate::plan::Plan;
-use crate::plan::brokers::has_bucket;
+use crate::plan::brokers::{Brokers, has_bucket};
 use crate::watch::Broken;
 
 /// Prints a failure, with the smallest plan that still fails if `small` is wanted.
@@ -35,10 +35,13 @@ pub(super) fn print(plan: &Plan, broken: &Broken, small: bool) {
 
 /// Returns the command that runs the seed of a plan again and prints its story.
 pub(super) fn again(plan: &Plan) -> String {
+    let is_drawn_for_three =
+        || plan_file::to_json(plan) == plan_file::to_json(&Brokers::Three.plan(plan.seed));
+
     let among = match plan.servers.len() {
         _ if plan.bucket.is_some() && !has_bucket(plan.seed) => " --brokers tiered".to_owned(),
         1 => String::new(),
-        _ if plan.expectations.is_some() => " --brokers loaded".to_owned(),
+        _ if plan.expectations.is_some() && !is_drawn_for_three() => " --brokers loaded".to_owned(),
         brokers => format!(" --brokers {brokers}"),
     };
     format!("quipu-sim run --seed {}{among} --trace", plan.seed)
@@ -53,4 +56,13 @@ fn commit() -> String {
         .filter(|o| o.status.success())
         .map(|o| String::from_utf8_lossy(&o.stdout).trim().to_string());
     told.unwrap_or_else(|| "unknown".to_string())
+}
+
+#[test]
+fn command_for_a_lasting_trouble_draws_the_same_plan() {
+    let heals = |plan: &Plan| plan.expectations.is_some_and(|it| it.healed_at_ms.is_some());
+    let plan = (0..10_000).map(|seed| Brokers::Three.plan(seed)).find(heals).unwrap();
+
+    assert!(again(&plan).contains(" --brokers 3 "));
+    assert!(again(&Brokers::Loaded.plan(plan.seed)).contains(" --brokers loaded "));
 }
