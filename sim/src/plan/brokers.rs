@@ -31,7 +31,7 @@ const LARGE_SPECIAL_PER_MILLE: u64 = 30;
 /// How many of a thousand plans for three brokers have a heavy load. They count as large.
 const LOADED_PER_MILLE: u64 = 3;
 /// How many of them have one lasting trouble, and no other fault.
-const STEADY_PER_MILLE: u64 = 24;
+const STEADY_PER_MILLE: u64 = 33;
 /// How many of a thousand plans are dense or large. The others are narrow.
 const DENSE_PER_MILLE: u64 = 180;
 

@@ -111,7 +111,7 @@ fn draw_topic(rng: &mut Rng, brokers: usize) -> TopicPlan {
     TopicPlan { name: COMPACTED.into(), partitions: 1 + rng.below(2) as i32, configs, replicas }
 }
 
-fn draw_clients(rng: &mut Rng, partitions: Vec<(String, i32)>) -> [Deeds; 2] {
+pub(super) fn draw_clients(rng: &mut Rng, partitions: Vec<(String, i32)>) -> [Deeds; 2] {
     let mut producer = draw_producer(rng, &partitions);
     // Only a deletion that was acknowledged for good can be judged.
     if rng.percent(70) {

@@ -16,9 +16,13 @@ pub(super) fn draw_guests(
     users: &mut Vec<UserPlan>,
 ) {
     let mut rng = Rng::new(seed ^ 0x6775_6573_7473);
-    if load_ms > 120_000 || !rng.percent(25) {
-        return;
+    if load_ms <= 120_000 && rng.percent(25) {
+        add_guests(&mut rng, servers, users);
     }
+}
+
+/// Adds the authorizer, the guests and the operator of their ACLs.
+pub(super) fn add_guests(rng: &mut Rng, servers: &mut [ServerPlan], users: &mut Vec<UserPlan>) {
     for (user, least_ms) in [(None, 200), (Some("guest"), 40), (Some("guest2"), 80)] {
         let every_ms = least_ms + rng.below(3 * least_ms);
         let plan =
