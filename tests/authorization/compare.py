@@ -26,7 +26,8 @@ KNOWN = [
     (r"^DescribeConfigs v\d \(logger\).*(value: Quipu 'INFO', Kafka 'ERROR'|documentation: Quipu None, Kafka '')$",
      "this Kafka logs only errors, and a logger has no documentation"),
     (r"^GetTelemetrySubscriptions.*delta_temporality", "Quipu asks clients for totals, which Prometheus wants"),
-    (r"^Metadata v\d+ \(creation\).*-auto\]\.(error_code: Quipu [05], Kafka 3|topic_id: Quipu 'an id', Kafka None|partitions \(1 and 0 .*)$",
+    (r"^Metadata v\d+ \(creation\).*-auto\]\.(error_code: Quipu [05], Kafka 3|topic_id: Quipu 'an id', Kafka None"
+     r"|partitions \(1 and 0 [^[]*\[{'error_code': 0, 'partition_index': 0, 'leader_id': 1, [^}]*}\], Kafka \[\])$",
      "Quipu describes a topic that it has just created, or answers LEADER_NOT_AVAILABLE; Kafka does not know it yet"),
     (r"^DescribeQuorum.*(\.name|directory_id): |^RemoveRaftVoter.*Quipu 42, Kafka 35$",
      "this Kafka has a static quorum on a controller listener"),
