@@ -14,9 +14,10 @@ const SIMULATOR: [&str; 2] = ["sim/Cargo.toml", "sim/src"];
 const PROGRAMS: [&str; 5] =
     ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
 
-/// Returns the sources of a step, as git's pathspecs. Those of CI are quick, and depend on everything.
+/// Returns the sources of a step, as git's pathspecs. Those of CI and `docs` are quick, and depend on
+/// everything.
 pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
-    if EVERY_RUN.iter().any(|it| it.name == step.name) {
+    if step.name == "docs" || EVERY_RUN.iter().any(|it| it.name == step.name) {
         return vec!["."];
     }
 
@@ -65,5 +66,5 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
     assert!(depends("scale", "sim/src") && !depends("soak", "sim/src"));
     assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
-    assert!(depends("manual", "."));
+    assert!(depends("manual", ".") && depends("docs", "."));
 }
