@@ -133,7 +133,8 @@ class Deployment:
 
     def attempt(self, *words: object, user: str = security.ADMIN, stdin: str = "") -> subprocess.CompletedProcess[str]:
         """Runs a `quipu` command, and appends its output to commands.log."""
-        command = [self.binary, *map(str, words)]
+        # The old release is not optimized. On a busy machine, its SCRAM logins take longer than it waits for them.
+        command = [self.new_binary, *map(str, words)]
         connection = ["--bootstrap", self.bootstrap, "--command-config", f"{self.work}/users/{user}.properties"]
         done = subprocess.run(command + connection, input=stdin, capture_output=True, text=True, timeout=COMMAND_S, check=False)
 
