@@ -125,9 +125,12 @@ def next_offsets(messages: list[Message]) -> list[TopicPartition]:
 
 
 def records_among(messages: list[Message]) -> list[Message]:
-    """Prints the errors that librdkafka handles by itself, and raises the fatal ones."""
+    """Prints the errors that librdkafka handles by itself, and raises those that need a new client."""
     for error in filter(None, (message.error() for message in messages)):
-        if error.fatal() or error.code() == KafkaError._FATAL:
+        # If the coordinator moves during this request, librdkafka never asks again (confluentinc/librdkafka#5586).
+        is_stuck = error.code() == KafkaError.NOT_COORDINATOR and "Failed to fetch committed offsets" in error.str()
+
+        if is_stuck or error.fatal() or error.code() == KafkaError._FATAL:
             raise KafkaException(error)
         print(time.strftime("%T"), error, flush=True)
 
