@@ -1,6 +1,7 @@
 //! The losses that a machine may suffer at any moment, and the data that certainly survives them.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use super::SimDisk;
 
@@ -93,6 +94,17 @@ impl SimDisk {
 
         world.last_found = found.unwrap_or(near);
         found.is_some()
+    }
+
+    /// Returns those contents of a file that certainly survive a loss.
+    pub(crate) fn held_after(&self, loss: Loss, path: &str) -> Option<Arc<Vec<u8>>> {
+        let world = self.lock();
+        let file = world.files.get(&world.find_after(loss, path)?)?;
+
+        Some(Arc::clone(match loss {
+            Loss::Power => &file.durable,
+            Loss::Process => &file.now,
+        }))
     }
 
     /// Returns whether something is true of those contents of a file that certainly survive a loss.

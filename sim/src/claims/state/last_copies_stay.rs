@@ -48,6 +48,7 @@ struct Ledger {
 }
 
 /// The files of one disk.
+#[derive(Default)]
 pub(crate) struct Census {
     /// Each file, with the log whose directory it is in. Two logs may have equal markers.
     files: Vec<(Option<LogId>, Arc<Vec<u8>>)>,
@@ -55,6 +56,8 @@ pub(crate) struct Census {
     hashes: BTreeSet<(LogId, u64)>,
     /// The journals, if they are not among the files.
     journals: Option<Box<Census>>,
+    /// What the files and the journals would keep through the worst loss.
+    synced: Option<Box<Census>>,
 }
 
 impl Census {
@@ -70,14 +73,22 @@ impl Census {
             |path: &str| path.contains("/append-journal") && !path.ends_with(".damaged");
         let is_unfinished = |path: &str| path.contains(".cleaned") || disk.is_elsewhere(path);
 
-        let journals = files.extract_if(.., |(path, _)| is_journal(path)).collect();
-
+        let journals = Vec::from_iter(files.extract_if(.., |(path, _)| is_journal(path)));
         files.retain(|(path, _)| !is_unfinished(path) && !path.contains(".deleted/"));
-        Census { journals: Some(Census::of_files(journals).into()), ..Census::of_files(files) }
+
+        let synced = files.iter().chain(&journals).filter_map(|(path, _)| {
+            Some((path.clone(), disk.held_after(disk.worst_loss(), path)?))
+        });
+
+        Census {
+            synced: Some(Census::of_files(synced.collect()).into()),
+            journals: Some(Census::of_files(journals).into()),
+            ..Census::of_files(files)
+        }
     }
 
     fn of_files(files: Vec<(String, Arc<Vec<u8>>)>) -> Census {
-        let mut census = Census { files: Vec::new(), hashes: BTreeSet::new(), journals: None };
+        let mut census = Census::default();
 
         for (path, bytes) in files {
             let log = path.split('/').nth(1).and_then(log_of);
@@ -103,19 +114,6 @@ impl Census {
         let mut files = self.files.iter().filter(|(of, _)| of.is_none_or(|of| of == log));
         files.any(|(_, file)| memmem::find_iter(file, &beginning).any(|at| is_batch(&file[at..])))
     }
-}
-
-/// Returns whether a segment has a batch, and would keep it through the worst loss.
-fn has_synced_copy(disk: &SimDisk, log: LogId, batch: &Written) -> bool {
-    let is_own = |path: &str| path.split('/').nth(1).and_then(log_of) == Some(log);
-    let has_batch = |bytes: &[u8]| batch::read_all(bytes).iter().any(|it| it.hash == batch.hash);
-    let mut paths = disk.all_files().into_iter().map(|(path, _)| path);
-
-    paths.any(|path| {
-        is_own(&path)
-            && path.ends_with(".log")
-            && disk.has_after(disk.worst_loss(), &path, has_batch)
-    })
 }
 
 fn has_copy(disks: &[&Census], log: LogId, batch: &Written) -> bool {
@@ -228,6 +226,8 @@ impl LastCopiesStay {
     ) {
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
+        let [synced_before, synced_now] = [before, &lasting]
+            .map(|disks| Vec::from_iter(disks.iter().filter_map(|disk| disk.synced.as_deref())));
         let before = Vec::from_iter(before);
         let now = &lasting;
 
@@ -241,18 +241,19 @@ impl LastCopiesStay {
                     || !has_copy(&before, *log, batch) && has_copy(&all, *log, batch)
             };
 
-            // A fault that destroys the only synced copy, in a journal, leaves the one in a segment to
-            // the next power loss.
-            let was_only_in_journal = |batch: &Written| {
-                let had_it = before.iter().any(|disk| disk.has_in_journal(*log, batch));
-
-                had_it
+            // A fault that destroys the only synced copies leaves the others to the next power loss.
+            // So does one that destroys the copy in a journal whose sync is under way.
+            let has_left_journals = |batch: &Written| {
+                before.iter().any(|disk| disk.has_in_journal(*log, batch))
                     && !now.iter().any(|disk| disk.has_in_journal(*log, batch))
-                    && !disks.iter().any(|disk| has_synced_copy(disk, *log, batch))
+            };
+            let is_exposed = |batch: &Written| {
+                !has_copy(&synced_now, *log, batch)
+                    && (has_copy(&synced_before, *log, batch) || has_left_journals(batch))
             };
 
             for batches in [appended, committed] {
-                batches.retain(|_, batch| has_survived(batch) && !was_only_in_journal(batch));
+                batches.retain(|_, batch| has_survived(batch) && !is_exposed(batch));
             }
         }
     }
@@ -290,4 +291,42 @@ fn any_file_may_keep_a_batch_and_only_a_fault_may_destroy_it() {
 
     claim.forget_destroyed(&before, &disks, |_, _| true);
     assert_eq!(claim.check(&disks), None);
+}
+
+#[test]
+fn batch_is_forgotten_when_a_fault_leaves_no_synced_copy() {
+    use quipu_core::storage::disk::Disk;
+
+    let mut bytes = [0; batch::HEADER];
+
+    bytes[11] = batch::HEADER as u8 - 12;
+    bytes[16] = 2;
+
+    // Two disks have the batch, and the first one is wiped.
+    let is_claimed = |are_synced: [bool; 2]| {
+        let written = batch::read(&bytes).unwrap();
+        let ledger = Ledger { committed: [(written.hash, written)].into(), ..Ledger::default() };
+        let logs = [(LogId::METADATA, ledger)].into();
+        let mut claim = LastCopiesStay { logs, ..LastCopiesStay::default() };
+
+        let disks = are_synced.map(|is_synced| {
+            let disk = SimDisk::new(0);
+            let file = disk.create("0-1.damaged").unwrap();
+
+            disk.write_at(&file, 0, &[bytes.to_vec().into()]).unwrap();
+            if is_synced {
+                disk.sync(std::slice::from_ref(&file), &[""]).unwrap();
+            }
+            disk
+        });
+
+        let before = disks.each_ref().map(Census::of_lasting);
+        disks[0].wipe();
+        claim.forget_destroyed(&before, &disks, |_, _| true);
+        claim.check(&disks).is_some()
+    };
+
+    assert!(!is_claimed([true, false]));
+    assert!(is_claimed([true, true]));
+    assert!(is_claimed([false, false]));
 }
