@@ -48,7 +48,7 @@ class Report:
             print(f"FAIL {claim}: {'; '.join(problems)}" if problems else f"ok   {claim}")
 
     def print_total(self) -> None:
-        print(f"{len(self.checks) - self.failures()} passed, {self.failures()} failed", flush=True)
+        print(f"checks: {len(self.checks) - self.failures()} passed, {self.failures()} failed", flush=True)
 
 
 class StepFailed(Exception):

@@ -42,7 +42,7 @@ def main() -> int:
 
     own_tests = subprocess.run([python, "-B", HERE / "test_checks.py"], env=environment, capture_output=True, timeout=300)
     if own_tests.returncode != 0:
-        sys.exit(f"{own_tests.stderr.decode()}\nThe tests of the checks fail.\n0 passed, 1 failed")
+        sys.exit(f"{own_tests.stderr.decode()}\nThe tests of the checks fail.\nchecks: 0 passed, 1 failed")
 
     work = args.keep or pathlib.Path(tempfile.mkdtemp(prefix="quipu-soak-"))
     work.mkdir(parents=True, exist_ok=True)
