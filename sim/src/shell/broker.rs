@@ -133,7 +133,13 @@ fn is_restart_due(stage: &Stage, id: usize) -> bool {
 
 /// Runs a node until it ends. Returns how it stopped in order, or the reason why it failed.
 async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
-    let (machine, node) = (&stage.machines[id], start(stage, id).await?);
+    let machine = &stage.machines[id];
+
+    // A full disk has no room to replay its journal. Its error asks for a restart once it has.
+    let has_begun_in_trouble = machine.disk.troubled_volume().is_some();
+    let is_relieved = || has_begun_in_trouble && machine.disk.troubled_volume().is_none();
+
+    let node = start(stage, id).await?;
     stage.say(|| format!("broker {} is up", id + 1));
     loop {
         tokio::select! {
@@ -145,7 +151,7 @@ async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
                 machine.is_up.store(status.ready, Relaxed);
                 let summary = node.monitor().summary();
                 stage.told().reach.has_download |= summary.remote.is_some_and(|it| it.fetch_bytes > 0);
-                if !summary.offline_dirs.is_empty() && is_restart_due(stage, id) {
+                if !summary.offline_dirs.is_empty() && (is_restart_due(stage, id) || is_relieved()) {
                     return Err("it is restarted to bring a log directory back".into());
                 }
                 *machine.status.lock().expect("nobody panics under this lock") = format!("{status:?}, {:?}", node.links());
