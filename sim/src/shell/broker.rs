@@ -151,8 +151,11 @@ async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
                 machine.is_up.store(status.ready, Relaxed);
                 let summary = node.monitor().summary();
                 stage.told().reach.has_download |= summary.remote.is_some_and(|it| it.fetch_bytes > 0);
-                if !summary.offline_dirs.is_empty() && (is_restart_due(stage, id) || is_relieved()) {
+                if !summary.offline_dirs.is_empty() && is_restart_due(stage, id) {
                     return Err("it is restarted to bring a log directory back".into());
+                }
+                if !summary.offline_dirs.is_empty() && is_relieved() {
+                    machine.end(false, 200);
                 }
                 *machine.status.lock().expect("nobody panics under this lock") = format!("{status:?}, {:?}", node.links());
             }
