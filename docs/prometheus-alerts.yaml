@@ -348,7 +348,7 @@ groups:
           health: too_few_brokers
           summary: "The topic of group offsets needs more brokers."
           action: >-
-            Start more brokers, or lower offsets.topic.replication.factor. `quipu cluster health` has the details.
+            Start or uncordon brokers, or lower offsets.topic.replication.factor. `quipu cluster health` has the details.
 
       - alert: QuipuRemoteStorage
         expr: quipu_problems{job="quipu",code="remote_storage"} > 0

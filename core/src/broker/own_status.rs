@@ -46,6 +46,7 @@ pub(crate) fn status(router: &Router, now: Now) -> BrokerStatus {
         restore_point_age_ms: quipu_remote::restore_point_age_ms(metadata, now),
         scrub_age_ms: scrubbed_at.map(|at| now.wall.0.saturating_sub(at.0).max(0)),
         delete_delay_ms: config.remote.has_store.then(|| metadata.image().delete_delay_ms()),
+        is_cordoned: metadata.image().is_cordoned(metadata.me()),
         problems: all.into_iter().flatten().chain(of_cluster(metadata)).collect(),
     }
 }

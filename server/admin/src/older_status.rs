@@ -14,6 +14,7 @@ pub(crate) fn status_of(report: &BrokerReport) -> BrokerStatus {
         restore_point_age_ms: None,
         scrub_age_ms: None,
         delete_delay_ms: None,
+        is_cordoned: false,
         problems: of_machine(report).into_iter().flatten().chain(of_lists(report)).collect(),
     })
 }

@@ -112,27 +112,32 @@ pub(super) fn of_offsets_topic(
         return None;
     }
 
-    let is_leaving = |broker: &&BrokerView| {
+    let is_cordoned = |broker: &&BrokerView| {
         let leaves = Problem::Decommissioning { broker: broker.id };
-        view.reports.values().any(|report| report.problems.contains(&leaves))
+
+        view.reports.get(&broker.id).is_some_and(|report| report.is_cordoned)
+            || view.reports.values().any(|report| report.problems.contains(&leaves))
     };
-    let (leaving, staying): (Vec<_>, Vec<_>) = view.brokers.iter().partition(is_leaving);
+    let (cordoned, open): (Vec<_>, Vec<_>) = view.brokers.iter().partition(is_cordoned);
 
     // A single broker, which has no voters, ignores the setting.
     let in_cluster = view.reports.values().filter(|report| !report.voters.is_empty());
     let factor = in_cluster.filter_map(|report| report.offsets_factor).max();
 
-    let why = if let Some(factor) = factor.filter(|factor| *factor > staying.len()) {
-        let others = if leaving.is_empty() { "" } else { " that are not being decommissioned" };
+    let why = if let Some(factor) = factor.filter(|factor| *factor > open.len()) {
+        let others = match cordoned.is_empty() {
+            true => "",
+            false => " besides those that are cordoned or being decommissioned",
+        };
         format!(
             "offsets.topic.replication.factor is {factor}, but the cluster has {}{others}. Start \
              more brokers, or lower the setting",
-            counted(staying.len(), "broker")
+            counted(open.len(), "broker")
         )
-    } else if !leaving.is_empty() && staying.iter().all(|broker| broker.fenced) {
+    } else if !cordoned.is_empty() && open.iter().all(|broker| broker.fenced) {
         format!(
-            "{GROUP_OFFSETS} cannot be created, because every broker is down or being \
-             decommissioned. Start another broker"
+            "{GROUP_OFFSETS} cannot be created, because every broker is down, cordoned or being \
+             decommissioned. Start another broker, or remove cordoned.log.dirs"
         )
     } else {
         return None;

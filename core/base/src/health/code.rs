@@ -129,7 +129,7 @@ codes! {
         "Set the clocks of all machines, for example with NTP.";
     /// The topic of group offsets needs more brokers.
     TooFewBrokers: "too_few_brokers", Critical,
-        "Start more brokers, or lower offsets.topic.replication.factor.";
+        "Start or uncordon brokers, or lower offsets.topic.replication.factor.";
     /// The bucket fails, or lacks objects.
     RemoteStorage: "remote_storage", Warning,
         "Check the bucket and its credentials.";

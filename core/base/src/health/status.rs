@@ -35,6 +35,9 @@ pub struct BrokerStatus {
     /// How many milliseconds deleted records stay in the bucket, if the cluster has one.
     #[serde(skip)]
     pub delete_delay_ms: Option<i64>,
+    /// Whether it gets no new replicas.
+    #[serde(skip)]
+    pub is_cordoned: bool,
     /// Its problems and notes.
     #[serde(skip)]
     pub problems: Vec<Problem>,
@@ -48,8 +51,8 @@ impl BrokerStatus {
         let problems: Result<Vec<Vec<u8>>, _> = self.problems.iter().map(encoded).collect();
         let bytes =
             problems.and_then(|problems| postcard::to_extend(&(self, problems), vec![FORMAT]));
-        let bytes = match (self.scrub_age_ms, self.delete_delay_ms) {
-            (None, None) => bytes,
+        let bytes = match (self.scrub_age_ms, self.delete_delay_ms, self.is_cordoned) {
+            (None, None, false) => bytes,
             later => bytes.and_then(|bytes| postcard::to_extend(&later, bytes)),
         };
 
@@ -64,10 +67,12 @@ impl BrokerStatus {
             postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
 
         let decoded = |bytes| postcard::from_bytes(bytes).unwrap_or(Problem::Unknown);
-        let (scrub_age_ms, delete_delay_ms) = postcard::from_bytes(later).unwrap_or_default();
+        let (scrub_age_ms, delete_delay_ms, is_cordoned) =
+            postcard::from_bytes(later).unwrap_or_default();
         Some(BrokerStatus {
             scrub_age_ms,
             delete_delay_ms,
+            is_cordoned,
             problems: problems.into_iter().map(decoded).collect(),
             ..status
         })
@@ -110,6 +115,7 @@ mod tests {
             problems: vec![Problem::LogDamaged { partitions }],
             scrub_age_ms: Some(9),
             delete_delay_ms: Some(0),
+            is_cordoned: true,
             ..status()
         };
         let values = status.encode();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_base::health::status::BrokerStatus;
 use quipu_client::{CallError, Failure};
 use quipu_protocol::wire::ErrorCode;
 use quipu_protocol::wire::messages::describe_quorum::{
@@ -151,6 +152,21 @@ fn offsets_topic_needs_a_running_broker_that_stays() {
     assert!(waits(&[2, 3], &[1]));
     assert!(!waits(&[3], &[1]));
     assert!(!waits(&[2, 3], &[]));
+}
+
+#[test]
+fn offsets_topic_needs_a_broker_without_a_cordon() {
+    let waits = |cordoned: &[i32]| {
+        let status = BrokerStatus { is_cordoned: true, ..Default::default() };
+        let report = BrokerReport { status: Some(status), ..Default::default() };
+        let reports = cordoned.iter().map(|id| (*id, report.clone())).collect();
+        let health = found(&ClusterView { reports, ..well() }, partition(1, &[1], &[1]), 1);
+
+        health.findings.iter().any(|finding| finding.kind == "too_few_brokers")
+    };
+
+    assert!(waits(&[1, 2, 3]));
+    assert!(!waits(&[1, 2]));
 }
 
 #[test]
