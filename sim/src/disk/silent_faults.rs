@@ -227,6 +227,16 @@ mod tests {
     }
 
     #[test]
+    fn lost_write_is_reported_once() {
+        let (disk, file) = disk();
+        disk.betray_after(0, SilentFault::Lost);
+        disk.write_at(&file, 1024, &[Bytes::from_static(b"b")]).unwrap();
+
+        assert_eq!(disk.betrayed(), [("f".to_string(), 1024)]);
+        assert!(!disk.has_betrayed());
+    }
+
+    #[test]
     fn misdirected_write_replaces_other_data() {
         let (disk, hit) = write_betrayed(SilentFault::Misdirected);
         let found = disk.contents("f").unwrap();

@@ -29,6 +29,19 @@ impl Watch {
         self.last_copies.forget_destroyed(&before, &self.disks, stays);
     }
 
+    /// Cuts the power of a disk. That excuses only the batches whose synced copies a fault has destroyed.
+    pub(crate) fn lose_power(&mut self, disk: &SimDisk) {
+        if !self.last_copies.has_exposed() {
+            return disk.lose_power();
+        }
+        self.check_last_copies();
+
+        let before: Vec<Census> = self.disks.iter().map(Census::of_lasting).collect();
+
+        disk.lose_power();
+        self.last_copies.forget_exposed(&before, &self.disks);
+    }
+
     /// Records that a broker's directory is backed up.
     pub(crate) fn backed_up(&mut self, server: usize) {
         self.partitions.backed_up(server);

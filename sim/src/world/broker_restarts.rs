@@ -142,7 +142,7 @@ impl World {
             // Such writes show only now.
             self.watch.destroy(id, SimDisk::lose_power);
         } else {
-            server.disk.lose_power();
+            self.watch.lose_power(&server.disk);
         }
     }
 

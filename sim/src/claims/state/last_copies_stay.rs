@@ -45,6 +45,8 @@ struct Ledger {
     topic: String,
     appended: BTreeMap<u64, Written>,
     committed: BTreeMap<u64, Written>,
+    /// The batches whose synced copies a fault has destroyed. A power loss may take the others.
+    exposed: BTreeMap<u64, Written>,
 }
 
 /// The files of one disk.
@@ -119,6 +121,10 @@ impl Census {
 fn has_copy(disks: &[&Census], log: LogId, batch: &Written) -> bool {
     disks.iter().any(|disk| disk.hashes.contains(&(log, batch.hash)))
         || disks.iter().any(|disk| disk.search(log, batch))
+}
+
+fn synced(disks: &[Census]) -> Vec<&Census> {
+    disks.iter().filter_map(|disk| disk.synced.as_deref()).collect()
 }
 
 impl LastCopiesStay {
@@ -226,12 +232,12 @@ impl LastCopiesStay {
     ) {
         let all: Vec<Census> = disks.iter().map(Census::of).collect();
         let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
-        let [synced_before, synced_now] = [before, &lasting]
-            .map(|disks| Vec::from_iter(disks.iter().filter_map(|disk| disk.synced.as_deref())));
+        let synced_before = synced(before);
+        let synced_now = synced(&lasting);
         let before = Vec::from_iter(before);
         let now = &lasting;
 
-        for (log, Ledger { appended, committed, .. }) in &mut self.logs {
+        for (log, Ledger { appended, committed, exposed, .. }) in &mut self.logs {
             let [all, lasting] = [&all, &lasting].map(|disks| {
                 let staying = disks.iter().enumerate().filter(|(server, _)| stays(*log, *server));
                 Vec::from_iter(staying.map(|(_, disk)| disk))
@@ -253,7 +259,30 @@ impl LastCopiesStay {
             };
 
             for batches in [appended, committed] {
-                batches.retain(|_, batch| has_survived(batch) && !is_exposed(batch));
+                batches.retain(|_, batch| has_survived(batch));
+                exposed.extend(batches.iter().filter(|(_, batch)| is_exposed(batch)));
+            }
+        }
+    }
+
+    /// Returns whether a fault has left a batch to the next power loss.
+    pub(crate) fn has_exposed(&self) -> bool {
+        self.logs.values().any(|ledger| !ledger.exposed.is_empty())
+    }
+
+    /// Forgets the exposed batches that a power loss has just taken. `before` has the lasting files
+    /// as they were.
+    pub(crate) fn forget_exposed(&mut self, before: &[Census], disks: &[SimDisk]) {
+        let synced_before = synced(before);
+        let lasting: Vec<Census> = disks.iter().map(Census::of_lasting).collect();
+        let lasting = Vec::from_iter(&lasting);
+
+        for (log, Ledger { appended, committed, exposed, .. }) in &mut self.logs {
+            exposed.retain(|_, batch| !has_copy(&synced_before, *log, batch));
+
+            for (hash, _) in exposed.extract_if(.., |_, batch| !has_copy(&lasting, *log, batch)) {
+                appended.remove(&hash);
+                committed.remove(&hash);
             }
         }
     }
@@ -265,68 +294,96 @@ fn has_expired(topic: &Topic, now_ms: i64, batch: &Written) -> bool {
     topic.name == SHARE_STATE || may_be_tiered(topic) || Keep::of(topic).may_remove(now_ms, batch)
 }
 
-#[test]
-fn any_file_may_keep_a_batch_and_only_a_fault_may_destroy_it() {
+#[cfg(test)]
+mod tests {
     use quipu_core::storage::disk::Disk;
 
-    let mut bytes = [0; batch::HEADER];
+    use super::*;
 
-    bytes[11] = batch::HEADER as u8 - 12;
-    bytes[16] = 2;
+    const FILE: &str = "0-1.damaged";
 
-    let written = batch::read(&bytes).unwrap();
-    let ledger = Ledger { committed: [(written.hash, written)].into(), ..Ledger::default() };
-    let mut claim =
-        LastCopiesStay { logs: [(LogId::METADATA, ledger)].into(), ..LastCopiesStay::default() };
-    let disks = [SimDisk::new(0)];
-    let file = disks[0].create("0-1.damaged").unwrap();
-
-    disks[0].write_at(&file, 3, &[bytes.to_vec().into()]).unwrap();
-    let before = [Census::of_lasting(&disks[0])];
-    claim.forget_destroyed(&before, &disks, |_, _| true);
-    assert_eq!(claim.check(&disks), Some(Ok(())));
-
-    disks[0].flip("0-1.damaged", 40, 0);
-    assert!(claim.check(&disks).unwrap().is_err());
-
-    claim.forget_destroyed(&before, &disks, |_, _| true);
-    assert_eq!(claim.check(&disks), None);
-}
-
-#[test]
-fn batch_is_forgotten_when_a_fault_leaves_no_synced_copy() {
-    use quipu_core::storage::disk::Disk;
-
-    let mut bytes = [0; batch::HEADER];
-
-    bytes[11] = batch::HEADER as u8 - 12;
-    bytes[16] = 2;
-
-    // Two disks have the batch, and the first one is wiped.
-    let is_claimed = |are_synced: [bool; 2]| {
-        let written = batch::read(&bytes).unwrap();
-        let ledger = Ledger { committed: [(written.hash, written)].into(), ..Ledger::default() };
-        let logs = [(LogId::METADATA, ledger)].into();
-        let mut claim = LastCopiesStay { logs, ..LastCopiesStay::default() };
+    /// Returns a claim with one committed batch, and disks that each have a copy.
+    fn copies<const N: usize>(are_synced: [bool; N]) -> (LastCopiesStay, [SimDisk; N]) {
+        let mut bytes = [0; batch::HEADER];
+        bytes[11] = batch::HEADER as u8 - 12;
+        bytes[16] = 2;
 
         let disks = are_synced.map(|is_synced| {
             let disk = SimDisk::new(0);
-            let file = disk.create("0-1.damaged").unwrap();
+            let file = disk.create(FILE).unwrap();
 
-            disk.write_at(&file, 0, &[bytes.to_vec().into()]).unwrap();
+            disk.write_at(&file, 3, &[bytes.to_vec().into()]).unwrap();
             if is_synced {
-                disk.sync(std::slice::from_ref(&file), &[""]).unwrap();
+                disk.sync(&[file], &[""]).unwrap();
             }
             disk
         });
 
+        let written = batch::read(&bytes).unwrap();
+        let ledger = Ledger { committed: [(written.hash, written)].into(), ..Ledger::default() };
+        let logs = [(LogId::METADATA, ledger)].into();
+        (LastCopiesStay { logs, ..LastCopiesStay::default() }, disks)
+    }
+
+    /// Returns the same after a fault has wiped the first of two disks.
+    fn one_copy_left(are_synced: [bool; 2]) -> (LastCopiesStay, [SimDisk; 2]) {
+        let (mut claim, disks) = copies(are_synced);
         let before = disks.each_ref().map(Census::of_lasting);
+
         disks[0].wipe();
         claim.forget_destroyed(&before, &disks, |_, _| true);
-        claim.check(&disks).is_some()
-    };
+        (claim, disks)
+    }
 
-    assert!(!is_claimed([true, false]));
-    assert!(is_claimed([true, true]));
-    assert!(is_claimed([false, false]));
+    /// Returns whether the claim breaks if the last copy is gone after a power loss.
+    fn breaks_at_power_loss(mut claim: LastCopiesStay, disks: &[SimDisk; 2]) -> bool {
+        let before = disks.each_ref().map(Census::of_lasting);
+
+        disks[1].wipe();
+        claim.forget_exposed(&before, disks);
+        matches!(claim.check(disks), Some(Err(_)))
+    }
+
+    #[test]
+    fn any_file_may_keep_a_batch_and_only_a_fault_may_destroy_it() {
+        let (mut claim, disks) = copies([false]);
+        let before = [Census::of_lasting(&disks[0])];
+
+        claim.forget_destroyed(&before, &disks, |_, _| true);
+        assert_eq!(claim.check(&disks), Some(Ok(())));
+
+        disks[0].flip(FILE, 40, 0);
+        assert!(claim.check(&disks).unwrap().is_err());
+
+        claim.forget_destroyed(&before, &disks, |_, _| true);
+        assert_eq!(claim.check(&disks), None);
+    }
+
+    #[test]
+    fn power_loss_excuses_only_a_batch_whose_synced_copies_were_destroyed() {
+        let breaks = |are_synced| {
+            let (claim, disks) = one_copy_left(are_synced);
+            breaks_at_power_loss(claim, &disks)
+        };
+
+        assert!(!breaks([true, false]));
+        assert!(breaks([true, true]));
+        assert!(breaks([false, false]));
+    }
+
+    #[test]
+    fn broker_may_not_delete_an_exposed_batch() {
+        let (claim, disks) = one_copy_left([true, false]);
+
+        disks[1].remove(FILE).unwrap();
+        assert!(claim.check(&disks).unwrap().is_err());
+    }
+
+    #[test]
+    fn sync_ends_the_excuse() {
+        let (claim, disks) = one_copy_left([true, false]);
+
+        disks[1].sync(&[disks[1].open(FILE).unwrap()], &[""]).unwrap();
+        assert!(breaks_at_power_loss(claim, &disks));
+    }
 }
