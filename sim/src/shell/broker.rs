@@ -11,6 +11,7 @@ use quipu_core::config::{BrokerConfig, Durability};
 use quipu_core::exchange::sasl::Session;
 use quipu_core::storage::log_dirs::LogDirs;
 use quipu_core::storage::ops::Recovered;
+use quipu_core::storage::placement::LogDirState;
 use quipu_core::storage::{FreshIdentity, StoreOptions};
 use quipu_net::security::Security;
 use quipu_net::{Limits, ListenerOptions, Node, NodeOptions, RemoteStorage};
@@ -55,10 +56,16 @@ fn is_synced(server: &ServerPlan) -> bool {
     BrokerConfig::new(settings(&server.configs)).durability == Durability::Synced
 }
 
-/// Starts a node over the contents of its disks.
-async fn start(stage: &Arc<Stage>, id: usize) -> Result<Node, String> {
+/// Starts a node over the contents of its disks. Also returns whether a troubled disk has kept its log
+/// directory from being opened.
+async fn start(stage: &Arc<Stage>, id: usize) -> Result<(Node, bool), String> {
     let config = BrokerConfig::new(settings(&stage.plan.servers[id].configs));
     let (dirs, found) = open(stage, id, &config)?;
+
+    let troubled = stage.machines[id].disk.troubled_volume().map(log_dirs::path);
+    let lacks_troubled_dir = found.log_dirs.iter().flat_map(|it| &it.dirs).any(|dir| {
+        matches!(dir.state, LogDirState::Offline(_)) && Some(&dir.path) == troubled.as_ref()
+    });
 
     let remote_storage = stage.bucket.clone().map(|bucket| {
         Arc::new(NodeBucket { stage: Arc::clone(stage), bucket }) as Arc<dyn RemoteStorage>
@@ -74,7 +81,11 @@ async fn start(stage: &Arc<Stage>, id: usize) -> Result<Node, String> {
         config,
         start: StartOptions::default(),
     };
-    Node::start(options, dirs, found).await.map_err(|why| format!("it does not start: {why}"))
+
+    match Node::start(options, dirs, found).await {
+        Ok(node) => Ok((node, lacks_troubled_dir)),
+        Err(why) => Err(format!("it does not start: {why}")),
+    }
 }
 
 fn open(
@@ -134,12 +145,8 @@ fn is_restart_due(stage: &Stage, id: usize) -> bool {
 /// Runs a node until it ends. Returns how it stopped in order, or the reason why it failed.
 async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
     let machine = &stage.machines[id];
+    let (node, lacks_troubled_dir) = start(stage, id).await?;
 
-    // A full disk has no room to replay its journal. Its error asks for a restart once it has.
-    let has_begun_in_trouble = machine.disk.troubled_volume().is_some();
-    let is_relieved = || has_begun_in_trouble && machine.disk.troubled_volume().is_none();
-
-    let node = start(stage, id).await?;
     stage.say(|| format!("broker {} is up", id + 1));
     loop {
         tokio::select! {
@@ -154,7 +161,8 @@ async fn live(stage: &Arc<Stage>, id: usize) -> Result<String, String> {
                 if !summary.offline_dirs.is_empty() && is_restart_due(stage, id) {
                     return Err("it is restarted to bring a log directory back".into());
                 }
-                if !summary.offline_dirs.is_empty() && is_relieved() {
+                // A full disk has no room to replay its journal. Its error asks for a restart once it has.
+                if lacks_troubled_dir && machine.disk.troubled_volume().is_none() {
                     machine.end(false, 200);
                 }
                 *machine.status.lock().expect("nobody panics under this lock") = format!("{status:?}, {:?}", node.links());
