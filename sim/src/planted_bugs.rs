@@ -9,12 +9,14 @@ mod patch;
 mod pipe;
 mod record;
 mod search;
+mod similar_plans;
 mod stored_plan;
 mod switches;
 mod table;
 mod verdict;
 mod workshop;
 
+use std::ops::Range;
 use std::path::Path;
 
 pub use check::check_types;
@@ -29,6 +31,9 @@ use crate::plan::Plan;
 use crate::rng::Rng;
 use record::Recorder;
 use search::Program;
+
+/// The number of seeds that run before the others are ranked. Half of the bugs need no more.
+const UNRANKED: u64 = 10;
 
 /// The effort to spend on detecting a bug.
 #[derive(Clone, Debug)]
@@ -76,6 +81,8 @@ pub enum Plans {
     Stored,
     /// Each seed draws a plan.
     Drawn,
+    /// Each seed draws a plan, and the plans that resemble the stored one run first.
+    SimilarFirst,
 }
 
 /// Builds the workshop with only this bug, and searches drawn seeds for it.
@@ -102,7 +109,13 @@ pub fn detect(
     let seeds = from..from.saturating_add(options.limit);
 
     let program = Program { path: workshop.program(bug), bug };
-    let mut found = program.with_bug(file, &seeds, options.jobs)?;
+
+    // The runner cannot draw the plans of the shell.
+    let mut found = if plans == Plans::SimilarFirst && !bug.in_shell {
+        program.with_bug_in_turn(similar_first(bug, seeds.clone())?)?
+    } else {
+        program.with_bug(file, &seeds, options.jobs)?
+    };
     let plan = found.plan.take().unwrap_or_default();
 
     let detection = verdict::of_seeds(bug, &seeds, found, |seed| {
@@ -110,6 +123,15 @@ pub fn detect(
     })?;
     let plan = serde_json::from_str(&plan).map_err(|e| format!("the reported plan: {e}"))?;
     Ok((detection, plan))
+}
+
+/// Returns the seeds in the order of [`Plans::SimilarFirst`].
+fn similar_first(bug: &PlantedBug, seeds: Range<u64>) -> Result<impl Iterator<Item = u64>, String> {
+    let stored = stored_plan::read(&bug.plan_path())?;
+    let split = seeds.start.saturating_add(UNRANKED).min(seeds.end);
+    let rank = move || similar_plans::ranked(&stored, split..seeds.end, |it| bug.brokers.plan(it));
+
+    Ok((seeds.start..split).chain(std::iter::once_with(rank).flatten()))
 }
 
 /// Shrinks a plan that detects the bug for about `events` simulated events, and stores it.

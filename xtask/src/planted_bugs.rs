@@ -38,9 +38,11 @@ pub(crate) fn replay() -> Command {
     simulator(&["mutants", "--no-build"])
 }
 
-/// Searches drawn seeds for each bug. A rare one takes thousands.
+/// Searches drawn seeds for each bug. Only one seed in thousands detects a rare one.
 pub(crate) fn search(from: u64) -> Command {
-    simulator(&["mutants", "--no-build", "--limit", "20000", "--from", &from.to_string()])
+    let mut search = simulator(&["mutants", "--no-build", "--similar-first", "--limit=20000"]);
+    search.arg(format!("--from={from}"));
+    search
 }
 
 /// Searches drawn seeds for one bug after the other until the time is over. A bug does not count if

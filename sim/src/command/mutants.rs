@@ -23,6 +23,9 @@ pub struct Mutants {
     /// Search drawn seeds from this one on [default: 0].
     #[arg(long, value_name = "SEED")]
     from: Option<u64>,
+    /// Search drawn seeds, and begin with those whose plans resemble the bug's stored plan.
+    #[arg(long, conflicts_with_all = ["build", "check"])]
+    similar_first: bool,
     /// Shrink the plan that detects each bug, and store it in sim/mutants.
     #[arg(long)]
     record: bool,
@@ -119,7 +122,13 @@ impl Mutants {
     }
 
     fn plans(&self) -> Plans {
-        if self.search || self.from.is_some() { Plans::Drawn } else { Plans::Stored }
+        if self.similar_first {
+            Plans::SimilarFirst
+        } else if self.search || self.from.is_some() {
+            Plans::Drawn
+        } else {
+            Plans::Stored
+        }
     }
 
     /// Prints each row as it arrives. Returns true if every bug was detected.

@@ -50,6 +50,8 @@ pub(super) struct Found {
     pub(super) others: Vec<(u64, Claimed)>,
     /// The plan of the seed in `seen`, as JSON.
     pub(super) plan: Option<String>,
+    /// The number of seeds that have run, if they did not run in their order.
+    pub(super) turns: Option<u64>,
     /// The number of simulated events in all seeds.
     pub(super) events: u64,
     /// The CPU time of all seeds. It is reported, and decides nothing.
@@ -157,6 +159,28 @@ impl Program<'_> {
         let mut command = self.command(plan, seeds, jobs);
         command.env(SWITCH, &self.bug.id);
         hear(command, self.bug, PATIENCE)
+    }
+
+    /// Runs these seeds one after the other, until one detects the bug.
+    pub(super) fn with_bug_in_turn(
+        &self,
+        seeds: impl Iterator<Item = u64>,
+    ) -> Result<Found, String> {
+        let mut all = Found::default();
+
+        for (turn, seed) in (1..).zip(seeds) {
+            let one = self.with_bug(None, &(seed..seed + 1), 1)?;
+
+            all.turns = Some(turn);
+            all.others.extend(one.others);
+            all.events += one.events;
+            all.cpu += one.cpu;
+
+            if one.seen.is_some() {
+                return Ok(Found { seen: one.seen, plan: one.plan, ..all });
+            }
+        }
+        Ok(all)
     }
 
     /// Runs one seed with every switch off.

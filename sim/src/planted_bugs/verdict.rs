@@ -61,14 +61,16 @@ pub(super) fn of_seeds(
     if let Some(broken) = without(seed) {
         return Err(format!("seed {seed} breaks without the bug, too: {broken}"));
     }
+
+    let ran_before = |other| found.turns.is_some() || other < seed;
     let mut others: Vec<String> =
-        found.others.into_iter().filter(|(at, _)| *at < seed).map(|(_, b)| b.claim).collect();
+        found.others.into_iter().filter(|(at, _)| ran_before(*at)).map(|(_, b)| b.claim).collect();
     others.sort();
     others.dedup();
     Ok(Detection {
         claim: broken.claim,
         seed,
-        seeds: seed - seeds.start + 1,
+        seeds: found.turns.unwrap_or(seed - seeds.start + 1),
         others,
         cpu: found.cpu,
     })
