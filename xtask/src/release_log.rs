@@ -1,8 +1,8 @@
 //! The results of `cargo xtask release`, so that a run can be continued, and spread over machines.
 //!
-//! The file has a line for each step, and for each piece of a search. Lines name their commit, so the
-//! files of several machines can be joined with `cat`. A result counts while the sources of its step
-//! are those of that commit.
+//! The file has a line for each step, and for each piece of a search. Lines name their commit, and a
+//! result counts while the sources of its step are those of that commit. The file is committed, so it
+//! outlasts a machine, and git merges the lines of several.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::builds::target;
-use crate::process::{command, output};
+use crate::process::{command, output, root};
 use crate::report::{Line, Outcome};
 use crate::step::{Step, Work};
 use crate::step_sources::{are_unchanged, sources};
@@ -69,9 +68,14 @@ impl ReleaseLog {
 
         let entry = Entry { commit, seeds, line: line.clone() };
         let json = serde_json::to_string(&entry).expect("an entry is plain data");
+        let json = json.replace(&format!("{}/", root().display()), "");
+
+        let is_torn =
+            fs::read(path()).is_ok_and(|old| old.last().is_some_and(|last| *last != b'\n'));
+        let text = if is_torn { format!("\n{json}\n") } else { format!("{json}\n") };
         let file = OpenOptions::new().create(true).append(true).open(path());
 
-        file.and_then(|mut file| file.write_all(format!("\n{json}\n").as_bytes()))
+        file.and_then(|mut file| file.write_all(text.as_bytes()))
             .map_err(|error| format!("{}: {error}", path().display()))
     }
 
@@ -139,7 +143,7 @@ fn passed_seeds<'a>(entries: impl Iterator<Item = &'a Entry>) -> BTreeSet<u64> {
 }
 
 fn path() -> PathBuf {
-    target().join("release-results.jsonl")
+    root().join("xtask/release-results.jsonl")
 }
 
 /// Returns the first `count` seeds of a range that are not `done`, in pieces of at most `size`.

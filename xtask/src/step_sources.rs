@@ -9,7 +9,7 @@ use crate::steps::EVERY_RUN;
 /// What every program is built from.
 const CORE: [&str; 5] = [".cargo", "Cargo.lock", "Cargo.toml", "core", ":!*.md"];
 /// What drawn seeds run on besides. They need no stored plan and no planted bug.
-const SIMULATOR: [&str; 2] = ["sim/Cargo.toml", "sim/src"];
+const SIMULATOR: [&str; 3] = ["sim/Cargo.toml", "sim/src", ":!sim/src/planted_bugs*"];
 /// What the server and the other test programs have besides, and what their tests share.
 const PROGRAMS: [&str; 5] =
     ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
@@ -18,7 +18,7 @@ const PROGRAMS: [&str; 5] =
 /// everything.
 pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
     if step.name == "docs" || EVERY_RUN.iter().any(|it| it.name == step.name) {
-        return vec!["."];
+        return vec![".", ":!xtask/release-results.jsonl"];
     }
 
     let more = match step.work {
@@ -28,6 +28,7 @@ pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
         }
         Work::Run(line) if line.starts_with("SIMULATOR") => SIMULATOR.to_vec(),
         Work::Run(line) => PROGRAMS.into_iter().chain(test_directory(line)).collect(),
+        _ if step.name == "mutants" => vec!["fuzz/instrument", "net", "sim"],
         _ => PROGRAMS.into_iter().chain(["sim", "tests"]).collect(),
     };
     CORE.into_iter().chain(more).collect()
@@ -66,5 +67,6 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
     assert!(depends("scale", "sim/src") && !depends("soak", "sim/src"));
     assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
+    assert!(depends("mutants", "net") && !depends("mutants", "tests"));
     assert!(depends("manual", ".") && depends("docs", "."));
 }
