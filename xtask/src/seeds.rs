@@ -122,6 +122,17 @@ impl Taker {
         }
     }
 
+    /// Returns that command for a search that is long enough to be worth a build of its own.
+    pub(crate) fn long_command(self, seeds: &Range<u64>) -> Command {
+        let mut command = self.command(seeds);
+
+        // The storage is compiled with the simulated disks, in a package that short runs do not optimize.
+        if matches!(self, Taker::Madsim) {
+            command.arg("--config=profile.release.package.quipu-sim.opt-level=2");
+        }
+        command
+    }
+
     /// Returns the most seeds that an interrupted release has to run again.
     pub(crate) fn piece(self) -> usize {
         match self {

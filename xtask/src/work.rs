@@ -65,7 +65,7 @@ fn search(step: &Step, taker: Taker, count: u64, profile: Profile) -> (Tally, Ou
 
         let least = step.least_tests * (seeds.end - seeds.start) as usize / count as usize;
         let line = Line::measure(step.name, || {
-            let (tally, outcome) = run_commands(vec![taker.command(&seeds)], limit(profile));
+            let (tally, outcome) = run_commands(vec![taker.long_command(&seeds)], limit(profile));
             (tally, judge(tally, outcome, least.max(1), !process::in_ci()))
         });
 
