@@ -32,8 +32,8 @@ use crate::rng::Rng;
 use record::Recorder;
 use search::Program;
 
-/// The number of seeds that run before the others are ranked. Half of the bugs need no more.
-const UNRANKED: u64 = 10;
+/// The number of seeds that run before the others are ranked. They take about as long as the ranking.
+const UNRANKED: u64 = 20;
 
 /// The effort to spend on detecting a bug.
 #[derive(Clone, Debug)]
@@ -81,7 +81,7 @@ pub enum Plans {
     Stored,
     /// Each seed draws a plan.
     Drawn,
-    /// Each seed draws a plan, and the plans that resemble the stored one run first.
+    /// Each seed draws a plan, and the plans that resemble the stored one run early.
     SimilarFirst,
 }
 

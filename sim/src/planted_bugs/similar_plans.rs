@@ -9,12 +9,33 @@ use serde_json::Value;
 use crate::batch;
 use crate::plan::Plan;
 
-/// Returns all the seeds, those with the most similar plans first. The measure is the cosine
-/// similarity of the plans' terms, each weighted by its inverse document frequency.
-pub(super) fn ranked(model: &Plan, seeds: Range<u64>, plan_of: impl Fn(u64) -> Plan) -> Vec<u64> {
-    let wanted = terms(model);
-    let plans = Vec::from_iter(seeds.clone().map(|seed| terms(&plan_of(seed))));
+/// The most faults of a plan that has one lasting trouble.
+const FEW_FAULTS: usize = 3;
 
+/// Returns all the seeds, from three orders in turn: the most similar plans, the plans with few faults,
+/// and the plain order. So a model that misleads, such as an edited plan, at most triples the search.
+pub(super) fn ranked(model: &Plan, seeds: Range<u64>, plan_of: impl Fn(u64) -> Plan) -> Vec<u64> {
+    let mut plans = Vec::new();
+    let mut simple = Vec::new();
+
+    for seed in seeds.clone() {
+        let plan = plan_of(seed);
+
+        simple.extend((plan.faults.len() <= FEW_FAULTS).then_some(seed));
+        plans.push(terms(plan));
+    }
+
+    let similar = by_similarity(&terms(model.clone()), seeds.clone(), &plans);
+    let orders = [similar, simple, seeds.collect()];
+    let turns = (0..plans.len()).flat_map(|at| orders.iter().filter_map(move |it| it.get(at)));
+
+    let mut taken = BTreeSet::new();
+    turns.copied().filter(|seed| taken.insert(*seed)).collect()
+}
+
+/// Sorts seeds by the cosine similarity of their plans' terms, each weighted by its inverse document
+/// frequency.
+fn by_similarity(wanted: &BTreeSet<u64>, seeds: Range<u64>, plans: &[BTreeSet<u64>]) -> Vec<u64> {
     let mut counts = BTreeMap::new();
     for term in plans.iter().flatten() {
         *counts.entry(term).or_insert(0.0) += 1.0;
@@ -22,7 +43,7 @@ pub(super) fn ranked(model: &Plan, seeds: Range<u64>, plan_of: impl Fn(u64) -> P
 
     let weight = |term: &u64| f64::ln(plans.len() as f64 / counts[term]).powi(2);
     let similarity = |plan: &BTreeSet<u64>| {
-        let shared: f64 = plan.intersection(&wanted).map(weight).sum();
+        let shared: f64 = plan.intersection(wanted).map(weight).sum();
         let all: f64 = plan.iter().map(weight).sum();
 
         shared / (1.0 + all).sqrt()
@@ -35,8 +56,8 @@ pub(super) fn ranked(model: &Plan, seeds: Range<u64>, plan_of: impl Fn(u64) -> P
 
 /// Returns the hashes of a plan's field names, kinds and flags. Numbers are left out, and so are the
 /// brokers, because shrinking keeps all their configs.
-fn terms(plan: &Plan) -> BTreeSet<u64> {
-    let plan = Plan { servers: Vec::new(), ..plan.clone() };
+fn terms(plan: Plan) -> BTreeSet<u64> {
+    let plan = Plan { servers: Vec::new(), ..plan };
     let mut terms = BTreeSet::new();
 
     add_terms("", &serde_json::to_value(plan).expect("plain values"), &mut terms);
