@@ -32,7 +32,7 @@ use crate::rng::Rng;
 use record::Recorder;
 use search::Program;
 
-/// The number of seeds that run before the others are ranked. They take about as long as the ranking.
+/// The number of seeds that run before the others are ranked. Many bugs need no more.
 const UNRANKED: u64 = 20;
 
 /// The effort to spend on detecting a bug.

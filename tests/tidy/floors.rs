@@ -6,7 +6,7 @@ use crate::syntax::{Anchor, NamedPath};
 /// The modules of `core/base` and `core/protocol`, lowest floor first. The packages above them are
 /// ordered by their manifests.
 const FLOORS: &[&[&str]] = &[
-    &["ids", "mix", "pattern", "quoted", "text", "time"],
+    &["capacity", "ids", "mix", "pattern", "quoted", "text", "time"],
     &["caller", "record", "status", "topic_names"],
     &["producer_state", "config"],
     &["wire"],

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod capacity;
 pub mod ids;
 pub mod mix;
 pub mod producer_state;

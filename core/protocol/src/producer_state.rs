@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use crate::capacity;
 use crate::ids::{Offset, ProducerId};
 use crate::producer_state::transactions::{Began, Ended, MarkerCheck, Transactions, check_marker};
 use crate::record::BatchHeader;
@@ -330,8 +331,10 @@ impl Producer {
     /// Keeps every batch that a truncation to `fixed` or later can need: the five newest below
     /// `fixed`, and all above.
     fn settle(&mut self, fixed: Offset) {
-        let fixed = self.batches.iter().filter(|b| b.last_offset < fixed).count();
+        let fixed = self.batches.partition_point(|batch| batch.last_offset < fixed);
+
         self.batches.drain(..fixed.saturating_sub(BATCHES_KEPT));
+        capacity::shrink(&mut self.batches);
     }
 }
 
@@ -431,6 +434,16 @@ mod tests {
         t.truncate(Offset(2));
         assert_eq!(t, table(&[(0, 0, 1, 0)]));
         t.append(&batch(0, 1, 1, 2), Timestamp(1));
+    }
+
+    #[test]
+    fn settled_batches_leave_no_room_behind() {
+        let mut table = table(&Vec::from_iter((0..1_000).map(|at| (0, at, 1, i64::from(at)))));
+        table.settle(ProducerId(7), Offset(1_000));
+
+        let kept = &table.producers[&ProducerId(7)].batches;
+        assert_eq!(kept.len(), BATCHES_KEPT);
+        assert!(kept.capacity() <= 2 * capacity::SPARE_ENTRIES);
     }
 
     #[test]

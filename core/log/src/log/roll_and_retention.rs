@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use quipu_protocol::capacity;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::record::BatchHeader;
 use quipu_protocol::record::control::is_marker;
@@ -178,6 +179,7 @@ impl Segments {
     /// Drops the saved states of batches below `to`, which are flushed now.
     pub fn flushed(&mut self, to: Offset) {
         while self.unflushed.pop_front_if(|before| before.batch < to).is_some() {}
+        capacity::shrink(&mut self.unflushed);
     }
 
     /// Removes everything at or beyond `end`. For batches that were not flushed, the previous state
@@ -415,6 +417,18 @@ mod tests {
         let mut batch = builder.build();
         batch.stamp(Offset(at), LeaderEpoch(0));
         *batch.header()
+    }
+
+    #[test]
+    fn flushed_batches_leave_no_room_behind() {
+        let roll_params = RollParams { bytes: 1 << 30, age_ms: i64::MAX };
+        let mut segments = Segments::empty();
+        for at in 0..1_000 {
+            segments.append(Offset(at), &header(at, 1), 100, roll_params, Timestamp(0));
+        }
+
+        segments.flushed(Offset(1_000));
+        assert!(segments.unflushed.capacity() <= 2 * capacity::SPARE_ENTRIES);
     }
 
     #[test]

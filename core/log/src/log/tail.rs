@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use quipu_protocol::capacity;
 use quipu_protocol::ids::{LogId, LogRange, Offset};
 use quipu_protocol::record::Batch;
 use quipu_protocol::record::control::{is_marker, without_headers};
@@ -20,8 +21,6 @@ use crate::log::tail_memory::{FrameId, Pins};
 const COPIED_BELOW_BYTES: usize = 16 * 1024;
 /// The memory that a batch takes beside its bytes: its entries here and in the order of eviction.
 const KEPT_OVERHEAD_BYTES: usize = 128;
-/// The entries for which a tail may keep room however few batches it has.
-const SPARE_ENTRIES: usize = 16;
 
 /// Returns whether a batch in a tail keeps the frame in which it arrived in memory, because it is
 /// too large to be copied.
@@ -198,7 +197,7 @@ impl Tail {
         if let Some(kept) = self.batches.pop_front_if(|kept| kept.base == base) {
             space.drop(&kept);
             self.start = kept.next;
-            self.shrink();
+            capacity::shrink(&mut self.batches);
         }
     }
 
@@ -208,7 +207,7 @@ impl Tail {
             space.drop(&kept);
             self.start = kept.next;
         }
-        self.shrink();
+        capacity::shrink(&mut self.batches);
     }
 
     /// Drops the batches at or beyond `end`. If the log now ends in a gap, all batches are dropped:
@@ -220,23 +219,14 @@ impl Tail {
         if self.batches.back().is_none_or(|last| last.next < end) {
             self.clear(end, space);
         }
-        self.shrink();
+        capacity::shrink(&mut self.batches);
     }
 
     /// Drops all batches of a log that ends at `end`.
     pub fn clear(&mut self, end: Offset, space: &mut TailSpace) {
         self.batches.drain(..).for_each(|kept| space.drop(&kept));
         self.start = end;
-        self.shrink();
-    }
-
-    /// Frees the entries of dropped batches. Otherwise each log that once had the whole space to
-    /// itself would keep megabytes of them.
-    fn shrink(&mut self) {
-        let enough = (2 * self.batches.len()).max(SPARE_ENTRIES);
-        if self.batches.capacity() > 2 * enough {
-            self.batches.shrink_to(enough);
-        }
+        capacity::shrink(&mut self.batches);
     }
 }
 
@@ -330,7 +320,7 @@ mod tests {
         while let Some((_, base)) = space.overdue() {
             tail.evict(base, &mut space);
         }
-        assert!(tail.batches.capacity() <= 2 * SPARE_ENTRIES);
+        assert!(tail.batches.capacity() <= 2 * capacity::SPARE_ENTRIES);
     }
 
     #[test]

@@ -21,6 +21,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use quipu_protocol::capacity;
 use quipu_protocol::ids::Offset;
 use quipu_protocol::producer_state::ProducerTable;
 use quipu_protocol::record::control::AbortedTransaction;
@@ -66,6 +67,7 @@ impl Transactions {
         while let Some((_, first)) = self.markers.pop_front_if(|(marker, _)| *marker < high) {
             self.undecided.remove(&first);
         }
+        capacity::shrink(&mut self.markers);
     }
 
     /// Restores the state before the offset `to`. `producers` and the high watermark are already
@@ -81,5 +83,6 @@ impl Transactions {
     /// at `start`.
     pub(super) fn evict(&mut self, start: Offset) {
         while self.aborted.pop_front_if(|aborted| aborted.last_offset < start).is_some() {}
+        capacity::shrink(&mut self.aborted);
     }
 }

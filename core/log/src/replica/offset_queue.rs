@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use quipu_protocol::capacity;
 use quipu_protocol::ids::Offset;
 
 /// A queue of waiting requests. Offsets never fall along it.
@@ -32,6 +33,7 @@ impl<W> Waiters<W> {
 
     /// Takes the next request whose offset `high` has reached.
     pub fn pop(&mut self, high: Offset) -> Option<W> {
+        capacity::shrink(&mut self.queue);
         self.queue.pop_front_if(|(offset, _)| *offset <= high).map(|(_, waiter)| waiter)
     }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use crate::capacity;
 use crate::ids::{Offset, ProducerId};
 use crate::record::control::Marker;
 use crate::time::Timestamp;
@@ -81,6 +82,7 @@ impl Transactions {
             let is_fixed = |t: &&Transaction| t.ended.is_some_and(|ended| ended.offset < fixed);
             let settled = transactions.iter().take_while(is_fixed).count();
             transactions.drain(..settled.saturating_sub(1));
+            capacity::shrink(transactions);
         }
     }
 
