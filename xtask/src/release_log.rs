@@ -94,9 +94,8 @@ impl ReleaseLog {
 
     /// Returns the table of the manual. A failure stays in it even if a later run has passed.
     pub(crate) fn table(&self, steps: &[&Step]) -> String {
-        let commit = self.commit.as_deref().map_or("no commit", |hash| &hash[..8]);
-        let mut table = format!(
-            "| step | what it checks | result at {commit} | tests or seeds | processor time |\n|---|---|---|--:|--:|\n"
+        let mut table = String::from(
+            "| step | what it checks | result | tests or seeds | processor time |\n|---|---|---|--:|--:|\n",
         );
 
         table.extend(steps.iter().map(|step| self.row(step)));
@@ -104,23 +103,32 @@ impl ReleaseLog {
     }
 
     fn row(&self, step: &Step) -> String {
-        let has_failed = |entry: &Entry| matches!(entry.line.outcome, Outcome::Failed(_));
-        let result = match (self.has_passed(step), self.current(step.name).any(has_failed)) {
-            (true, false) => "passed",
-            (true, true) => "**failed, and passed when it was repeated**",
-            (false, true) => "**failed**",
-            (false, false) => "not complete",
+        let passed = self.current(step.name).filter(|entry| entry.has_passed());
+        let (count, cpu) = match step.work {
+            Work::NewSeeds(..) => {
+                (self.passed_seeds(step.name).len(), passed.map(|entry| entry.line.cpu).sum())
+            }
+            _ => passed.last().map(|it| (it.line.tally.passed, it.line.cpu)).unwrap_or_default(),
         };
 
-        let passed = || self.current(step.name).filter(|entry| entry.has_passed());
-        let count = match (&step.work, passed().last().map(|entry| entry.line.tally.passed)) {
-            (Work::NewSeeds(..), _) => self.passed_seeds(step.name).len().to_string(),
-            (_, Some(tests @ 1..)) => tests.to_string(),
-            _ => String::new(),
-        };
-        let minutes = passed().map(|entry| entry.line.cpu).sum::<Duration>().as_secs_f64() / 60.0;
+        let result = self.result(step);
+        let count = if count == 0 { String::new() } else { count.to_string() };
+        let minutes = Duration::as_secs_f64(&cpu) / 60.0;
 
         format!("| `{}` | {} | {result} | {count} | {minutes:.1} min |\n", step.name, step.says)
+    }
+
+    fn result(&self, step: &Step) -> String {
+        let outcomes = || self.current(step.name).map(|entry| &entry.line.outcome);
+        let has_failed = outcomes().any(|outcome| matches!(outcome, Outcome::Failed(_)));
+
+        match (self.has_passed(step), has_failed, outcomes().last()) {
+            (true, false, _) => "passed".into(),
+            (true, true, _) => "**failed, and passed when it was repeated**".into(),
+            (false, true, _) => "**failed**".into(),
+            (false, false, Some(Outcome::Skipped(why))) => format!("**not run**: {why}"),
+            (false, false, _) => "not complete".into(),
+        }
     }
 
     fn current<'a>(&'a self, step: &'a str) -> impl Iterator<Item = &'a Entry> {
@@ -203,6 +211,13 @@ mod tests {
         let log = log(outcomes.map(|outcome| entry(COMMIT, "fmt", None, outcome)).into());
 
         assert!(log.table(&[named("fmt").unwrap()]).contains("**failed, and passed"));
+    }
+
+    #[test]
+    fn table_says_why_a_step_has_not_run() {
+        let log = log(vec![entry(COMMIT, "fmt", None, Outcome::Skipped("it needs a tool".into()))]);
+
+        assert!(log.table(&[named("fmt").unwrap()]).contains("**not run**: it needs a tool"));
     }
 
     #[test]

@@ -13,12 +13,22 @@ const SIMULATOR: [&str; 3] = ["sim/Cargo.toml", "sim/src", ":!sim/src/planted_bu
 /// What the server and the other test programs have besides, and what their tests share.
 const PROGRAMS: [&str; 5] =
     ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
+/// All files, except the two that hold the results.
+const EVERYTHING: [&str; 3] =
+    [".", ":!docs/internals/simulation.md", ":!xtask/release-results.jsonl"];
+
+/// The steps that test or ship pages of the manual.
+const READ_THE_MANUAL: [&str; 7] =
+    ["clients", "documents", "helm", "manual", "package-files", "packages", "tests"];
 
 /// Returns the sources of a step, as git's pathspecs. Those of CI and `docs` are quick, and depend on
-/// everything.
+/// all code.
 pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
+    if READ_THE_MANUAL.contains(&step.name) {
+        return EVERYTHING.to_vec();
+    }
     if step.name == "docs" || EVERY_RUN.iter().any(|it| it.name == step.name) {
-        return vec![".", ":!xtask/release-results.jsonl"];
+        return EVERYTHING.into_iter().chain([":!*.md"]).collect();
     }
 
     let more = match step.work {
@@ -69,4 +79,12 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
     assert!(depends("mutants", "net") && !depends("mutants", "tests"));
     assert!(depends("manual", ".") && depends("docs", "."));
+}
+
+#[test]
+fn pages_count_only_for_steps_that_read_them() {
+    let has_pages = |step| !sources(crate::steps::named(step).unwrap()).contains(&":!*.md");
+
+    assert!(READ_THE_MANUAL.into_iter().all(has_pages));
+    assert!(!has_pages("clippy") && !has_pages("soak"));
 }
