@@ -25,8 +25,6 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     computes("workspace", "a build of every test", Check(programs::build_all)).holds(&[DebugLock]),
     computes("simulator", "an optimized build of the simulator", Work::Command(builds::simulator))
         .holds(&[ReleaseLock]),
-    computes("last-release", "a debug build of the last release", Check(upgrade::build_last))
-        .holds(&[DebugLock]),
     computes("package-files", "a build of the packages", Build(builds::packages))
         .holds(&[ReleaseLock])
         .requires(requirements::containers),
@@ -59,13 +57,6 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     )
     .holds(&[Maven])
     .counts(20),
-    waits(
-        "kafka-suites-quick",
-        "a part of Apache Kafka's own integration tests",
-        Run("python3 tests/kafka-suites/run.py --binary SERVER --quick"),
-    )
-    .holds(&[Maven, Processors])
-    .counts(45),
     waits(
         "protections",
         "each security config takes effect or is refused",
@@ -128,10 +119,6 @@ pub(crate) const EVERY_RUN: &[Step] = &[
     .needs(&["server", "workspace"])
     .holds(&[Maven])
     .counts(1),
-    waits("upgrade", "a rolling upgrade from the last release", Programs(upgrade::from_last))
-        .needs(&["server", "workspace", "last-release"])
-        .holds(&[Processors])
-        .counts(1),
     waits(
         "logins",
         "certificates, keystores, mapping rules and JAAS",
@@ -238,6 +225,12 @@ pub(crate) const EVERY_RUN: &[Step] = &[
 
 /// The steps that `cargo xtask release` adds: slow tests, and searches with new seeds.
 pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
+    computes("last-release", "a debug build of the last release", Check(upgrade::build_last))
+        .holds(&[DebugLock]),
+    waits("upgrade", "a rolling upgrade from the last release", Programs(upgrade::from_last))
+        .needs(&["server", "workspace", "last-release"])
+        .holds(&[Processors])
+        .counts(1),
     waits(
         "acls",
         "responses under ACLs, next to Apache Kafka's",
@@ -361,6 +354,13 @@ pub(crate) const BEFORE_A_RELEASE: &[Step] = &[
 
 /// Quick parts of other steps. They run only when they are named.
 pub(crate) const PARTS: &[Step] = &[
+    waits(
+        "kafka-suites-quick",
+        "a part of Apache Kafka's own integration tests",
+        Run("python3 tests/kafka-suites/run.py --binary SERVER --quick"),
+    )
+    .holds(&[Maven, Processors])
+    .counts(45),
     computes(
         "warnings",
         "no warning outside of tests",
