@@ -20,6 +20,8 @@ TARGETS = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"]
 
 # The newest release for which conda-forge has the standard library of both targets.
 CONDA_RUST = "1.94.0"
+# The server and its dependencies use these features, which are stable only from Rust 1.95.
+CONDA_FEATURES = {"RUSTC_BOOTSTRAP": "1", "RUSTFLAGS": "-Zcrate-attr=feature(if_let_guard,ptr_as_ref_unchecked)"}
 
 PLATFORM_FILE = ROOT / "server/disk/src/platform.rs"
 SYSTEM_IMPORT = re.compile(r"^\s*(use (?:rustix|std::os)::[^;]+;)", re.MULTILINE)
@@ -50,7 +52,7 @@ def toolchain():
                 f"--prefix={prefix}", *(f"{name}={CONDA_RUST}" for name in names))
         (prefix / "done").touch()
 
-    return os.environ | {"RUSTC": str(prefix / "bin/rustc")}
+    return os.environ | CONDA_FEATURES | {"RUSTC": str(prefix / "bin/rustc")}
 
 
 def check(environment, target, *arguments, **options):
