@@ -20,8 +20,9 @@ TARGETS = ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"]
 
 # The newest release for which conda-forge has the standard library of both targets.
 CONDA_RUST = "1.94.0"
-# The server and its dependencies use these features, which are stable only from Rust 1.95.
-CONDA_FEATURES = {"RUSTC_BOOTSTRAP": "1", "RUSTFLAGS": "-Zcrate-attr=feature(if_let_guard,ptr_as_ref_unchecked)"}
+# The whole server needs this one. Cargo then checks the standard library from its sources, which takes two minutes.
+SERVER_RUST = "1.95.0"
+BUILD_STD = {"RUSTC_BOOTSTRAP": "1", "CARGO_UNSTABLE_BUILD_STD": "std"}
 
 PLATFORM_FILE = ROOT / "server/disk/src/platform.rs"
 SYSTEM_IMPORT = re.compile(r"^\s*(use (?:rustix|std::os)::[^;]+;)", re.MULTILINE)
@@ -35,24 +36,31 @@ def printed(*command):
     return subprocess.run(command, cwd=ROOT, check=True, text=True, stdout=subprocess.PIPE).stdout.strip()
 
 
-def toolchain():
+def toolchain(is_whole):
     """Returns the environment in which cargo has a compiler for all targets."""
     libraries = pathlib.Path(printed("rustc", "--print=sysroot"), "lib/rustlib")
     if all((libraries / target).exists() for target in TARGETS):
         return os.environ
 
-    prefix = WORK / f"rust-{CONDA_RUST}"
+    if is_whole:
+        return conda_toolchain(SERVER_RUST, ["rust-src"]) | BUILD_STD
+    return conda_toolchain(CONDA_RUST, [f"rust-std-{target}" for target in TARGETS])
+
+
+def conda_toolchain(version, packages):
+    prefix = WORK / f"rust-{version}"
     if not (prefix / "done").exists():
         if not shutil.which("micromamba"):
             sys.exit(f"platforms: run `rustup target add {' '.join(TARGETS)}`, or install micromamba")
 
-        names = ["rust", *(f"rust-std-{target}" for target in [printed("rustc", "--print=host-tuple"), *TARGETS])]
+        names = ["rust", "rust-std-" + printed("rustc", "--print=host-tuple"), *packages]
         shutil.rmtree(prefix, ignore_errors=True)
         printed("micromamba", "create", "--quiet", "--yes", "--no-deps", "--override-channels", "--channel=conda-forge",
-                f"--prefix={prefix}", *(f"{name}={CONDA_RUST}" for name in names))
+                f"--prefix={prefix}", *(f"{name}={version}" for name in names))
         (prefix / "done").touch()
 
-    return os.environ | CONDA_FEATURES | {"RUSTC": str(prefix / "bin/rustc")}
+    # With rustup's library path, this compiler would take rustup's files for its own.
+    return os.environ | {"PATH": f"{prefix}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": f"{prefix}/lib"}
 
 
 def check(environment, target, *arguments, **options):
@@ -114,7 +122,7 @@ def main():
     parser.add_argument("--whole", action="store_true", help="check the whole server with its dependencies")
     is_whole = parser.parse_args().whole
 
-    environment = toolchain()
+    environment = toolchain(is_whole)
     arguments = whole_server() if is_whole else platform_part(environment)
 
     failed = 0
