@@ -10,6 +10,8 @@ use crate::steps::EVERY_RUN;
 const CORE: [&str; 5] = [".cargo", "Cargo.lock", "Cargo.toml", "core", ":!*.md"];
 /// What drawn seeds run on besides. They need no stored plan and no planted bug.
 const SIMULATOR: [&str; 3] = ["sim/Cargo.toml", "sim/src", ":!sim/src/planted_bugs*"];
+/// Leaves out the large clusters, which only `quipu-sim scale` runs.
+const NO_SCALE: &str = ":!sim/src/scale";
 /// What the server and the other test programs have besides, and what their tests share.
 const PROGRAMS: [&str; 5] =
     ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
@@ -32,13 +34,14 @@ pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
     }
 
     let more = match step.work {
-        Work::NewSeeds(Taker::Sweep(_), _) => SIMULATOR.to_vec(),
+        _ if step.name == "scale" => SIMULATOR.to_vec(),
+        Work::NewSeeds(Taker::Sweep(_), _) => SIMULATOR.into_iter().chain([NO_SCALE]).collect(),
         Work::NewSeeds(Taker::Madsim, _) => {
-            SIMULATOR.into_iter().chain(["net", "sim/madsim-rustc", "sim/tests"]).collect()
+            let shell = ["net", "sim/madsim-rustc", "sim/tests", NO_SCALE];
+            SIMULATOR.into_iter().chain(shell).collect()
         }
-        Work::Run(line) if line.starts_with("SIMULATOR") => SIMULATOR.to_vec(),
         Work::Run(line) => PROGRAMS.into_iter().chain(test_directory(line)).collect(),
-        _ if step.name == "mutants" => vec!["fuzz/instrument", "net", "sim"],
+        _ if step.name == "mutants" => vec!["fuzz/instrument", "net", "sim", NO_SCALE],
         _ => PROGRAMS.into_iter().chain(["sim", "tests"]).collect(),
     };
     CORE.into_iter().chain(more).collect()
@@ -76,6 +79,7 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("madsim", "net") && !depends("madsim", "server"));
     assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
     assert!(depends("scale", "sim/src") && !depends("soak", "sim/src"));
+    assert!(depends("mixed", NO_SCALE) && !depends("scale", NO_SCALE));
     assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
     assert!(depends("mutants", "net") && !depends("mutants", "tests"));
     assert!(depends("manual", ".") && depends("docs", "."));

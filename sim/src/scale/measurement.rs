@@ -10,8 +10,12 @@ use crate::world::meter::Meter;
 
 /// How long the cluster is measured at rest, in milliseconds. It covers a round of the balancer.
 const REST_MS: u64 = 15_000;
-/// How long a cluster may settle before that, and how long lost brokers stay away.
-const SETTLE_MS: u64 = 2_000;
+/// For how long no replica may have moved before that. The balancer waits for an interval, and then
+/// for its next round.
+const QUIET_MS: u64 = 30_000;
+/// The time between two comparisons of the replicas.
+const LOOK_MS: u64 = 2_000;
+/// How long lost brokers stay away.
 const AWAY_MS: u64 = 4_000;
 /// How long any part may take, in simulated milliseconds.
 const PATIENCE_MS: u64 = 120_000;
@@ -41,6 +45,7 @@ pub(super) fn measure(size: Size) -> Result<Vec<Figure>, String> {
     let mut life = Life { size, world: LargeWorld::new(size.plan()), figures: Vec::new() };
 
     life.form()?;
+    life.even_out()?;
     life.rest()?;
     life.restart_in_turn()?;
     life.lose("one broker", &[size.brokers - 1])?;
@@ -68,8 +73,28 @@ impl Life {
         Ok(())
     }
 
+    /// Lets the balancer even out the new topics, so that its moves count for no later part.
+    fn even_out(&mut self) -> Result<(), String> {
+        let began_ms = self.now_ms();
+        let mut moved_ms = began_ms;
+
+        while self.now_ms() < moved_ms + QUIET_MS {
+            let layout = self.layout();
+            self.run_for(LOOK_MS);
+
+            if self.layout() != layout {
+                moved_ms = self.now_ms();
+            }
+            if moved_ms > began_ms + PATIENCE_MS {
+                return Err(format!("replicas still move after {} s", PATIENCE_MS / 1_000));
+            }
+        }
+
+        self.add("start: until the last move, ms", (moved_ms - began_ms) as f64, false);
+        Ok(())
+    }
+
     fn rest(&mut self) -> Result<(), String> {
-        self.run_for(SETTLE_MS);
         let controller = self.controller()?;
         let before = self.world.meters();
         let began = Instant::now();
