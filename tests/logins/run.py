@@ -118,7 +118,8 @@ def main():
         os.chdir(work)
         results = list(check_all(args.binary))
 
-    print(f"checks: {results.count(True)} passed, {results.count(False)} failed, 0 skipped")
+    # Maven, which fetches Kafka, does not end its last line.
+    print(f"\nchecks: {results.count(True)} passed, {results.count(False)} failed, 0 skipped")
     sys.exit(not all(results))
 
 
