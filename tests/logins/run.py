@@ -20,6 +20,7 @@ from wire import connect
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "bench"))
 from brokers import Kafka, Quipu, free_port  # noqa: E402
+from launcher import accepts  # noqa: E402
 
 JAVA_OPTIONS = "-Djava.security.auth.login.config=jaas.conf -Dtest.password=from-option"
 ALL_LISTENERS = LISTENERS + CHANGING_LISTENERS
@@ -68,6 +69,11 @@ def check_all(binary):
     ports = [free_port() for _ in ALL_LISTENERS]
 
     with create_broker(binary, ports) as broker:
+        # Kafka opens its listeners one after the other.
+        deadline = time.monotonic() + KAFKA_PATIENCE_S
+        while broker.is_jvm and not all(map(accepts, ports)) and time.monotonic() < deadline:
+            time.sleep(0.05)
+
         for listener, port in zip(LISTENERS, ports, strict=False):
             for client, expected in (listener.users | ({} if binary else listener.in_kafka)).items():
                 yield compare(f"{client} with {listener.settings}", user_of(port, client), expected)
