@@ -65,6 +65,49 @@ fn log_ends_at_its_first_damage() {
     assert_eq!(after(&|disk| disk.remove(&segment(3)).expect("the segment")), 1..3);
 }
 
+/// Returns a disk on which a rescan has found damage in the second batch of the segment at offset 3.
+fn rescanned(start: i64) -> SimDisk {
+    let disk = stopped(1);
+    let trim = StoreOp::Trim { log: LOG, start: Offset(start) };
+    run(&mut open(&disk).0, vec![trim, StoreOp::Checkpoint { clean: true }]);
+    drop(open(&disk));
+
+    disk.remove("recovery-point").expect("the file");
+    disk.flip(&segment(3), batch_bytes() + 80, 0);
+    let (_, found) = try_open(&disk, |options| options.rescan = true).expect("starts");
+    assert!(found.logs[0].damage.is_some());
+
+    disk.lose_power();
+    disk
+}
+
+#[test]
+fn log_stays_offline_after_a_rescan_until_it_is_restored() {
+    for start in [1, 3] {
+        let disk = rescanned(start);
+        for clean in [false, true, false] {
+            let (mut store, found) = open(&disk);
+            assert!(found.logs[0].damage.as_ref().is_some_and(|why| why.contains(&segment(3))));
+            run(&mut store, vec![StoreOp::Checkpoint { clean }]);
+        }
+
+        disk.flip(&segment(3), batch_bytes() + 80, 0);
+        for _ in 0..2 {
+            let (store, _) = open(&disk);
+            assert_eq!(store.reader().batches(all(3, 9)).expect("no damage is left").len(), 6);
+            assert!(disk.paths().keys().all(|path| !path.ends_with("needs-rescan")));
+        }
+    }
+}
+
+#[test]
+fn log_is_salvaged_after_a_rescan() {
+    let (_, found) = salvage(&rescanned(3), "orders-3").expect("starts");
+
+    assert_eq!(found.logs[0].start..found.logs[0].end, Offset(3)..Offset(4));
+    assert_eq!(found.logs[0].damage, None);
+}
+
 #[test]
 fn first_segment_is_given_up_only_by_its_offset() {
     let disk = stopped(1);

@@ -27,6 +27,9 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The marker file of a log whose offsets may have gaps, because compaction has removed batches
 /// here or on its leader.
 pub(crate) const COMPACTED: &str = "compacted";
+/// The marker file of a log in which a rescan has found damage, and which the recovery point
+/// therefore lacks.
+pub(crate) const NEEDS_RESCAN: &str = "needs-rescan";
 /// The suffix of the file that is named after the gap bound of a log. It must end with [`TMP`].
 const GAP_BOUND: &str = ".gaps.tmp";
 /// The suffix of a segment that compaction writes, until it is in its place.
@@ -208,6 +211,11 @@ pub(crate) fn doubtful_appends(dir: &str, from: Offset, to: Offset) -> String {
     format!("{dir}/{:020}-{:020}.journal.holed", from.0, to.0)
 }
 
+/// Returns the path of the marker file of a log that each start must read completely.
+pub(crate) fn needs_rescan(dir: &str) -> String {
+    format!("{dir}/{NEEDS_RESCAN}")
+}
+
 /// Returns the path of the marker file of a compacted log.
 pub(crate) fn compacted(dir: &str) -> String {
     format!("{dir}/{COMPACTED}")
@@ -235,6 +243,8 @@ pub(crate) enum Named {
     Epochs,
     /// The marker file of a compacted log.
     Compacted,
+    /// The marker file of a log that each start must read completely.
+    NeedsRescan,
     /// The gap bound of a compacted log.
     GapBound(Offset),
     /// A file whose writing was not finished.
@@ -248,6 +258,9 @@ pub(crate) fn parse(name: &str) -> Option<Named> {
     }
     if name == COMPACTED {
         return Some(Named::Compacted);
+    }
+    if name == NEEDS_RESCAN {
+        return Some(Named::NeedsRescan);
     }
     if let Some(bound) = name.strip_suffix(GAP_BOUND) {
         return number(bound).map(Named::GapBound);

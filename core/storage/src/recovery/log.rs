@@ -35,7 +35,7 @@ use crate::writer::store::Store;
 /// added to `leftovers`.
 pub(crate) fn recover_log<D: Disk>(
     store: &mut Store<D>,
-    found: FoundLog,
+    mut found: FoundLog,
     now: Timestamp,
     leftovers: &mut Vec<String>,
 ) -> Result<Option<RecoveredLog>, StorageError> {
@@ -46,6 +46,7 @@ pub(crate) fn recover_log<D: Disk>(
 
     let mut own = Vec::new();
     let mut files = list_files(&store.shared.disk, &dir, &mut own)?;
+    found.rescan |= files.needs_rescan && found.point.is_none();
 
     if files.has_kept {
         store.shared.note_kept(&dir);
@@ -89,7 +90,20 @@ pub(crate) fn recover_log<D: Disk>(
     if recovered.is_ok() {
         leftovers.extend(own);
     }
+    if found.rescan && matches!(recovered, Err(RecoveryError::Damaged(_))) {
+        mark_for_rescan(&store.shared.disk, &dir, &files)?;
+    }
     or_offline(store, found, recovered).map(Some)
+}
+
+/// Makes later starts rescan a damaged log. The new recovery point has no entry for it, so they
+/// would otherwise take it for a new log, of which a crash may have left any part.
+fn mark_for_rescan<D: Disk>(disk: &D, dir: &str, files: &LogFiles) -> DiskResult<()> {
+    if !files.needs_rescan {
+        disk.create(&names::needs_rescan(dir))?;
+    }
+
+    disk.sync(&[], &[dir])
 }
 
 /// Sets the directory of a log aside that cannot be opened. The recovery point has no entry that

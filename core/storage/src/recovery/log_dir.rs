@@ -304,7 +304,8 @@ fn save_recovered_point<D: Disk>(store: &mut Store<D>) -> Result<bool, StorageEr
 /// Keeps the markers of removed segments and directories. The old recovery point stays because the
 /// disk is full, and it still names files that were trimmed or removed since. Without their
 /// markers, these files would be reported as missing. The markers are emptied soon, and removed
-/// after the next recovery point.
+/// after the next recovery point. A log that needed a rescan keeps its marker too, because the old
+/// recovery point lacks that log.
 fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut Vec<String>) {
     for (_, _, dir) in root.deleted.drain(..) {
         store.deletions.push(Deleted::Directory(dir));
@@ -315,7 +316,8 @@ fn spare_markers<D: Disk>(store: &mut Store<D>, root: &mut Root, leftovers: &mut
             store.deletions.push(Deleted::Segment { path: path.clone(), dir: dir.to_string() });
             false
         }
-        _ => true,
+        Some((_, name)) => name != names::NEEDS_RESCAN,
+        None => true,
     });
 }
 

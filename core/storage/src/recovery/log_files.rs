@@ -54,6 +54,8 @@ pub(crate) struct LogFiles {
     pub(crate) known_at: Option<(Offset, LeaderEpoch)>,
     /// Whether the log is marked as compacted.
     pub(crate) compacted: bool,
+    /// Whether an earlier rescan has taken the log offline.
+    pub(crate) needs_rescan: bool,
     /// The gap bound. A log that an older release has opened last has none.
     pub(crate) gap_bound: Option<Offset>,
     /// The segments that compaction has written and that are not in their places, each with its
@@ -105,6 +107,10 @@ pub(crate) fn list_files<D: Disk>(
             (Some(Named::Known(at, epoch)), _) => files.known_at = Some((at, epoch)),
             (Some(Named::Snapshot(at, epoch)), _) => files.snapshots.push((at, epoch)),
             (Some(Named::Compacted), _) => files.compacted = true,
+            (Some(Named::NeedsRescan), _) => {
+                files.needs_rescan = true;
+                leftovers.push(names::needs_rescan(dir));
+            }
             (Some(Named::GapBound(bound)), _) => {
                 // Names are sorted, so the highest bound stays.
                 let lower = files.gap_bound.replace(bound);
