@@ -1,5 +1,9 @@
 //! Fuzzes the objects and manifests in a bucket. After any damage, a restore writes only records that
 //! the cluster had, or fails with an error. No decoder panics, even if the checksums are right.
+//!
+//! Each record goes to its own partition, unless a key has a copy of another object that has also lost
+//! all its indexes and its table. Such bytes name no partition and look like a damaged original, so the
+//! report must name that key.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +12,7 @@ use quipu_core::cluster::image::MetadataImage;
 use quipu_core::ids::{BrokerId, LogId, Offset};
 use quipu_core::record::batch::crc32c;
 use quipu_core::restore::error::RestoreError;
+use quipu_core::restore::report::RestoreReport;
 use quipu_core::restore::target::Target;
 use quipu_core::restore::{Restore, RestoreOptions};
 use quipu_core::storage::ops::StoreOp;
@@ -42,6 +47,13 @@ struct Original {
 #[derive(Default)]
 struct Records(BTreeMap<(LogId, Offset), Bytes>);
 
+/// A change of an object.
+struct Change {
+    key: String,
+    /// Whether it has got the bytes of another object.
+    is_copy: bool,
+}
+
 /// Runs one input. Its first byte says whether checksums are repaired. Then come changes of five bytes or
 /// more: the object, the kind of change, the position (two bytes), the number of bytes that follow, and
 /// these bytes.
@@ -53,9 +65,9 @@ pub fn run(data: &[u8]) {
         let changed = change(&bucket, changes);
 
         if mode % 2 == 0 {
-            original.check_restore(&bucket);
+            original.check_restore(&bucket, &changed);
         } else {
-            changed.iter().for_each(|key| decode(&bucket, original.owner, key));
+            changed.iter().for_each(|it| decode(&bucket, original.owner, &it.key));
         }
     });
 }
@@ -64,15 +76,24 @@ impl Original {
     fn new() -> Original {
         let bucket = sample_bucket();
         let owner = owner::current(&bucket).expect("it is intact").expect("it is in use");
-        let records = restore(&bucket).expect("it is intact");
+        let (records, _) = restore(&bucket).expect("it is intact");
 
         assert!(!records.0.is_empty(), "the bucket has records");
         Original { bucket, owner, records }
     }
 
-    fn check_restore(&self, damaged: &SimBucket) {
-        for (place, body) in restore(damaged).unwrap_or_default().0 {
-            assert_eq!(Some(&body), self.records.0.get(&place), "the batch at {place:?}");
+    fn check_restore(&self, damaged: &SimBucket, changes: &[Change]) {
+        let (records, report) = restore(damaged).unwrap_or_default();
+        let is_nameless = |key: &str| damaged.object(key).is_some_and(|it| !has_intact_frame(&it));
+        let names_a_nameless_copy =
+            changes.iter().any(|it| it.is_copy && is_nameless(&it.key) && names(&report, &it.key));
+
+        for (place, body) in records.0 {
+            if names_a_nameless_copy {
+                assert!(self.records.0.values().any(|it| *it == body), "the batch at {place:?}");
+            } else {
+                assert_eq!(Some(&body), self.records.0.get(&place), "the batch at {place:?}");
+            }
         }
     }
 }
@@ -91,16 +112,23 @@ impl Target for Records {
     }
 }
 
-fn restore(bucket: &SimBucket) -> Result<Records, RestoreError> {
+fn restore(bucket: &SimBucket) -> Result<(Records, RestoreReport), RestoreError> {
     let options = RestoreOptions { broker: BrokerId(1), ..RestoreOptions::default() };
     let mut records = Records::default();
 
-    Restore::plan(bucket, options)?.write(&mut records, &mut |_| {})?;
-    Ok(records)
+    let report = Restore::plan(bucket, options)?.write(&mut records, &mut |_| {})?;
+    Ok((records, report))
 }
 
-/// Returns the keys that it has changed.
-fn change(bucket: &SimBucket, mut data: &[u8]) -> Vec<String> {
+/// Returns whether a report names an object as the cause of a loss.
+fn names(report: &RestoreReport, key: &str) -> bool {
+    let mut lost = report.partitions.iter().flat_map(|partition| &partition.lost);
+
+    lost.any(|it| it.why.to_string().contains(key))
+}
+
+/// Makes the changes of an input, and returns them.
+fn change(bucket: &SimBucket, mut data: &[u8]) -> Vec<Change> {
     let keys = bucket.keys();
     let mut changed = Vec::new();
 
@@ -126,7 +154,7 @@ fn change(bucket: &SimBucket, mut data: &[u8]) -> Vec<String> {
             5 => bucket.remove(key),
             _ => bucket.put(key, &[bytes.into()]).expect("the bucket has no faults"),
         }
-        changed.push(key.clone());
+        changed.push(Change { key: key.clone(), is_copy: how % 6 == 1 });
     }
     changed
 }
@@ -158,24 +186,41 @@ fn decode(bucket: &SimBucket, owner: Owner, key: &str) {
     }
 }
 
-/// Gives each frame the right checksum. One that reaches beyond the object ends with it.
+fn has_intact_frame(object: &[u8]) -> bool {
+    let is_intact = |rest: &[u8]| {
+        let mut frame = rest.to_vec();
+
+        reseal(&mut frame);
+        frame == rest
+    };
+
+    frame_starts(object).any(|start| is_intact(&object[start..]))
+}
+
+/// Gives each frame the right checksum.
 fn resealed(object: &[u8]) -> Bytes {
     let mut bytes = object.to_vec();
 
-    for start in (0..object.len().saturating_sub(HEADER_BYTES)).rev() {
-        if !object[start..].starts_with(MAGIC) {
-            continue;
-        }
-
-        let rest = &mut bytes[start..];
-        let length = u64::from_be_bytes(rest[8..16].try_into().expect("eight bytes"));
-        let length = length.min((rest.len() - HEADER_BYTES) as u64);
-        let frame = &mut rest[..HEADER_BYTES + length as usize];
-
-        frame[8..16].copy_from_slice(&length.to_be_bytes());
-        frame[16..20].fill(0);
-        let crc = crc32c(frame);
-        frame[16..20].copy_from_slice(&crc.to_be_bytes());
-    }
+    frame_starts(object).for_each(|start| reseal(&mut bytes[start..]));
     bytes.into()
+}
+
+/// Returns where frames begin, from the last one to the first.
+fn frame_starts(object: &[u8]) -> impl Iterator<Item = usize> {
+    let positions = 0..object.len().saturating_sub(HEADER_BYTES);
+
+    positions.rev().filter(|start| object[*start..].starts_with(MAGIC))
+}
+
+/// Gives the frame at the start of these bytes the right checksum. One that reaches beyond them ends with
+/// them.
+fn reseal(rest: &mut [u8]) {
+    let length = u64::from_be_bytes(rest[8..16].try_into().expect("eight bytes"));
+    let length = length.min((rest.len() - HEADER_BYTES) as u64);
+    let frame = &mut rest[..HEADER_BYTES + length as usize];
+
+    frame[8..16].copy_from_slice(&length.to_be_bytes());
+    frame[16..20].fill(0);
+    let crc = crc32c(frame);
+    frame[16..20].copy_from_slice(&crc.to_be_bytes());
 }

@@ -200,6 +200,8 @@ impl<'a> LogCopy<'a> {
                 let is_own = bytes.is_ok() && !is_foreign(store, object)?;
                 let remains =
                     Remains::of(object, &bytes.ok().filter(|_| is_own).unwrap_or_default());
+                let why = remains.explain(why);
+
                 for lost in &remains.lost {
                     self.lose(lost.start.max(from)..lost.end, why.clone())?;
                 }

@@ -8,10 +8,16 @@ use quipu_protocol::record::Batch;
 
 use crate::files::checksummed_file::{FRAME_BYTES, length};
 use crate::remote::object::{ObjectIndex, RemoteObject, slice};
-use crate::remote::store::{ObjectStore, RemoteResult};
+use crate::remote::segment::RemoteSegment;
+use crate::remote::shared;
+use crate::remote::store::{ObjectStore, RemoteError, RemoteResult};
 
 /// The most wrong checksums after which a search gives up.
 const MOST_MISSES: usize = 256;
+
+/// What a user must know of batches that were found without an index.
+const UNPROVEN: &str =
+    "its intact records are kept, but nothing proves that they are this partition's";
 
 /// What can be read of a segment.
 #[derive(Debug, Default)]
@@ -28,12 +34,11 @@ impl Remains {
     /// Reads the bytes of a segment, as far as they are intact.
     pub fn of(object: &RemoteObject, bytes: &Bytes) -> Remains {
         let segment = object.segment;
-        let mut remains = Remains::default();
         let Ok(index) = object.check_index(&slice(bytes, segment.index_range())) else {
-            remains.search(slice(bytes, 0..segment.bytes.into()), segment.id.base..segment.end);
-            return remains;
+            return Remains::without_index(segment, bytes);
         };
 
+        let mut remains = Remains::default();
         let mut from = segment.id.base;
         for entry in &index.blocks {
             let bytes = slice(bytes, entry.range());
@@ -46,6 +51,32 @@ impl Remains {
         }
 
         Remains { index: Some(index), ..remains }
+    }
+
+    /// Batches that have all offsets of a segment, but not its size, are those of another one.
+    fn without_index(segment: RemoteSegment, bytes: &Bytes) -> Remains {
+        let offsets = segment.id.base..segment.end;
+        let mut remains = Remains::default();
+        remains.search(slice(bytes, 0..segment.bytes.into()), offsets.clone());
+
+        let size: usize = remains.batches.iter().map(Batch::size).sum();
+        if remains.lost.is_empty() && size != segment.bytes as usize {
+            remains.batches.clear();
+            remains.lost.push(offsets);
+        }
+        remains
+    }
+
+    /// Adds to the cause of a loss that no index vouches for the other batches, if that is so.
+    pub fn explain(&self, cause: RemoteError) -> RemoteError {
+        match cause {
+            RemoteError::Damaged { key, why }
+                if self.index.is_none() && !self.batches.is_empty() =>
+            {
+                RemoteError::Damaged { key, why: format!("{why}; {UNPROVEN}") }
+            }
+            other => other,
+        }
     }
 
     /// Adds the batches with right checksums. Those do not cover offsets, so a batch must also begin
@@ -76,8 +107,9 @@ impl Remains {
     }
 }
 
-/// Returns whether the key of a segment has the bytes of another object. Its batches would be intact,
-/// and might have the right offsets.
+/// Returns whether the key of a segment has the bytes of another object, or a part of them. Its batches
+/// would be intact, and might have the right offsets. They name no partition, so the last intact index or
+/// table decides.
 ///
 /// # Errors
 /// The store has failed.
@@ -86,16 +118,25 @@ pub fn is_foreign(store: &dyn ObjectStore, object: &RemoteObject) -> RemoteResul
         Err(error) if error.is_of_object() => return Ok(false),
         whole => whole?,
     };
-    let index_at = |start: usize| {
+    let names_another_at = |start: usize| {
         let end = length(&whole[start..])?.checked_add(start + FRAME_BYTES)?;
-        ObjectIndex::decode(&slice(&whole, start as u64..end as u64)).ok()
+        names_another(object, &slice(&whole, start as u64..end as u64))
     };
 
-    let last = (0..whole.len()).rev().find_map(index_at);
-    Ok(last.is_some_and(|ObjectIndex { of, .. }| match object.segment.shared() {
-        Some(id) => of.1.shared() != id,
-        None => of != (object.log, object.segment.id),
-    }))
+    Ok((0..whole.len()).rev().find_map(names_another_at).unwrap_or(false))
+}
+
+/// Returns whether a frame belongs to another object, or `None` if it is no intact index or table.
+fn names_another(object: &RemoteObject, frame: &Bytes) -> Option<bool> {
+    // Both have the same kind of frame, and either may pass for the other with ids that mean nothing.
+    let table = shared::id_in_table(frame);
+    let index = ObjectIndex::decode(frame).ok().map(|index| index.of);
+
+    let is_own = match object.segment.shared() {
+        Some(id) => table == Some(id) || index.is_some_and(|(_, segment)| segment.shared() == id),
+        None => index == Some((object.log, object.segment.id)),
+    };
+    (table.is_some() || index.is_some()).then_some(!is_own)
 }
 
 fn with_right_checksums(mut rest: Bytes) -> Vec<Batch> {

@@ -110,6 +110,13 @@ pub fn table_of(id: SharedId, object: &Bytes) -> Option<Vec<Entry>> {
     decode(id, &slice(object, 0..(FRAME_BYTES + length(object)?) as u64)).ok()
 }
 
+/// Returns the object that a table belongs to, unless the table is damaged.
+pub(super) fn id_in_table(table: &Bytes) -> Option<SharedId> {
+    let (_, segments) = contents(table).ok()?;
+
+    segments.first().map(|(_, segment)| segment.id.shared())
+}
+
 /// Returns the table that an object begins with.
 fn complete(store: &dyn ObjectStore, key: &str, start: Bytes) -> RemoteResult<Bytes> {
     let size = FRAME_BYTES + length(&start).unwrap_or(0).min(MOST_TABLE_BYTES);
@@ -120,9 +127,15 @@ fn complete(store: &dyn ObjectStore, key: &str, start: Bytes) -> RemoteResult<By
     }
 }
 
-fn decode(id: SharedId, table: &Bytes) -> Result<Vec<Entry>, String> {
+/// Returns the class and the segments of a table.
+fn contents(table: &Bytes) -> Result<(u8, Vec<(LogId, RemoteSegment)>), String> {
     let contents = unseal(VERSION, table).map_err(|why| why.to_string())?;
-    let (class, segments) = postcard::from_bytes(&contents).map_err(|why| why.to_string())?;
+
+    postcard::from_bytes(&contents).map_err(|why| why.to_string())
+}
+
+fn decode(id: SharedId, table: &Bytes) -> Result<Vec<Entry>, String> {
+    let (class, segments) = contents(table)?;
     let is_own = |entry: &Entry| entry.segment.id.shared() == id;
 
     let entries = place(table.len(), class, segments).filter(|all| all.iter().all(is_own));
