@@ -197,7 +197,7 @@ pub(crate) const EVERY_RUN: &[Step] = &[
         Run("SIMULATOR determinism --brokers mixed --seeds 0..20"),
     )
     .counts(20),
-    // A seed on madsim has a limit in real time, so no busy test may starve it.
+    // Its seeds keep every processor busy.
     computes(
         "shell",
         "whole nodes on madsim, 20 seeds",

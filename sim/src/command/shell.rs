@@ -6,13 +6,19 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
+
 use super::plan_file;
 use crate::claims::label;
 use crate::shell::{self, Outcome, Reach};
 
-/// The longest that a seed may run, in real time, on any machine. After that, something is in a
-/// loop in which simulated time stands still.
+/// The most processor time that a seed may take, on any machine. After that, something is in a loop
+/// in which simulated time stands still. Real time would depend on what else the machine runs.
 const LONGEST: Duration = Duration::from_secs(120);
+
+/// A seed that takes less processor time than `LEAST_WORK` in this real time waits for a lock forever.
+const LOOK: Duration = Duration::from_secs(30);
+const LEAST_WORK: Duration = Duration::from_millis(5);
 
 /// The words in the line of a seed whose run proves nothing.
 const DISCARDED: &str = "; it proves nothing: ";
@@ -29,11 +35,7 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
     }
     let brokers = plan.servers.len();
     std::thread::spawn(move || {
-        std::thread::sleep(LONGEST);
-        println!(
-            "CLAIM BROKEN  L: seed {seed} hangs: it has run for {LONGEST:?}, and most seeds take \
-             less than one second"
-        );
+        println!("CLAIM BROKEN  L: seed {seed} hangs: {}", wait_for_hang());
         std::process::exit(1);
     });
     let Outcome { broken, hash, seconds, acknowledged, read, faults, discarded, reach } =
@@ -54,6 +56,24 @@ pub(super) fn one(seed: u64, aloud: bool, show_plan: bool) -> bool {
         println!("  again    cargo xtask madsim --seed {seed}");
     }
     broken.is_none()
+}
+
+/// Returns when the seed of this process hangs, and says how that shows.
+fn wait_for_hang() -> String {
+    let mut before = Duration::ZERO;
+
+    loop {
+        std::thread::sleep(LOOK);
+        let used: Duration = clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default();
+
+        if used > LONGEST {
+            return format!("it has computed for {used:.0?}, and most seeds take about a second");
+        }
+        if used.saturating_sub(before) < LEAST_WORK {
+            return format!("it has done nothing for {LOOK:?}");
+        }
+        before = used;
+    }
 }
 
 /// Runs seeds, and every `twice_every`th of them twice. Returns true if every claim holds in each,
