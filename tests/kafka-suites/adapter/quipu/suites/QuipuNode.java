@@ -94,7 +94,10 @@ public final class QuipuNode {
         isServing = true;
     }
 
-    /** Stops the process with SIGTERM, and kills it if that takes longer than {@code timeout}. */
+    /**
+     * Stops the process with SIGTERM, and kills it if that takes longer than {@code timeout}. On SIGTERM, Quipu always hands its
+     * partitions over, so it is killed at once if the test wants no controlled shutdown.
+     */
     public synchronized void stop(Duration timeout) {
         isServing = false;
         if (process == null) {
@@ -103,8 +106,10 @@ public final class QuipuNode {
 
         try {
             if (isRunning()) {
-                process.destroy();
-                process.waitFor(Math.min(timeout.toMillis(), PATIENCE.toMillis()), TimeUnit.MILLISECONDS);
+                if (translations.hasControlledShutdown()) {
+                    process.destroy();
+                    process.waitFor(Math.min(timeout.toMillis(), PATIENCE.toMillis()), TimeUnit.MILLISECONDS);
+                }
                 lastRunningNanos = System.nanoTime();
             }
             process.destroyForcibly().waitFor();

@@ -39,6 +39,7 @@ import org.apache.kafka.server.common.ApiMessageAndVersion;
  * a SCRAM user from formatting the controller       quipu.scram.initial.users
  * a broker's settings for internal topics           also given to its controller, which creates these topics in Quipu
  * no broker.heartbeat.interval.ms                   25 ms, because each start and each stop takes a few heartbeats
+ * controlled.shutdown.enable=false                  SIGKILL instead of SIGTERM
  * (none)                                            the listener ADAPTER and its super user, through which the views ask
  * </pre>
  */
@@ -104,6 +105,10 @@ final class Translations {
 
     Map<String, String> settings() {
         return settings;
+    }
+
+    boolean hasControlledShutdown() {
+        return config.controlledShutdownEnable();
     }
 
     /** Returns the listeners for clients. A dedicated controller has none. */
