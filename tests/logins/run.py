@@ -70,9 +70,8 @@ def check_all(binary):
 
     with create_broker(binary, ports) as broker:
         # Kafka opens its listeners one after the other.
-        deadline = time.monotonic() + KAFKA_PATIENCE_S
-        while broker.is_jvm and not all(map(accepts, ports)) and time.monotonic() < deadline:
-            time.sleep(0.05)
+        if broker.is_jvm:
+            broker.processes[0].wait_until("all listeners are open", lambda: all(map(accepts, ports)))
 
         for listener, port in zip(LISTENERS, ports, strict=False):
             for client, expected in (listener.users | ({} if binary else listener.in_kafka)).items():
@@ -124,8 +123,7 @@ def main():
         os.chdir(work)
         results = list(check_all(args.binary))
 
-    # Maven, which fetches Kafka, does not end its last line.
-    print(f"\nchecks: {results.count(True)} passed, {results.count(False)} failed, 0 skipped")
+    print(f"checks: {results.count(True)} passed, {results.count(False)} failed, 0 skipped")
     sys.exit(not all(results))
 
 

@@ -32,6 +32,8 @@ impl Tally {
     /// Parses the last line of a test runner: `test result: ..` from libtest, or `checks: ..` from
     /// our own scripts.
     fn read(line: &str) -> Option<Tally> {
+        // Even a quiet Maven resets the terminal's colours, and does not end that line.
+        let line = line.trim_start_matches("\x1b[0m");
         let counts =
             line.strip_prefix("test result: ").or_else(|| line.strip_prefix("checks: "))?;
         let number = |word: &str| {
@@ -218,6 +220,7 @@ mod tests {
         assert_eq!(Tally::read(libtest), Some(Tally { passed: 12, failed: 0, skipped: 3 }));
         let ours = "checks: 7 passed, 2 failed, 1 skipped";
         assert_eq!(Tally::read(ours), Some(Tally { passed: 7, failed: 2, skipped: 1 }));
+        assert_eq!(Tally::read(&format!("\x1b[0m\x1b[0m{ours}")), Tally::read(ours));
         assert_eq!(Tally::read("running 7 tests"), None);
     }
 
