@@ -12,9 +12,23 @@ const CORE: [&str; 5] = [".cargo", "Cargo.lock", "Cargo.toml", "core", ":!*.md"]
 const SIMULATOR: [&str; 3] = ["sim/Cargo.toml", "sim/src", ":!sim/src/planted_bugs*"];
 /// Leaves out the large clusters, which only `quipu-sim scale` runs.
 const NO_SCALE: &str = ":!sim/src/scale";
-/// What the server and the other test programs have besides, and what their tests share.
-const PROGRAMS: [&str; 5] =
-    ["docs/prometheus-alerts.yaml", "fuzz", "net", "server", "tests/launcher"];
+/// What the server and the other test programs have besides.
+const PROGRAMS: [&str; 4] = ["docs/prometheus-alerts.yaml", "fuzz", "net", "server"];
+/// What scripts use from outside their own directories.
+const HELPERS: [&str; 12] = [
+    "tests/bench/*.c",
+    "tests/bench/brokers.py",
+    "tests/bench/cloud.py",
+    "tests/clients/java/pom.xml",
+    "tests/clients/python/requirements.txt",
+    "tests/clients/run",
+    "tests/clients/server.py",
+    "tests/clients/tokens.py",
+    "tests/launcher",
+    "tests/test-cluster/requirements.txt",
+    "tests/test-cluster/run.py",
+    "tests/tiering/s3_server.py",
+];
 /// All files, except the two that hold the results.
 const EVERYTHING: [&str; 3] =
     [".", ":!docs/internals/simulation.md", ":!xtask/release-results.jsonl"];
@@ -40,7 +54,9 @@ pub(crate) fn sources(step: &Step) -> Vec<&'static str> {
             let shell = ["net", "sim/madsim-rustc", "sim/tests", NO_SCALE];
             SIMULATOR.into_iter().chain(shell).collect()
         }
-        Work::Run(line) => PROGRAMS.into_iter().chain(test_directory(line)).collect(),
+        Work::Run(line) => {
+            PROGRAMS.into_iter().chain(HELPERS).chain(test_directory(line)).collect()
+        }
         _ if step.name == "mutants" => vec!["fuzz/instrument", "net", "sim", NO_SCALE],
         _ => PROGRAMS.into_iter().chain(["sim", "tests"]).collect(),
     };
@@ -78,6 +94,7 @@ fn step_depends_on_what_it_runs() {
     assert!(depends("mixed", "core") && !depends("mixed", "net"));
     assert!(depends("madsim", "net") && !depends("madsim", "server"));
     assert!(depends("acls", "tests/authorization") && !depends("acls", "tests"));
+    assert!(depends("acls", "tests/bench/brokers.py") && depends("soak", "tests/launcher"));
     assert!(depends("scale", "sim/src") && !depends("soak", "sim/src"));
     assert!(depends("mixed", NO_SCALE) && !depends("scale", NO_SCALE));
     assert!(depends("mutants", "sim") && !depends("mixed", "sim"));
